@@ -17,7 +17,9 @@ properties.
 from __future__ import annotations
 
 import heapq
+from collections import deque
 from collections.abc import Callable
+from functools import partial
 from random import Random
 
 from redoubt.config.config import Config
@@ -47,6 +49,7 @@ CLIENT_PORT = 6379
 BUS_PORT = 16379
 # One way; a switch in one rack stays below, a zone crossing reaches it.
 LATENCY_MS_MAX = 2
+LATENCY_BITS = LATENCY_MS_MAX.bit_length()
 
 
 class Stream:
@@ -59,6 +62,8 @@ class Stream:
 
 class End:
     """One end of a stream: the host's link, or a test client's inbox."""
+
+    __slots__ = ("deliver_ms", "host", "inbox", "incarnation", "is_closed", "link", "on_arrival", "other")
 
     def __init__(self, host: Host | None, link: Link | None) -> None:
         self.host = host
@@ -88,7 +93,7 @@ class Host:
         self.node: Node | None = None
         self.incarnation = 0
         self.listening: set[int] = set()
-        self.ends: list[End] = []
+        self.ends: dict[End, None] = {}
         self.is_frozen = False
         self.tickers = 0  # a tick that is planned anew, or thawing, makes the one planned before void
         self.tick_due_ms = 0
@@ -116,8 +121,9 @@ class World:
         self.delays_ms: dict[frozenset[str], int] = {}
         # Counts what arrived anywhere: moments at which something may go wrong.
         self.deliveries = 0
-        self._queue: list[tuple[int, int, Callable[[], None]]] = []
-        self._sequence = 0
+        # What is to happen, by the millisecond and in the order of planning; and those times as a heap.
+        self._events: dict[int, deque[Callable[[], None]]] = {}
+        self._times_ms: list[int] = []
         # The processes that had a turn during the present event: nobody else can have changed.
         self.turned: dict[str, Host] = {}
         # Called with the world after every event: the invariants that must never break, not even briefly.
@@ -180,7 +186,7 @@ class World:
         host.node = None
         host.listening = set()
         host.deferred = []
-        ends, host.ends = host.ends, []
+        ends, host.ends = host.ends, {}
         for end in ends:
             self._end_stream(end)
         for listener in self.exit_listeners:
@@ -207,7 +213,7 @@ class World:
         host = self.hosts.pop(address)
         host.node = None
         host.listening = set()
-        host.ends = []
+        host.ends = {}
 
     def lose_disk(self, address: str) -> None:
         """Forget every file of a host (a pod without a volume that was replaced)."""
@@ -241,8 +247,11 @@ class World:
 
     def after(self, delay_ms: int, event: Callable[[], None]) -> None:
         """Have `event` happen `delay_ms` from now."""
-        self._sequence += 1
-        heapq.heappush(self._queue, (self.now_ms + delay_ms, self._sequence, event))
+        at_ms = self.now_ms + delay_ms
+        if at_ms not in self._events:
+            self._events[at_ms] = deque()
+            heapq.heappush(self._times_ms, at_ms)
+        self._events[at_ms].append(event)
 
     def run(self, duration_ms: int) -> None:
         """Let the world go on for a time."""
@@ -257,10 +266,14 @@ class World:
 
     def _run_until_ms(self, end_ms: int, condition: Callable[[], bool]) -> bool:
         while not condition():
-            if not self._queue or self._queue[0][0] > end_ms:
+            if not self._times_ms or self._times_ms[0] > end_ms:
                 self.now_ms = end_ms
                 return condition()
-            self.now_ms, _, event = heapq.heappop(self._queue)
+            self.now_ms = self._times_ms[0]
+            events = self._events[self.now_ms]
+            event = events.popleft()
+            if not events:
+                del self._events[heapq.heappop(self._times_ms)]
             self.turned.clear()
             event()
             for watcher in self.watchers:
@@ -278,7 +291,7 @@ class World:
                 return
             if host.tickers != ticker:
                 return
-            self.let(lambda: host.node.tick(self.now_ms))
+            host.node.tick(self.now_ms)
             host.tick_due_ms = self.now_ms + TICK_MS + 1
             self._turn(host)
 
@@ -286,26 +299,20 @@ class World:
 
     # -- one loop turn of one process
 
-    def let(self, call: Callable[[], None]) -> None:
-        """Let a process compute; who measures that does it here."""
-        call()
-
     def _on(self, end: End, event: Callable[[Node, Link], None]) -> None:
         """Hand something to the process at this end, now or when it thaws, and finish its loop turn."""
         host = end.host
         assert host is not None
-
-        def act() -> None:
-            # The link of a connection that a frozen process has not accepted yet is made before this runs.
-            if end.is_alive() and host.node is not None and end.link is not None and not end.is_closed:
-                node, link = host.node, end.link
-                self.let(lambda: event(node, link))
-                self._turn(host)
-
         if host.is_frozen:
-            host.deferred.append(act)
+            host.deferred.append(partial(self._hand_over, host, end, event))
         else:
-            act()
+            self._hand_over(host, end, event)
+
+    def _hand_over(self, host: Host, end: End, event: Callable[[Node, Link], None]) -> None:
+        # The link of a connection that a frozen process has not accepted yet is made before this runs.
+        if end.is_alive() and host.node is not None and end.link is not None and not end.is_closed:
+            event(host.node, end.link)
+            self._turn(host)
 
     def _turn(self, host: Host) -> None:
         """Do what the runtime does at the end of a loop turn: effects in order, then the lanes."""
@@ -343,7 +350,7 @@ class World:
 
     def _flush(self, host: Host, node: Node, is_held: bool) -> None:
         for number, lane in enumerate(node.state.dirty_lanes):
-            if number == LANE_CLIENT and is_held:
+            if not lane or (number == LANE_CLIENT and is_held):
                 continue
             links, lane[:] = list(lane), []
             for link in links:
@@ -358,7 +365,9 @@ class World:
                         self._close(end)
 
     def _fulfil(self, host: Host, node: Node, effect: Effect) -> None:
-        if isinstance(effect, SaveFile):
+        if isinstance(effect, Dial):
+            self._dial(host, effect)
+        elif isinstance(effect, SaveFile):
             host.disk[effect.path] = b"".join(effect.chunks)
             effect.job.done("", self.now_ms)
         elif isinstance(effect, WriteFile):
@@ -380,8 +389,6 @@ class World:
             host.drafts.pop(effect.path, None)
             if not effect.is_temporary:
                 host.disk.pop(effect.path, None)
-        elif isinstance(effect, Dial):
-            self._dial(host, effect)
         elif isinstance(effect, Close):
             if isinstance(effect.link.handle, End):
                 self._close(effect.link.handle)
@@ -403,41 +410,40 @@ class World:
     # -- the network
 
     def _latency_ms(self) -> int:
-        return self.random.randint(0, LATENCY_MS_MAX)
+        while (drawn := self.random.getrandbits(LATENCY_BITS)) > LATENCY_MS_MAX:
+            pass
+        return drawn
 
     def _across(self, near: End, far: End, event: Callable[[], None]) -> None:
         """Deliver an event to the far end in order, or hold it back while the hosts are partitioned."""
         delay_ms = self.delays_ms.get(self._pair(near, far), 0) if self.delays_ms else 0
         far.deliver_ms = max(far.deliver_ms, self.now_ms + self._latency_ms() + delay_ms)
+        self.after(far.deliver_ms - self.now_ms, partial(self._unless_cut, near, far, event))
 
-        def arrive() -> None:
-            pair = self._pair(near, far)
-            if pair in self.cuts:
-                self.held.append((pair, event))
-            else:
-                event()
-
-        self.after(far.deliver_ms - self.now_ms, arrive)
+    def _unless_cut(self, near: End, far: End, event: Callable[[], None]) -> None:
+        if self.cuts and (pair := self._pair(near, far)) in self.cuts:
+            self.held.append((pair, event))
+        else:
+            event()
 
     @staticmethod
     def _pair(near: End, far: End) -> frozenset[str]:
-        return frozenset(end.host.address if end.host else "client" for end in (near, far))
+        return frozenset(
+            (near.host.address if near.host else "client", far.host.address if far.host else "client")
+        )
 
     def _send(self, near: End, data: bytes) -> None:
-        far = near.other
-        if near.host is not None and self._is_dying(near.host):
-            return
+        if near.host is None or not self._is_dying(near.host):
+            self._across(near, near.other, partial(self._arrive, near.other, data))
 
-        def arrive() -> None:
-            self.deliveries += 1
-            if far.host is None:
-                far.inbox += data
-                if far.on_arrival is not None:
-                    far.on_arrival()
-            elif far.is_alive():
-                self._on(far, lambda node, link: node.received(link, data, self.now_ms))
-
-        self._across(near, far, arrive)
+    def _arrive(self, far: End, data: bytes) -> None:
+        self.deliveries += 1
+        if far.host is None:
+            far.inbox += data
+            if far.on_arrival is not None:
+                far.on_arrival()
+        elif far.is_alive():
+            self._on(far, lambda node, link: node.received(link, data, self.now_ms))
 
     @staticmethod
     def _is_dying(host: Host) -> bool:
@@ -454,7 +460,7 @@ class World:
         host, link = end.host, end.link
         self._end_stream(end)
         if host is not None and link is not None and end in host.ends:
-            host.ends.remove(end)
+            del host.ends[end]
         if host is not None and link is not None and host.node is not None and end.is_alive():
             host.node.closed(link, self.now_ms)
 
@@ -474,7 +480,7 @@ class World:
             def tell(node: Node, link: Link) -> None:
                 far.is_closed = True
                 if far.host is not None and far in far.host.ends:
-                    far.host.ends.remove(far)
+                    del far.host.ends[far]
                 node.closed(link, self.now_ms)
 
             self._on(far, tell)
@@ -513,7 +519,7 @@ class World:
         link.peer = f"{target.address}:{CLIENT_PORT if kind == LISTEN_CLIENT else BUS_PORT}"
         link.local = f"{host.address}:{port}"
         link.handle = near
-        host.ends.append(near)
+        host.ends[near] = None
         self._on(near, lambda node, dialled: node.opened(dialled, self.now_ms))
 
     def _accept(self, target: Host, far: End, kind: int, peer: str) -> None:
@@ -523,7 +529,7 @@ class World:
             local = f"{target.address}:{CLIENT_PORT if kind == LISTEN_CLIENT else BUS_PORT}"
             far.link = target.node.accepted(kind, peer, local, self.now_ms)
             far.link.handle = far
-            target.ends.append(far)
+            target.ends[far] = None
             self._turn(target)
 
         if target.is_frozen:

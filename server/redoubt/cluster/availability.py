@@ -39,19 +39,13 @@ class Availability:
         self.bus = bus
         self.watch = watch
         self.is_ok = False
-        # As of these versions of the map: how many voters seem well, and whether every slot that needs it has
-        # an owner.
-        self._seen = (-1, -1, False)
-        self._reachable = 0
-        self._is_covered = False
         self._started_ms = now_ms
         self._minority_ms = 0  # when we last saw ourselves in the minority
 
     def update(self, now_ms: int) -> None:
         """Compute the state anew."""
-        self._look()
-        is_ok = self._is_covered
-        if self._reachable < self.topology.quorum():
+        is_ok = not self.state.config.cluster_require_full_coverage or self.topology.serves_all_slots()
+        if self.topology.voters_in_reach() < self.topology.quorum():
             is_ok = False
             self._minority_ms = now_ms
             self.watch.check_reach(now_ms)
@@ -61,24 +55,6 @@ class Availability:
             log.warning("Cluster state changed: %s", "ok" if is_ok else "fail")
         self.is_ok = is_ok
         self.bus.state_is_ok = is_ok
-
-    def _look(self) -> None:
-        """Look at all nodes, if anything about them has changed: this is asked after every message."""
-        topology = self.topology
-        is_strict = self.state.config.cluster_require_full_coverage
-        seen = (topology.version, topology.health_version, is_strict)
-        if seen == self._seen:
-            return
-        self._seen = seen
-        self._reachable = len([voter for voter in topology.voters() if not voter.is_suspected])
-        self._is_covered = not is_strict or self._covers_all()
-
-    def _covers_all(self) -> bool:
-        covered = 0
-        for node in self.topology.nodes.values():
-            if not node.is_failed:
-                covered |= node.slots
-        return covered == ALL_SLOTS
 
     def _must_wait(self, now_ms: int) -> bool:
         """Say whether a master that could serve must first let others tell it that it was replaced."""

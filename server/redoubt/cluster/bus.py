@@ -47,7 +47,8 @@ class BusLink(Link):
         self.reader = PacketReader()
         self.pings_sent_ms: list[int] = []
         self.pongs_received = 0
-        self.sent_bytes_now = 0
+        # Said on this very stream: the next process at the same address may be of another version.
+        self.reads_light = False
         # Packets that arrived while a script ran.
         self.postponed: list[bytes] = []
         self.postponed_bytes = 0
@@ -92,7 +93,12 @@ class Bus(LinkOwner):
         self.state = state
         self.topology = topology
         self.handler = handler
-        self.inbound: list[BusLink] = []
+        # The accepted streams, and those of them on which no known node has spoken.
+        self.inbound: dict[BusLink, None] = {}
+        self._strangers: dict[BusLink, None] = {}
+        # The slots of the last light header, and how it had them.
+        self._light_mask = 0
+        self._light_ranges: bytes | None = b""
         # Streams to client ports whose bytes, too, must not leave before nodes.conf is durable.
         self.bound_links: list[Link] = []
         self.sent = [0] * messages.KINDS
@@ -137,15 +143,16 @@ class Bus(LinkOwner):
         link = BusLink(self, None, True, now_ms)
         link.peer = peer
         link.local = local
-        self.inbound.append(link)
-        if sum(1 for other in self.inbound if other.node is None) > STRANGERS_MAX:
+        self.inbound[link] = None
+        self._strangers[link] = None
+        if len(self._strangers) > STRANGERS_MAX:
             self.state.close(link)
         return link
 
     def expire_strangers(self, now_ms: int) -> None:
         """Close accepted streams on which no known node has spoken for long."""
-        for link in self.inbound:
-            if link.node is None and now_ms - link.created_ms > STRANGER_IDLE_MS_MAX:
+        for link in self._strangers:
+            if now_ms - link.created_ms > STRANGER_IDLE_MS_MAX:
                 self.state.close(link)
 
     def stream_count(self) -> int:
@@ -174,6 +181,7 @@ class Bus(LinkOwner):
             link.node.inbound = None
         link.node = node
         node.inbound = link
+        self._strangers.pop(link, None)
         node.is_invited = False
         link.reader.may_publish = True
 
@@ -214,6 +222,7 @@ class Bus(LinkOwner):
                 if message is None:
                     continue
                 self.received_count[message.kind] += 1
+                link.reads_light = message.is_light
                 self.handler.packet(link, message, now_ms)
                 if link.is_closed:
                     break
@@ -246,8 +255,8 @@ class Bus(LinkOwner):
         link.is_closed = True
         link.is_connected = False
         if link.is_inbound:
-            if link in self.inbound:
-                self.inbound.remove(link)
+            self.inbound.pop(link, None)
+            self._strangers.pop(link, None)
             if link.node is not None and link.node.inbound is link:
                 link.node.inbound = None
             return
@@ -273,7 +282,9 @@ class Bus(LinkOwner):
         message.current_epoch = topology.current_epoch
         # An epoch without its slots would keep others from believing an UPDATE about them.
         message.config_epoch = 0 if self.hides_slots else head.config_epoch
-        message.slots = 0 if self.hides_slots else head.slots & ~topology.granted()
+        message.slots = 0 if self.hides_slots else head.slots
+        if topology.grants:
+            message.slots &= ~topology.granted()
         if myself.is_replica and myself.master is not None:
             message.master_id = myself.master.node_id
         message.offset = self.state.replication.offset
@@ -282,12 +293,13 @@ class Bus(LinkOwner):
         if myself.is_master and self.is_paused_for_handover:
             message.mflags |= messages.MASTER_PAUSED
         message.is_redoubt = True
-        message.mark_flags = self.mark_flags
+        message.mark_flags = self.mark_flags | messages.MARK_LIGHT
         if self.state.replication.is_synced:
             message.mark_flags |= messages.MARK_SYNCED
         message.data_epoch = self.state.replication.data_epoch
         message.sentinel_port = config.sentinel_port
         message.voters_version = topology.voters_version
+        message.known_nodes = len(topology.nodes)
         return message
 
     def send(self, link: BusLink, message: Message, now_ms: int) -> None:
@@ -299,7 +311,14 @@ class Bus(LinkOwner):
                 return
             link.pings_sent_ms.append(now_ms)
         self.sent[message.kind] += 1
-        self._push(link, messages.encode(message, link.is_encrypted))
+        ranges = self._ranges(message.slots) if link.reads_light else None
+        self._push(link, messages.encode(message, link.is_encrypted, ranges))
+
+    def _ranges(self, mask: int) -> bytes | None:
+        if mask != self._light_mask:
+            self._light_mask = mask
+            self._light_ranges = messages.light_slots(mask)
+        return self._light_ranges
 
     def send_to(self, node: ClusterNode, message: Message, now_ms: int) -> None:
         """Send on the stream that we dialled to a node."""
@@ -308,13 +327,16 @@ class Bus(LinkOwner):
             self.send(link, message, now_ms)
 
     def broadcast(self, message: Message, now_ms: int) -> None:
-        """Send one message, encoded once, to every known node."""
-        packet = messages.encode(message, dials_tls(self.state.config))
-        for node in self.topology.nodes.values():
+        """Send one message to every known node; it is encoded once for each kind of header."""
+        packets: dict[bool, bytes] = {}
+        for node in self.topology.circle():
             link = self._way_to(node, message.kind)
             if node.is_known and link is not None and link.is_connected and not link.is_closed:
+                if link.reads_light not in packets:
+                    ranges = self._ranges(message.slots) if link.reads_light else None
+                    packets[link.reads_light] = messages.encode(message, dials_tls(self.state.config), ranges)
                 self.sent[message.kind] += 1
-                self._push(link, packet)
+                self._push(link, packets[link.reads_light])
 
     def _way_to(self, node: ClusterNode, kind: int) -> BusLink | None:
         """Choose the stream to a node: ours, or for a vote's request the one that it dialled.

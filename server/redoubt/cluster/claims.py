@@ -88,8 +88,8 @@ class SlotClaims:
         """Find an owner of claimed slots whose epoch is higher; None: the claim is up to date."""
         if claimed == claimant.slots:
             return None  # no slot has two owners in our map
-        for node in self.topology.masters():
-            if node.config_epoch > epoch and node.slots & claimed and node is not claimant:
+        for node in self.topology.owners_of(claimed):
+            if node.config_epoch > epoch and node is not claimant:
                 return node
         return None
 
@@ -159,11 +159,11 @@ class SlotClaims:
 
     def _winnable(self, claimant: ClusterNode, epoch: int, claimed: int) -> int:
         """Select from the claimed slots those that the claim wins. Slots being imported stay with us."""
-        won = claimed & ~claimant.slots
+        won = claimed & ~claimant.slots if claimant.slots else claimed
         for slot in self.topology.importing:
             won &= ~(1 << slot)
-        for node in self.topology.nodes.values():
-            if node is not claimant and node.slots and node.config_epoch >= epoch:
+        for node in self.topology.owners_of(won):
+            if node.config_epoch >= epoch:
                 won &= ~node.slots
         return won
 

@@ -20,8 +20,7 @@ from redoubt.cluster.bus import Bus
 from redoubt.interfaces import Exit, FileJob, SaveFile
 from redoubt.state import ServerState
 
-# So many nodes are written down as often as there is news, and more have this pause for each of them.
-FEW_NODES: Final = 100
+# In a large cluster news wait so long for each node.
 PAUSE_MS_EACH: Final = 1
 log = logging.getLogger("redoubt")
 
@@ -69,8 +68,9 @@ class ConfigFile(FileJob):
         self._is_urgent = False
 
     def _has_paused(self) -> bool:
-        nodes = len(self._bus.topology.nodes)
-        return nodes <= FEW_NODES or self._state.now_ms - self._written_ms >= nodes * PAUSE_MS_EACH
+        topology = self._bus.topology
+        pause_ms = len(topology.nodes) * PAUSE_MS_EACH
+        return not topology.is_large or self._state.now_ms - self._written_ms >= pause_ms
 
     def done(self, error: str, now_ms: int) -> None:
         self.error = error

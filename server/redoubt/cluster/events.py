@@ -17,7 +17,7 @@ from redoubt.cluster import messages
 from redoubt.cluster import topology as flag
 from redoubt.cluster.bus import BusHandler, BusLink
 from redoubt.cluster.failures import FailureListener
-from redoubt.cluster.messages import Message
+from redoubt.cluster.messages import GossipEntry, Message
 from redoubt.cluster.topology import ClusterNode
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ class ClusterEvents(BusHandler):
         self.cluster.voter.heard_refusal(node, now_ms)
 
     def pinged_while_busy(self, link: BusLink, now_ms: int) -> None:
-        self.cluster.gossip.pong(link, link.node, now_ms)
+        self.cluster.gossip.pong(link, link.node, None, now_ms)
 
     def settle(self, now_ms: int) -> None:
         self.cluster.settle(now_ms)
@@ -76,6 +76,7 @@ class ClusterEvents(BusHandler):
         topology = cluster.topology
         sender.heard_ms = now_ms
         sender.is_redoubt = message.is_redoubt
+        sender.is_light = message.is_light
         sender.is_terminating = bool(message.mark_flags & messages.MARK_TERMINATING)
         sender.is_resigning = bool(message.mark_flags & messages.MARK_RESIGNING)
         sender.is_synced = not message.is_redoubt or bool(message.mark_flags & messages.MARK_SYNCED)
@@ -108,7 +109,7 @@ class ClusterEvents(BusHandler):
             is_stale = cluster.claims.overtaker(message.slots, message.config_epoch, sender) is not None
             is_stale = is_stale or cluster.voter.is_being_replaced(sender, message.config_epoch, now_ms)
             mark_flags = messages.MARK_STALE_CLAIM if is_stale else 0
-        cluster.gossip.pong(link, sender, now_ms, mark_flags)
+        cluster.gossip.pong(link, sender, message, now_ms, mark_flags)
         if sender is None:
             if is_meet and message.sender != cluster.topology.myself.node_id:
                 cluster.membership.invited(link, message, now_ms)
@@ -122,6 +123,8 @@ class ClusterEvents(BusHandler):
         cluster = self.cluster
         if link.is_inbound:
             if sender is not None:
+                if sender.ping_sent_ms:
+                    sender.recheck_ms = now_ms  # the pong that is under way may be older than this
                 self._take(sender, message, now_ms)
             return
         sent_ms = link.pings_sent_ms.pop(0) if link.pings_sent_ms else 0
@@ -133,6 +136,8 @@ class ClusterEvents(BusHandler):
             self._note(node, message, now_ms)
         node.pong_received_ms = now_ms
         node.ping_sent_ms = 0
+        if sent_ms > node.recheck_ms:
+            node.recheck_ms = 0
         if not message.mark_flags & messages.MARK_STALE_CLAIM:
             node.answered_ms = max(node.answered_ms, sent_ms)
         if cluster.topology.myself.master is node:
@@ -151,13 +156,10 @@ class ClusterEvents(BusHandler):
         if cluster.claims.apply_role(sender, message, now_ms):
             cluster.claims.apply_slots(sender, message, now_ms)
             cluster.claims.resolve_collision(sender, message)
-        known = len(cluster.topology.nodes)
+        if not _is_as_it_says(sender, message):
+            sender.recheck_ms = now_ms
         for entry in message.gossip:
-            cluster.failures.report(sender, entry, now_ms)
-            cluster.membership.learn(entry, now_ms)
-        if len(cluster.topology.nodes) > known:
-            # A replica that has not heard its new master knows none of its slots and could not succeed it.
-            cluster.gossip.dial_all(now_ms)
+            self._take_entry(sender, entry, now_ms)
         cluster.membership.told_forgotten(message.forgotten, now_ms)
         hostname = message.hostname or ""
         human_name = message.human_name or ""
@@ -169,6 +171,19 @@ class ClusterEvents(BusHandler):
             sender.shard_id = message.shard_id
             cluster.file.note()
             self._share_shard(sender)
+
+    def _take_entry(self, sender: ClusterNode, entry: GossipEntry, now_ms: int) -> None:
+        """Take what a known node says about a third one."""
+        cluster = self.cluster
+        node = cluster.topology.find(entry.node_id)
+        if node is None:
+            node = cluster.membership.adopt(entry, now_ms)
+            if node is not None:
+                # A replica that has not heard its new master knows none of its slots and could not succeed it.
+                cluster.gossip.dial(node, now_ms)
+        elif node is not cluster.topology.myself:
+            cluster.failures.report(sender, node, entry, now_ms)
+            cluster.membership.refresh(node, entry, now_ms)
 
     def _share_shard(self, sender: ClusterNode) -> None:
         """A replica's shard is its master's, also where the replica cannot say so."""
@@ -198,6 +213,13 @@ class ClusterEvents(BusHandler):
             cluster.state.pubsub.publish(message.channel, message.payload)
         elif kind == messages.PUBLISH_SHARD:
             cluster.state.pubsub.publish_to_shard(message.channel, message.payload)
+
+
+def _is_as_it_says(sender: ClusterNode, message: Message) -> bool:
+    """Say whether our map has a node as its header has it."""
+    if message.master_id:
+        return sender.master is not None and sender.master.node_id == message.master_id
+    return sender.slots == message.slots
 
 
 class VerdictListener(FailureListener):

@@ -24,7 +24,8 @@ from redoubt.cluster import topology as flag
 from redoubt.cluster.bus import Bus
 from redoubt.cluster.config_file import ConfigFile
 from redoubt.cluster.gossip import Gossip
-from redoubt.cluster.messages import GossipEntry
+from redoubt.cluster.messages import GossipEntry, Message
+from redoubt.cluster.rumours import MISSED
 from redoubt.cluster.topology import ClusterNode, Topology
 from redoubt.state import ServerState
 
@@ -89,22 +90,29 @@ class FailureDetector:
         self._judge(node, now_ms)
 
     def _tell_voters(self, about: ClusterNode, now_ms: int) -> None:
-        """Ping those who need the report: every voter, and the replicas that could take over."""
-        for node in self.topology.sorted_nodes():
+        """Ping those who need the report: the voters, and the replicas that could take over.
+
+        In a large cluster the collectors stand for all voters of our kind.
+        """
+        topology = self.topology
+        self.gossip.tell_collectors(now_ms)
+        for node in topology.sorted_nodes():
             if node.link is None or node.is_suspected or not node.is_known:
                 continue
-            if self.topology.is_voter(node) or node.master is about:
-                self.gossip.ping(node, now_ms)
+            is_represented = topology.is_large and node.is_light
+            if node.master is about or (topology.is_voter(node) and not is_represented):
+                self.gossip.ping(node, now_ms, is_full=True)
 
     def watch_silence(self, now_ms: int) -> None:
         """Suspect whoever owes an answer for longer than the node timeout."""
         timeout_ms = self.state.config.cluster_node_timeout
-        for node in list(self.topology.nodes.values()):
+        for node in self.gossip.patrol.watched:
             if node.flags & (flag.MYSELF | flag.NOADDR | flag.HANDSHAKE) or not node.ping_sent_ms:
                 continue
             silence_ms = min(now_ms - node.ping_sent_ms, now_ms - node.heard_ms)
             if silence_ms > timeout_ms:
                 self.suspect(node, now_ms)
+        self.gossip.tell_collectors(now_ms)
 
     def answered(self, node: ClusterNode, now_ms: int) -> None:
         """A node has answered our ping: it is not suspected any more, and perhaps not failed."""
@@ -125,16 +133,30 @@ class FailureDetector:
 
     # What others say.
 
-    def report(self, reporter: ClusterNode, entry: GossipEntry, now_ms: int) -> None:
+    def report(self, reporter: ClusterNode, node: ClusterNode, entry: GossipEntry, now_ms: int) -> None:
         """Take one gossip entry about a known node: a report, or its withdrawal, if the reporter counts."""
-        node = self.topology.find(entry.node_id)
-        if node is None or node is self.topology.myself or not self.topology.is_voter(reporter):
+        if entry.flags & MISSED and self.topology.is_large:
+            self.gossip.heard_missed(node, now_ms)
+            if entry.flags & flag.PFAIL and node.is_failed:
+                self._repeat_verdict(reporter, node, now_ms)
+        if not self.topology.is_voter(reporter):
             return
         if entry.flags & (flag.PFAIL | flag.FAILED):
             node.reports[reporter.node_id] = now_ms
             self._judge(node, now_ms)
-        else:
+        elif node.reports:
             node.reports.pop(reporter.node_id, None)
+
+    def _repeat_verdict(self, receiver: ClusterNode, node: ClusterNode, now_ms: int) -> None:
+        """Tell a node that has missed a FAIL message: it speaks to too few voters to count a majority."""
+        patrol = self.gossip.patrol
+        if now_ms - node.fail_ms > patrol.patience_ms() and patrol.is_overdue(node, now_ms):
+            self.bus.send_to(receiver, self._verdict(node), now_ms)
+
+    def _verdict(self, node: ClusterNode) -> Message:
+        message = self.bus.header(messages.FAIL)
+        message.about = node.node_id
+        return message
 
     def report_count(self, node: ClusterNode, now_ms: int) -> int:
         """Count the valid reports of other voters about a node."""
@@ -147,16 +169,12 @@ class FailureDetector:
         """Fail a node that we and a majority of the voters suspect, and tell everybody."""
         if not node.flags & flag.PFAIL or node.is_failed:
             return
-        suspecting = self.report_count(node, now_ms)
-        if self.topology.is_voter(self.topology.myself):
-            suspecting += 1
-        if suspecting < self.topology.quorum():
+        needed = self.topology.quorum() - int(self.topology.is_voter(self.topology.myself))
+        if len(node.reports) < needed or self.report_count(node, now_ms) < needed:
             return
         log.warning("Marking node %s as failing (quorum reached).", node.node_id)
         self.fail(node, now_ms)
-        message = self.bus.header(messages.FAIL)
-        message.about = node.node_id
-        self.bus.broadcast(message, now_ms)
+        self.bus.broadcast(self._verdict(node), now_ms)
 
     def told_failed(self, teller: ClusterNode, node_id: str, now_ms: int) -> None:
         """Believe a FAIL message."""

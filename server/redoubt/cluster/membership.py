@@ -20,6 +20,7 @@ from redoubt.cluster.bus import Bus, BusLink
 from redoubt.cluster.config_file import ConfigFile
 from redoubt.cluster.failures import FailureDetector
 from redoubt.cluster.messages import GossipEntry, Message
+from redoubt.cluster.rumours import MISSED
 from redoubt.cluster.topology import ClusterNode, Topology, new_id
 from redoubt.state import ServerState
 
@@ -44,6 +45,7 @@ class Membership:
         self.bus = bus
         self.file = file
         self.failures = failures
+        self._handshakes = [node for node in topology.nodes.values() if not node.is_known]
 
     # Meeting.
 
@@ -52,8 +54,8 @@ class Membership:
 
         ports: for plain clients and for those with TLS, as everywhere here.
         """
-        for node in self.topology.nodes.values():
-            if node.flags & flag.HANDSHAKE and node.ip == ip and node.bus_port == bus_port:
+        for node in self._handshakes:
+            if node.ip == ip and node.bus_port == bus_port:
                 return False
         if len(self.topology.nodes) >= NODES_MAX:
             return False
@@ -63,6 +65,7 @@ class Membership:
         node.port, node.tls_port = ports
         node.is_invited = is_invited
         self.topology.add(node)
+        self._handshakes.append(node)
         return True
 
     def invited(self, link: BusLink, message: Message, now_ms: int) -> None:
@@ -83,8 +86,8 @@ class Membership:
     def expire_handshakes(self, now_ms: int) -> None:
         """Give up handshakes that take too long."""
         limit_ms = max(self.state.config.cluster_node_timeout, HANDSHAKE_MS_MIN)
-        for node in list(self.topology.nodes.values()):
-            if node.flags & flag.HANDSHAKE and now_ms - node.created_ms > limit_ms:
+        for node in list(self._handshakes):
+            if now_ms - node.created_ms > limit_ms:
                 self.remove(node)
 
     def identify(self, link: BusLink, message: Message, now_ms: int) -> ClusterNode | None:
@@ -109,6 +112,7 @@ class Membership:
                 self.move(known, node.ip, (message.port, message.tls_port), message.bus_port)
             self.remove(node)
             return None
+        self._handshakes.remove(node)
         self.topology.rename(node, message.sender, now_ms)
         node.flags &= ~(flag.HANDSHAKE | flag.MEETING)
         node.flags |= message.flags & _ADOPTED_FLAGS
@@ -152,30 +156,22 @@ class Membership:
 
     # Gossip.
 
-    def learn(self, entry: GossipEntry, now_ms: int) -> None:
-        """Take what a known node says about a third one."""
-        if entry.flags & flag.NOADDR or not entry.ip or not (entry.port or entry.tls_port):
-            return
-        node = self.topology.find(entry.node_id)
-        if node is None:
-            self._adopt(entry, now_ms)
-        elif node is not self.topology.myself:
-            self._refresh(node, entry, now_ms)
-
-    def _adopt(self, entry: GossipEntry, now_ms: int) -> None:
+    def adopt(self, entry: GossipEntry, now_ms: int) -> ClusterNode | None:
+        """Add a node that a known one speaks about, and return it; None if it is not wanted."""
         if self.topology.is_forgotten(entry.node_id, now_ms) or len(self.topology.nodes) >= NODES_MAX:
-            return
-        if not entry.flags & (flag.MASTER | flag.REPLICA):
-            return
+            return None
+        if not entry.flags & (flag.MASTER | flag.REPLICA) or not _has_address(entry):
+            return None
         node = ClusterNode(entry.node_id, entry.flags & _ADOPTED_FLAGS, now_ms)
         node.ip, node.bus_port = entry.ip, entry.bus_port
         node.port, node.tls_port = entry.port, entry.tls_port
         self.topology.add(node)
         self.file.note()
+        return node
 
-    def _refresh(self, node: ClusterNode, entry: GossipEntry, now_ms: int) -> None:
+    def refresh(self, node: ClusterNode, entry: GossipEntry, now_ms: int) -> None:
         """Believe a fresher pong that somebody else got, and the address of a node that only we miss."""
-        is_well = not entry.flags & (flag.PFAIL | flag.FAILED)
+        is_well = not entry.flags & MISSED and _has_address(entry)
         is_undisputed = is_well and not node.is_suspected and not node.ping_sent_ms and not node.reports
         if is_undisputed and node.pong_received_ms < entry.pong_received_ms <= now_ms + CLOCK_SKEW_MS_MAX:
             node.pong_received_ms = entry.pong_received_ms
@@ -207,9 +203,15 @@ class Membership:
 
     def remove(self, node: ClusterNode) -> None:
         """Drop a node with its streams."""
+        if node in self._handshakes:
+            self._handshakes.remove(node)
         self.bus.drop_both(node)
         self.topology.remove(node)
         self.file.mark()
+
+
+def _has_address(entry: GossipEntry) -> bool:
+    return not entry.flags & flag.NOADDR and entry.ip != "" and (entry.port != 0 or entry.tls_port != 0)
 
 
 def bus_port_of(message: Message) -> int:

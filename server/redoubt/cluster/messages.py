@@ -6,8 +6,12 @@ then typed extensions. All numbers are big-endian.
 
 Redoubt nodes recognise one another by 30 bytes of the header that Redis reserves, writes as zero and never
 reads: `RDBT`, a version, flags, the port of Sentinel's protocol, the config epoch under which the sender's
-data were written, and the number of its list of voters. Real Redis sees nothing of it, not even in its log
-(an unknown ping extension it would log with every packet).
+data were written, the number of its list of voters, and how many nodes it knows. Real Redis sees nothing of
+it, not even in its log (an unknown ping extension it would log with every packet).
+
+Nine tenths of a header are a bitmap of slots. A node that has said MARK_LIGHT on a stream gets light headers
+there, of 272 bytes: another signature, and in the bitmap's place up to 16 ranges, each its first slot and its
+length.
 
 Nothing that arrives is believed: `decode` checks every length against the packet before it reads, ids,
 addresses and names for their alphabet, and raises `BadPacket` otherwise; framing is `packets.py`. The bus
@@ -22,7 +26,7 @@ from functools import lru_cache
 from struct import Struct
 from typing import Final
 
-from redoubt.cluster.slots import bitmap_to_mask, mask_to_bitmap
+from redoubt.cluster.slots import SLOTS, bitmap_to_mask, mask_of_ranges, mask_to_bitmap, ranges_of
 
 NODE_ID_LENGTH: Final = 40
 NO_NODE_ID: Final = bytes(NODE_ID_LENGTH)
@@ -70,9 +74,17 @@ MARK_STALE_CLAIM: Final = 2  # your slots have an owner at a higher epoch, or ar
 MARK_SYNCED: Final = 4  # the copy is complete
 MARK_SUCCEED: Final = 8  # from a paused master to one replica: take over from me
 MARK_RESIGNING: Final = 16  # hands over and is removed soon after: to be named to no client
+MARK_LIGHT: Final = 32  # reads light headers, and takes part in the patrol of a large cluster
+
+# Among the flags of a gossip entry, for nodes with MARK_LIGHT only: its pong is overdue.
+ENTRY_OVERDUE: Final = 0x8000
 
 HEADER: Final = Struct(">4sIHHHHQQQ40s2048s40s46sH30sHHHB3s")
 HEADER_BYTES: Final = 2256
+LIGHT_HEADER: Final = Struct(">4sIHHHHQQQ40s64s40s46sH30sHHHB3s")
+LIGHT_HEADER_BYTES: Final = 272
+LIGHT_RANGE: Final = Struct(">HH")
+LIGHT_RANGES_MAX: Final = 16
 GOSSIP: Final = Struct(">40sII46sHHHHH")
 GOSSIP_BYTES: Final = 104
 EXTENSION: Final = Struct(">IHH")
@@ -80,10 +92,11 @@ EXTENSION_BYTES: Final = 8
 UPDATE_BODY: Final = Struct(">Q40s2048s")
 PUBLISH_BODY: Final = Struct(">II")
 FORGOTTEN_BODY: Final = Struct(">40sQ")
-MARK: Final = Struct(">4sBBHQI10x")
+MARK: Final = Struct(">4sBBHQIH8x")
 MARK_MAGIC: Final = b"RDBT"
 MARK_VERSION: Final = 1
 SIGNATURE: Final = b"RCmb"
+LIGHT_SIGNATURE: Final = b"RDlt"
 PROTOCOL_VERSION: Final = 1
 
 _HEX: Final = frozenset(b"0123456789abcdef")
@@ -91,6 +104,8 @@ _ADDRESS: Final = frozenset(b"0123456789abcdefABCDEF.:")
 _NAME: Final = frozenset(b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-.")
 # Ids and addresses that have been read once: the same few come with every packet.
 FIELDS_KEPT: Final = 8192
+# The same for sets of slots, of 2 KiB each.
+MASKS_KEPT: Final = 1024
 # Redis: NET_HOST_STR_LEN.
 NAME_LENGTH_MAX: Final = 255
 
@@ -151,6 +166,7 @@ class Message:
         self.data_epoch = 0
         self.sentinel_port = 0
         self.voters_version = 0
+        self.known_nodes = 0
         # PING, PONG, MEET.
         self.gossip: list[GossipEntry] = []
         self.hostname: str | None = None
@@ -165,19 +181,40 @@ class Message:
         self.channel = b""
         self.payload = b""
 
+    @property
+    def is_light(self) -> bool:
+        return self.mark_flags & MARK_LIGHT != 0
 
-def encode(message: Message, is_encrypted: bool = False) -> bytes:
-    """Write a packet; is_encrypted: for a stream under TLS, on which the TLS port comes first."""
+
+def light_slots(mask: int) -> bytes | None:
+    """Write slots as a light header has them; None if they are too scattered for one."""
+    if (mask & ~(mask << 1)).bit_count() > LIGHT_RANGES_MAX:
+        return None
+    return b"".join([LIGHT_RANGE.pack(first, last - first + 1) for first, last in ranges_of(mask)])
+
+
+def encode(message: Message, is_encrypted: bool = False, ranges: bytes | None = None) -> bytes:
+    """Write a packet; with `light_slots` of its slots as ranges, one with a light header.
+
+    is_encrypted: for a stream under TLS, on which the TLS port comes first.
+    """
     extensions, extension_count = _encode_extensions(message)
     body = _encode_body(message, is_encrypted) + extensions
     port, other_port = in_order(message.port, message.tls_port, is_encrypted)
-    mark = bytes(30)
+    mark = b""
     if message.is_redoubt:
-        ours = (message.mark_flags, message.sentinel_port, message.data_epoch, message.voters_version)
-        mark = MARK.pack(MARK_MAGIC, MARK_VERSION, *ours)
-    header = HEADER.pack(
-        SIGNATURE,
-        HEADER_BYTES + len(body),
+        mark = MARK.pack(
+            MARK_MAGIC,
+            MARK_VERSION,
+            message.mark_flags,
+            message.sentinel_port,
+            message.data_epoch,
+            message.voters_version,
+            message.known_nodes,
+        )
+    header = (HEADER if ranges is None else LIGHT_HEADER).pack(
+        SIGNATURE if ranges is None else LIGHT_SIGNATURE,
+        (HEADER_BYTES if ranges is None else LIGHT_HEADER_BYTES) + len(body),
         PROTOCOL_VERSION,
         port,
         message.kind,
@@ -186,7 +223,7 @@ def encode(message: Message, is_encrypted: bool = False) -> bytes:
         message.config_epoch,
         max(message.offset, 0),
         message.sender.encode(),
-        mask_to_bitmap(message.slots),
+        mask_to_bitmap(message.slots) if ranges is None else ranges,
         message.master_id.encode(),
         message.ip.encode(),
         extension_count,
@@ -266,10 +303,12 @@ def decode(packet: bytes, is_encrypted: bool = False) -> Message | None:
     is_encrypted: it came under TLS, so that the TLS port comes first.
     Raises BadPacket when anything in it contradicts its own length or the alphabet of its field.
     """
-    if len(packet) < HEADER_BYTES:
-        raise BadPacket(f"a packet has at least {HEADER_BYTES} bytes, this one {len(packet)}")
-    fields = HEADER.unpack_from(packet)
-    if fields[0] != SIGNATURE or fields[1] != len(packet):
+    is_light = packet.startswith(LIGHT_SIGNATURE)
+    header_bytes = LIGHT_HEADER_BYTES if is_light else HEADER_BYTES
+    if len(packet) < header_bytes:
+        raise BadPacket(f"a packet has at least {header_bytes} bytes, this one {len(packet)}")
+    fields = (LIGHT_HEADER if is_light else HEADER).unpack_from(packet)
+    if not (is_light or fields[0] == SIGNATURE) or fields[1] != len(packet):
         raise BadPacket("the signature or the length is wrong")
     kind: int = fields[4]
     if fields[2] != PROTOCOL_VERSION or kind >= KINDS:
@@ -279,7 +318,7 @@ def decode(packet: bytes, is_encrypted: bool = False) -> Message | None:
     message.current_epoch = fields[6]
     message.config_epoch = fields[7]
     message.offset = fields[8] & 0x7FFFFFFFFFFFFFFF
-    message.slots = bitmap_to_mask(fields[10])
+    message.slots = _slots_of(fields[10]) if is_light else bitmap_to_mask(fields[10])
     if fields[11] != NO_NODE_ID:
         message.master_id = node_id_of(fields[11])
     message.ip = _address_of(fields[12])
@@ -287,44 +326,47 @@ def decode(packet: bytes, is_encrypted: bool = False) -> Message | None:
     message.flags = fields[17]
     message.state_is_ok = fields[18] == 0
     message.mflags = fields[19][0]
-    magic, version, mark_flags, sentinel_port, data_epoch, voters_version = MARK.unpack(fields[14])
+    magic, version, mark_flags, sentinel_port, data_epoch, voters_version, known = MARK.unpack(fields[14])
     if magic == MARK_MAGIC and version >= 1:
         message.is_redoubt = True
         message.mark_flags = mark_flags
         message.data_epoch = data_epoch
         message.sentinel_port = sentinel_port
         message.voters_version = voters_version
-    _decode_body(message, packet, fields[5], fields[13], is_encrypted)
+        message.known_nodes = known
+    _decode_body(message, packet, header_bytes, fields[5], fields[13], is_encrypted)
     return message
 
 
-def _decode_body(message: Message, packet: bytes, entries: int, extensions: int, is_encrypted: bool) -> None:
+def _decode_body(
+    message: Message, packet: bytes, body: int, entries: int, extensions: int, is_encrypted: bool
+) -> None:
     kind = message.kind
-    size = len(packet) - HEADER_BYTES
+    size = len(packet) - body
     if kind in (PING, PONG, MEET):
-        end = HEADER_BYTES + entries * GOSSIP_BYTES
+        end = body + entries * GOSSIP_BYTES
         if end > len(packet):
             raise BadPacket(f"{entries} gossip entries do not fit into {size} bytes")
-        for start in range(HEADER_BYTES, end, GOSSIP_BYTES):
+        for start in range(body, end, GOSSIP_BYTES):
             message.gossip.append(_decode_gossip(packet, start, is_encrypted))
         if not message.mflags & EXTENSIONS:
             extensions = 0
         _decode_extensions(message, packet, end, extensions)
     elif kind == FAIL:
         _expect(size, NODE_ID_LENGTH)
-        message.about = node_id_of(packet[HEADER_BYTES:])
+        message.about = node_id_of(packet[body:])
     elif kind == UPDATE:
         _expect(size, UPDATE_BODY.size)
-        epoch, name, bitmap = UPDATE_BODY.unpack_from(packet, HEADER_BYTES)
+        epoch, name, bitmap = UPDATE_BODY.unpack_from(packet, body)
         message.about = node_id_of(name)
         message.about_epoch = epoch
         message.about_slots = bitmap_to_mask(bitmap)
     elif kind in (PUBLISH, PUBLISH_SHARD):
         if size < PUBLISH_BODY.size:
             raise BadPacket(f"a publication has at least {PUBLISH_BODY.size} bytes, this one {size}")
-        channel_length, payload_length = PUBLISH_BODY.unpack_from(packet, HEADER_BYTES)
+        channel_length, payload_length = PUBLISH_BODY.unpack_from(packet, body)
         _expect(size, PUBLISH_BODY.size + channel_length + payload_length)
-        start = HEADER_BYTES + PUBLISH_BODY.size
+        start = body + PUBLISH_BODY.size
         message.channel = packet[start : start + channel_length]
         message.payload = packet[start + channel_length :]
     elif kind != MODULE:
@@ -369,6 +411,14 @@ def _decode_extensions(message: Message, packet: bytes, position: int, extension
             message.shard_id = node_id_of(data)
     if position != len(packet):
         raise BadPacket(f"{len(packet) - position} bytes follow the last part of the packet")
+
+
+@lru_cache(MASKS_KEPT)
+def _slots_of(field: bytes) -> int:
+    ranges = [(first, first + length - 1) for first, length in LIGHT_RANGE.iter_unpack(field) if length]
+    if any(last >= SLOTS for _, last in ranges):
+        raise BadPacket(f"a range of slots ends beyond slot {SLOTS - 1}")
+    return mask_of_ranges(ranges)
 
 
 @lru_cache(FIELDS_KEPT)

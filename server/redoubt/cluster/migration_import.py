@@ -258,6 +258,8 @@ class Import:
             self._verified_since_ms = now_ms
             for node in heads:
                 self.cluster.gossip.ping(node, now_ms)
+        for node in heads:
+            node.recheck_ms = self._verified_since_ms  # a successor, too, however large the cluster is
         return any(node.answered_ms >= self._verified_since_ms for node in heads)
 
     def _was_overtaken(self) -> bool:

@@ -9,11 +9,14 @@ Each bus link owns one `PacketReader`.
 
 from __future__ import annotations
 
+from struct import Struct
 from typing import Final
 
 from redoubt.cluster.messages import (
     GOSSIP_BYTES,
     HEADER_BYTES,
+    LIGHT_HEADER_BYTES,
+    LIGHT_SIGNATURE,
     MODULE,
     PUBLISH,
     PUBLISH_SHARD,
@@ -25,8 +28,8 @@ from redoubt.cluster.messages import (
 PACKET_BYTES_MAX: Final = HEADER_BYTES + 4096 * GOSSIP_BYTES + 65_536
 # A publication through the bus; clients may send larger bulks, which then stay on their own node.
 PUBLICATION_BYTES_MAX: Final = 64 << 20
-_LENGTH_FIRST: Final = 4
-_KIND_FIRST: Final = 12
+# Signature, length, type.
+_PREFIX: Final = Struct(">4sI4xH2x")
 _PREFIX_BYTES: Final = 16
 
 
@@ -41,11 +44,13 @@ class PacketReader:
     def feed(self, data: bytes) -> list[bytes]:
         """Take bytes and give the packets that are now whole; BadPacket when the stream cannot be one."""
         buffer = self._buffer
+        if not buffer and len(data) >= _PREFIX_BYTES and self._length(data[:_PREFIX_BYTES]) == len(data):
+            return [data]
         buffer += data
         packets: list[bytes] = []
         start = 0
         while len(buffer) - start >= _PREFIX_BYTES:
-            length = self._length(start)
+            length = self._length(bytes(buffer[start : start + _PREFIX_BYTES]))
             if len(buffer) - start < length:
                 break
             packets.append(bytes(buffer[start : start + length]))
@@ -54,14 +59,13 @@ class PacketReader:
             del buffer[:start]
         return packets
 
-    def _length(self, start: int) -> int:
-        buffer = self._buffer
-        if buffer[start : start + _LENGTH_FIRST] != SIGNATURE:
+    def _length(self, prefix: bytes) -> int:
+        signature, length, kind = _PREFIX.unpack(prefix)
+        if signature not in (SIGNATURE, LIGHT_SIGNATURE):
             raise BadPacket("the stream does not begin with the signature of the bus")
-        length = int.from_bytes(buffer[start + _LENGTH_FIRST : start + _LENGTH_FIRST + 4], "big")
-        kind = int.from_bytes(buffer[start + _KIND_FIRST : start + _KIND_FIRST + 2], "big")
+        length_min = HEADER_BYTES if signature == SIGNATURE else LIGHT_HEADER_BYTES
         is_large = self.may_publish and kind in (PUBLISH, PUBLISH_SHARD, MODULE)
         length_max = PUBLICATION_BYTES_MAX if is_large else PACKET_BYTES_MAX
-        if not HEADER_BYTES <= length <= length_max:
-            raise BadPacket(f"a packet of type {kind} has {HEADER_BYTES} to {length_max} bytes, not {length}")
-        return length
+        if not length_min <= length <= length_max:
+            raise BadPacket(f"a packet of type {kind} has {length_min} to {length_max} bytes, not {length}")
+        return int(length)

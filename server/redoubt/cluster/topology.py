@@ -15,7 +15,7 @@ from random import Random
 from typing import TYPE_CHECKING, Final
 
 from redoubt.cluster.slot_grants import SlotGrant, mask_of_grants
-from redoubt.cluster.slots import ALL_SLOTS, SLOTS, count, slots_of
+from redoubt.cluster.slots import ALL_SLOTS, SLOTS, count, ranges_of
 
 if TYPE_CHECKING:
     from redoubt.cluster.bus import BusLink
@@ -33,6 +33,8 @@ MIGRATE_TO: Final = 256  # may get a replica from another master
 NOFAILOVER: Final = 512
 # Flags that travel on the bus; the others are private to a node.
 WIRE_FLAGS: Final = 0xFFFF
+# Up to so many nodes, each can afford to look after all others.
+FEW_NODES: Final = 100
 
 _FLAG_NAMES: Final = [
     (MYSELF, "myself"),
@@ -50,13 +52,18 @@ class ClusterNode:
     """One node of the cluster, this one included."""
 
     def __init__(self, node_id: str, flags: int, now_ms: int) -> None:
+        # What each tick asks of every node comes first, and so lies together in memory.
+        self.flags = flags
+        self.link: BusLink | None = None  # the stream that we dialled, and ping on
+        self.master: ClusterNode | None = None
+        self.ping_sent_ms = 0  # 0: no ping is under way
+        self.recheck_ms = 0  # it is watched until it has answered a ping sent after this; 0: no need
+        self.is_light = False  # its last message had MARK_LIGHT
         self.node_id = node_id
         self.shard_id = ""
-        self.flags = flags
         self.config_epoch = 0
         self.claimed_ms = 0  # when it was first heard of as a master under this epoch
         self.slots = 0  # mask; changed by Topology only
-        self.master: ClusterNode | None = None
         self.replicas: list[ClusterNode] = []
         self.created_ms = now_ms
         self.ip = ""
@@ -65,8 +72,7 @@ class ClusterNode:
         self.bus_port = 0
         self.hostname = ""
         self.human_name = ""
-        # Failure detection. ping_sent_ms 0: no ping is under way.
-        self.ping_sent_ms = 0
+        # Failure detection.
         self.pong_received_ms = 0
         self.heard_ms = 0
         self.answered_ms = 0  # when the last ping was sent that it has answered
@@ -90,9 +96,7 @@ class ClusterNode:
         self.voters_version = -1  # of its list of voters; -1: not heard since we started
         # We have invited it, and it has not dialled us yet: it may have given up its half of the handshake.
         self.is_invited = False
-        # Streams: the one we dialled (we ping on it) and the one it dialled.
-        self.link: BusLink | None = None
-        self.inbound: BusLink | None = None
+        self.inbound: BusLink | None = None  # the stream that it dialled
 
     def client_port(self, is_encrypted: bool) -> int:
         """Return the port for clients with or without TLS; the other one if that is all there is."""
@@ -170,12 +174,20 @@ class Topology:
         self.joined_ms = myself.created_ms
         # Counts every change of slots, nodes or roles, so that who caches a view can compare.
         self.version = 0
-        # The same for the set of nodes, and for who is suspected or failed.
-        self.members_version = 0
-        self.health_version = 0
-        self._masters: list[ClusterNode] = []
-        self._voters: list[ClusterNode] = []
-        self._seen_version = -1
+        # The nodes with PFAIL, and how often one got it.
+        self.suspected: dict[ClusterNode, None] = {}
+        self.suspicions = 0
+        # Kept with each change: after every message somebody asks, and must not walk through all nodes.
+        self._owning: dict[ClusterNode, None] = {}
+        self._missed_owners: dict[ClusterNode, None] = {}
+        self._covered = 0  # mask
+        # Made when asked for, None after a change.
+        self._circle: list[ClusterNode] | None = None
+        self._masters: list[ClusterNode] | None = None
+
+    @property
+    def is_large(self) -> bool:
+        return len(self.nodes) > FEW_NODES
 
     # Nodes.
 
@@ -183,7 +195,8 @@ class Topology:
         self.nodes[node.node_id] = node
         self.joined_ms = max(self.joined_ms, node.created_ms)
         self.version += 1
-        self.members_version += 1
+        self._circle = None
+        self._index(node)
 
     def remove(self, node: ClusterNode) -> None:
         """Drop a node with its slots, its reports about others, and its place as master or replica."""
@@ -201,8 +214,9 @@ class Topology:
             node.master.replicas.remove(node)
             node.master = None
         self.nodes.pop(node.node_id, None)
+        self.suspected.pop(node, None)
         self.version += 1
-        self.members_version += 1
+        self._circle = None
 
     def rename(self, node: ClusterNode, node_id: str, now_ms: int) -> None:
         """Give a node its real id after the handshake."""
@@ -219,22 +233,23 @@ class Topology:
         """List all nodes by id: an order that does not depend on who met whom first."""
         return [self.nodes[node_id] for node_id in sorted(self.nodes)]
 
+    def circle(self) -> list[ClusterNode]:
+        """List all nodes in some order; the list is kept until the map changes and must not be changed."""
+        if self._circle is None:
+            self._circle = list(self.nodes.values())
+        return self._circle
+
     def masters(self) -> list[ClusterNode]:
-        """List the masters with slots; the list is kept until the map changes and must not be changed."""
-        self._look()
+        """List the masters with slots, in the same way."""
+        if self._masters is None:
+            self._masters = list(self._owning)
         return self._masters
 
     def voters(self) -> list[ClusterNode]:
         """List the known nodes that count in majorities, in the same way."""
-        self._look()
-        return self._voters
-
-    def _look(self) -> None:
-        if self._seen_version != self.version:
-            self._seen_version = self.version
-            self._masters = [node for node in self.nodes.values() if node.owns_slots]
-            named = [self.nodes[node_id] for node_id in self.voter_ids if node_id in self.nodes]
-            self._voters = named if self.voter_ids else self._masters
+        if self.voter_ids:
+            return [self.nodes[node_id] for node_id in self.voter_ids if node_id in self.nodes]
+        return self.masters()
 
     def is_voter(self, node: ClusterNode) -> bool:
         """Say whether a node counts in majorities."""
@@ -242,7 +257,13 @@ class Topology:
 
     def quorum(self) -> int:
         """Count the voters that make a majority, of those too that we do not know."""
-        return len(self.voter_ids or self.voters()) // 2 + 1
+        return (len(self.voter_ids) or len(self._owning)) // 2 + 1
+
+    def voters_in_reach(self) -> int:
+        """Count the voters that are neither suspected nor failed."""
+        if self.voter_ids:
+            return len([voter for voter in self.voters() if not voter.is_suspected])
+        return len(self._owning) - len(self._missed_owners)
 
     def appoint(self, voter_ids: list[str], version: int) -> None:
         """Have these nodes vote from now on, or, if there are none, the masters with slots."""
@@ -257,7 +278,17 @@ class Topology:
     def set_health(self, node: ClusterNode, flags: int) -> None:
         """Note what we believe of a node: suspected (PFAIL), failed (FAILED), or well (0)."""
         node.flags = (node.flags & ~(PFAIL | FAILED)) | flags
-        self.health_version += 1
+        if flags & PFAIL:
+            self.suspicions += 1
+        self._index(node)
+
+    def _index(self, node: ClusterNode) -> None:
+        """Enter a node whose slots, role or health have changed where it belongs now."""
+        if node.owns_slots != (node in self._owning):
+            _enter(self._owning, node, node.owns_slots)
+            self._masters = None
+        _enter(self._missed_owners, node, node.owns_slots and node.is_suspected)
+        _enter(self.suspected, node, node.flags & PFAIL != 0)
 
     # Roles.
 
@@ -267,6 +298,7 @@ class Topology:
             return
         self._detach(node)
         node.flags = (node.flags & ~REPLICA) | MASTER
+        self._index(node)
         self.version += 1
 
     def set_replica(self, node: ClusterNode, master: ClusterNode | None) -> None:
@@ -310,26 +342,35 @@ class Topology:
 
     def set_owner(self, slot: int, node: ClusterNode | None) -> None:
         """Give a slot to a node, taking it from its owner."""
-        owner = self.owners[slot]
-        if owner is node:
-            return
-        if owner is not None:
-            owner.slots &= ~(1 << slot)
-        self.owners[slot] = node
-        if node is not None:
-            node.slots |= 1 << slot
-        self.version += 1
+        if self.owners[slot] is not node:
+            self.set_owners(1 << slot, node)
 
     def set_owners(self, mask: int, node: ClusterNode | None) -> None:
         """Give a set of slots to a node, each taken from its owner."""
-        for slot in slots_of(mask):
-            self.owners[slot] = node
-        for other in self.nodes.values():
-            if other is not node and other.slots & mask:
+        for other in self.owners_of(mask):
+            if other is not node:
                 other.slots &= ~mask
-        if node is not None:
-            node.slots |= mask
+                self._index(other)
+        for first, last in ranges_of(mask):
+            self.owners[first : last + 1] = [node] * (last - first + 1)
+        if node is None:
+            self._covered &= ~mask
+        else:
+            self._covered |= mask
+            node.slots = node.slots | mask if node.slots else mask
+            self._index(node)
         self.version += 1
+
+    def owners_of(self, mask: int) -> list[ClusterNode]:
+        """List the nodes that own any of these slots."""
+        found: list[ClusterNode] = []
+        mask &= self._covered
+        while mask:
+            owner = self.owners[mask.bit_length() - 1]
+            assert owner is not None
+            found.append(owner)
+            mask &= ~owner.slots
+        return found
 
     def clear_slots(self, node: ClusterNode) -> None:
         """Leave the slots of a node without an owner."""
@@ -342,10 +383,11 @@ class Topology:
 
     def unowned(self) -> int:
         """Give the mask of the slots without an owner."""
-        covered = 0
-        for node in self.nodes.values():
-            covered |= node.slots
-        return ALL_SLOTS & ~covered
+        return ALL_SLOTS & ~self._covered
+
+    def serves_all_slots(self) -> bool:
+        """Say whether every slot has an owner that has not failed."""
+        return self._covered == ALL_SLOTS and not any(node.is_failed for node in self._missed_owners)
 
     # Forgetting.
 
@@ -361,3 +403,10 @@ class Topology:
             return True
         del self.forgotten[node_id]
         return False
+
+
+def _enter(index: dict[ClusterNode, None], node: ClusterNode, belongs: bool) -> None:
+    if belongs:
+        index[node] = None
+    elif node in index:
+        del index[node]

@@ -6,7 +6,7 @@ import pytest
 
 from redoubt.cluster import messages
 from redoubt.cluster.claims import REORDERED_MS
-from redoubt.cluster.gossip import NEWS_MS
+from redoubt.cluster.rumours import NEWS_MS
 from redoubt.resp.replies import ErrorReply, SimpleString
 from tests.redoubt.cluster.movers import dialled_target
 from tests.redoubt.cluster.peers import Peer, Stage

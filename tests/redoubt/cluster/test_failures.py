@@ -6,8 +6,8 @@ import pytest
 
 from redoubt.cluster import messages
 from redoubt.cluster import topology as flag
-from redoubt.cluster.gossip import NEWS_MS
 from redoubt.cluster.messages import GossipEntry
+from redoubt.cluster.rumours import NEWS_MS
 from redoubt.resp.replies import ErrorReply, SimpleString
 from tests.redoubt.cluster.peers import STEP_MS, Peer, Stage
 

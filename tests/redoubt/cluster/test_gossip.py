@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from redoubt.cluster import messages
-from redoubt.cluster.gossip import NEWS_MS
 from redoubt.cluster.messages import GossipEntry
+from redoubt.cluster.rumours import NEWS_MS
 from redoubt.cluster.slots import format_ranges, spread_evenly
 from tests.redoubt.cluster.peers import Peer, Stage
 

@@ -253,6 +253,6 @@ def test_a_new_member_gets_clients_when_it_knows_an_owner_of_every_slot() -> Non
     assert readiness.reasons(state, state.start_ms + 10_000) == [], (
         "by then it is no matter of getting acquainted"
     )
-    made.cluster.topology.nodes[THIRD].slots = ~MY_SLOTS & ((1 << 16384) - 1)
-    made.cluster.topology.myself.slots = MY_SLOTS
+    topology = made.cluster.topology
+    topology.set_owners(topology.unowned(), topology.nodes[THIRD])
     assert readiness.reasons(state, state.start_ms) == []

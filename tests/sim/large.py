@@ -1,0 +1,141 @@
+"""A cluster of hundreds of nodes in a world, what can be done to it, and how soon all agree afterwards.
+
+Nodes agree when those that can reach one another have the same map: who is a master of which slots, who is a
+replica of whom, who has failed. Used by `test_large.py`, `bench.large_cluster` and `bench.scaling`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from redoubt.cluster.cluster import Cluster
+from redoubt.cluster.slots import spread_evenly
+from redoubt.cluster.topology import FAILED, MASTER, PFAIL, REPLICA, ClusterNode, Topology
+from redoubt.resp.replies import OK, encode_command
+from tests.sim.world import CLIENT_PORT, World
+
+NODE_TIMEOUT_MS: Final = 3000  # as the operator has it
+CONFIG: Final = {
+    "cluster_node_timeout": str(NODE_TIMEOUT_MS),
+    "cluster_allow_replica_migration": "no",
+    "cluster_require_full_coverage": "no",
+    "repl_diskless_sync_delay": "0",
+    "protected_mode": "no",
+}
+LOOK_EVERY_MS: Final = 100
+LIMIT_MS: Final = 30_000
+
+Order = tuple[str | int, ...]  # the address, then the command
+
+
+class LargeCluster:
+    """Shards of one master and some replicas each; the first address of each shard is its first master.
+
+    What is done to it returns the seconds from its beginning until all agree.
+    """
+
+    def __init__(self, world: World, shards: int, replicas: int) -> None:
+        self.world = world
+        self.shards = [
+            [f"10.{member}.{shard // 250}.{shard % 250 + 1}" for member in range(replicas + 1)]
+            for shard in range(shards)
+        ]
+        self.addresses = [address for members in self.shards for address in members]
+        for place, address in enumerate(self.addresses):
+            world.add(address, **CONFIG)
+            world.run(int(place % 10 == 0))  # or all would tick in the same millisecond
+        world.run(10)
+
+    def order(self, orders: list[Order]) -> None:
+        """Give orders at the same time, all of which have to succeed."""
+        ends = []
+        for address, *words in orders:
+            end = self.world.connect(str(address))
+            assert end is not None
+            self.world.send(end, encode_command([str(word).encode() for word in words]))
+            ends.append(end)
+        self.world.run(10)
+        for end, order in zip(ends, orders, strict=True):
+            assert end.inbox == OK.wire, (order, end.inbox)
+            self.world.hang_up(end)
+
+    def cluster(self, address: str) -> Cluster:
+        """Return the cluster as a running node sees it."""
+        node = self.world.hosts[address].node
+        assert node is not None and isinstance(node.state.cluster, Cluster)
+        return node.state.cluster
+
+    def myself(self, address: str) -> ClusterNode:
+        """Return what a running node believes of itself."""
+        return self.cluster(address).topology.myself
+
+    def meet(self) -> float:
+        """Give each node an epoch and each master its slots, as redis-cli does; introduce all to the first."""
+        began_ms = self.world.now_ms
+        first, *others = self.addresses
+        epochs = enumerate(self.addresses, 1)
+        self.order([(address, "CLUSTER", "SET-CONFIG-EPOCH", epoch) for epoch, address in epochs])
+        shares = zip(self.shards, spread_evenly(len(self.shards)), strict=True)
+        self.order([(members[0], "CLUSTER", "ADDSLOTSRANGE", *slots) for members, slots in shares])
+        self.order([(first, "CLUSTER", "MEET", address, CLIENT_PORT) for address in others])
+        return self.wait(lambda: self.agree(self.addresses), began_ms)
+
+    def give_roles(self) -> float:
+        """Tell each replica whose it is."""
+        began_ms = self.world.now_ms
+        pairs = [(one, self.myself(master)) for master, *replicas in self.shards for one in replicas]
+        self.order([(replica, "CLUSTER", "REPLICATE", master.node_id) for replica, master in pairs])
+        return self.wait(lambda: self.agree(self.addresses), began_ms)
+
+    def lose_master(self, shard: int, fault: Callable[[str], None]) -> float:
+        """Kill or freeze the first master of a shard; the others are to agree on its successor."""
+        victim, *replicas = self.shards[shard]
+        left = [address for address in self.addresses if address != victim]
+        slots = self.myself(victim).slots
+        fault(victim)
+        return self.wait(
+            lambda: any(self.myself(one).slots == slots for one in replicas) and self.agree(left)
+        )
+
+    def cut_off(self, addresses: list[str]) -> float:
+        """Part these nodes from all others, which are to agree that each of them has failed."""
+        others = sorted(set(self.addresses) - set(addresses))
+        for address in addresses:
+            for other in others:
+                self.world.cut(address, other)
+        return self.wait(lambda: self.agree(others))
+
+    def settle(self) -> float:
+        """Wait until all agree, and nobody misses anybody."""
+        return self.wait(lambda: self.agree(self.addresses))
+
+    def wait(self, condition: Callable[[], bool], began_ms: int = 0) -> float:
+        """Let the world go on until the condition holds; return the seconds. It is looked at now and then."""
+        began_ms = began_ms or self.world.now_ms
+        while not condition():
+            assert self.world.now_ms - began_ms < LIMIT_MS, f"no agreement within {LIMIT_MS} ms"
+            self.world.run(LOOK_EVERY_MS)
+        return (self.world.now_ms - began_ms) / 1000
+
+    def agree(self, addresses: list[str]) -> bool:
+        """Say whether these nodes have one map, in which they serve all slots and all others have failed."""
+        clusters = [self.cluster(address) for address in addresses]
+        if not all(one.availability.is_ok and one.topology.serves_all_slots() for one in clusters):
+            return False
+        maps = [one.topology for one in clusters]
+        if any(len(one.nodes) != len(self.addresses) or one.suspected for one in maps):
+            return False
+        well = {node.node_id for node in maps[0].nodes.values() if not node.is_failed}
+        if well != {one.myself.node_id for one in maps}:
+            return False
+        view = _view(maps[0])
+        return all(_view(one) == view for one in maps[1:])  # ends with the first who differs
+
+
+def _view(topology: Topology) -> dict[str, tuple[int, int, str]]:
+    shown = MASTER | REPLICA | PFAIL | FAILED
+    return {
+        node_id: (node.flags & shown, node.slots, "" if node.master is None else node.master.node_id)
+        for node_id, node in topology.nodes.items()
+    }
