@@ -26,15 +26,15 @@ from typing import Final
 
 from bench.report import Report
 from redoubt.build import BUILD
-from tests.sim.large import LargeCluster
+from tests.sim.large import CrowdedWorld, LargeCluster
 from tests.sim.world import End, World
 
 TITLE: Final = "Large clusters"
-CALMING_MS: Final = 2_000
-QUIET_MS: Final = 3_000
+CALMING_MS: Final = 1_200
+QUIET_MS: Final = 2_000
 
 
-class MeasuredWorld(World):
+class MeasuredWorld(CrowdedWorld):
     """A world that can count what each of its processes computes and sends."""
 
     def __init__(self, seed: int) -> None:
@@ -88,7 +88,7 @@ def main() -> None:
     report = Report(TITLE, options.write, f"{options.shards * (options.replicas + 1):,} nodes, {BUILD}")
 
     def agreed(what: str, seconds: float) -> None:
-        report.figure(what, f"{seconds:.1f} s")
+        report.figure(what, f"{seconds:.2f} s")
         report.say(f"  after {time.monotonic() - began:.0f} s of the simulation")
 
     world = MeasuredWorld(options.seed)

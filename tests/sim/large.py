@@ -7,13 +7,14 @@ replica of whom, who has failed. Used by `test_large.py`, `bench.large_cluster` 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.slots import spread_evenly
 from redoubt.cluster.topology import FAILED, MASTER, PFAIL, REPLICA, ClusterNode, Topology
 from redoubt.resp.replies import OK, encode_command
-from tests.sim.world import CLIENT_PORT, World
+from tests.sim.world import CLIENT_PORT, End, Host, World
 
 NODE_TIMEOUT_MS: Final = 3000  # as the operator has it
 CONFIG: Final = {
@@ -29,13 +30,69 @@ LIMIT_MS: Final = 30_000
 Order = tuple[str | int, ...]  # the address, then the command
 
 
+class CrowdedWorld(World):
+    """A world whose processes take all that reaches them in one millisecond in one loop turn.
+
+    Busy servers do the same. A turn for each packet, which lets faults fall between any two, would take a
+    thousand nodes twice as long.
+    """
+
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed)
+        self._arriving: dict[tuple[Host, int], list[tuple[End, bytes | Callable[[], None]]]] = {}
+        self._in_turn: set[Host] = set()
+
+    def _send(self, near: End, data: bytes) -> None:
+        if near.other.host is None:
+            super()._send(near, data)
+        else:
+            self._post(near.other.host, near.other, data)
+
+    def _across(self, near: End, far: End, event: Callable[[], None]) -> None:
+        if far.host is None:
+            super()._across(near, far, event)
+        else:
+            self._post(far.host, far, event)
+
+    def _post(self, host: Host, far: End, what: bytes | Callable[[], None]) -> None:
+        at_ms = far.deliver_ms = max(far.deliver_ms, self.now_ms + self._latency_ms())
+        batch = self._arriving.get((host, at_ms))
+        if batch is None:
+            batch = self._arriving[host, at_ms] = []
+            self.after(at_ms - self.now_ms, partial(self._deliver, host))
+        batch.append((far, what))
+
+    def _deliver(self, host: Host) -> None:
+        self._in_turn.add(host)
+        node = None if self.cuts or host.is_frozen else host.node
+        for far, what in self._arriving.pop((host, self.now_ms)):
+            if not isinstance(what, bytes):
+                self._unless_cut(far.other, far, what)
+            elif node is None or far.link is None or far.is_closed or far.incarnation != host.incarnation:
+                self._unless_cut(far.other, far, partial(self._arrive, far, what))
+            else:
+                node.received(far.link, what, self.now_ms)
+        self._end_turn(host)
+
+    def _turn(self, host: Host) -> None:
+        self.turned[host.address] = host
+        if host not in self._in_turn:
+            self._in_turn.add(host)
+            self.after(0, partial(self._end_turn, host))
+
+    def _end_turn(self, host: Host) -> None:
+        self._in_turn.discard(host)
+        if not host.is_frozen:
+            super()._turn(host)
+
+
 class LargeCluster:
     """Shards of one master and some replicas each; the first address of each shard is its first master.
 
     What is done to it returns the seconds from its beginning until all agree.
     """
 
-    def __init__(self, world: World, shards: int, replicas: int) -> None:
+    def __init__(self, world: CrowdedWorld, shards: int, replicas: int) -> None:
         self.world = world
         self.shards = [
             [f"10.{member}.{shard // 250}.{shard % 250 + 1}" for member in range(replicas + 1)]
@@ -71,7 +128,7 @@ class LargeCluster:
         return self.cluster(address).topology.myself
 
     def meet(self) -> float:
-        """Give each node an epoch and each master its slots, as redis-cli does; introduce all to the first."""
+        """Give each node an epoch and each master its slots, as redis-cli does; introduce all to one."""
         began_ms = self.world.now_ms
         first, *others = self.addresses
         epochs = enumerate(self.addresses, 1)

@@ -23,7 +23,8 @@ from redoubt.cluster.topology import WIRE_FLAGS, ClusterNode, Topology
 from redoubt.interfaces import LANE_BUS, Dial, Link, LinkOwner
 from redoubt.state import ServerState
 
-# Streams from strangers (no known node has spoken on them) that may stand at once, and for how long.
+# Streams from strangers (no known node has spoken on them) that may stand at once, and for how long. In a
+# larger cluster as many as it has nodes: all of them may hear of us before we hear of them.
 STRANGERS_MAX: Final = 256
 STRANGER_IDLE_MS_MAX: Final = 15_000
 # A connect that is neither taken nor refused is given up after this share of the node timeout.
@@ -49,6 +50,7 @@ class BusLink(Link):
         self.pongs_received = 0
         # Said on this very stream: the next process at the same address may be of another version.
         self.reads_light = False
+        self.stranger_id = ""  # who has spoken on it before we knew that node
         # Packets that arrived while a script ran.
         self.postponed: list[bytes] = []
         self.postponed_bytes = 0
@@ -96,6 +98,7 @@ class Bus(LinkOwner):
         # The accepted streams, and those of them on which no known node has spoken.
         self.inbound: dict[BusLink, None] = {}
         self._strangers: dict[BusLink, None] = {}
+        self._strangers_by_id: dict[str, BusLink] = {}
         # The slots of the last light header, and how it had them.
         self._light_mask = 0
         self._light_ranges: bytes | None = b""
@@ -145,7 +148,7 @@ class Bus(LinkOwner):
         link.local = local
         self.inbound[link] = None
         self._strangers[link] = None
-        if len(self._strangers) > STRANGERS_MAX:
+        if len(self._strangers) > max(STRANGERS_MAX, len(self.topology.nodes)):
             self.state.close(link)
         return link
 
@@ -169,6 +172,23 @@ class Bus(LinkOwner):
                     self.links_over_limit += 1
                     self.state.close(link)
 
+    def note_stranger(self, link: BusLink, node_id: str) -> None:
+        """Remember who speaks on an accepted stream: in a large cluster its next word may take minutes."""
+        if link.node is None and not link.stranger_id:
+            link.stranger_id = node_id
+            self._strangers_by_id[node_id] = link
+
+    def recognize(self, node: ClusterNode) -> None:
+        """Give a node the stream that it opened before we knew it, if there is one."""
+        link = self._strangers_by_id.get(node.node_id)
+        if link is not None and not link.is_closed:
+            self.bind_inbound(link, node)
+
+    def _forget_stranger(self, link: BusLink) -> None:
+        self._strangers.pop(link, None)
+        if self._strangers_by_id.get(link.stranger_id) is link:
+            del self._strangers_by_id[link.stranger_id]
+
     def bind_inbound(self, link: BusLink, node: ClusterNode) -> None:
         """Remember that a known node speaks on this accepted stream; its older one is closed."""
         if link.node is node:
@@ -181,7 +201,7 @@ class Bus(LinkOwner):
             link.node.inbound = None
         link.node = node
         node.inbound = link
-        self._strangers.pop(link, None)
+        self._forget_stranger(link)
         node.is_invited = False
         link.reader.may_publish = True
 
@@ -256,7 +276,7 @@ class Bus(LinkOwner):
         link.is_connected = False
         if link.is_inbound:
             self.inbound.pop(link, None)
-            self._strangers.pop(link, None)
+            self._forget_stranger(link)
             if link.node is not None and link.node.inbound is link:
                 link.node.inbound = None
             return

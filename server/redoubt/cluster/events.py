@@ -62,6 +62,8 @@ class ClusterEvents(BusHandler):
             self._note(sender, message, now_ms)
             if link.is_inbound:
                 cluster.bus.bind_inbound(link, sender)
+        elif link.is_inbound:
+            cluster.bus.note_stranger(link, message.sender)
         kind = message.kind
         if kind in (messages.PING, messages.MEET):
             self._pinged(link, sender, message, now_ms)
@@ -134,6 +136,8 @@ class ClusterEvents(BusHandler):
             return
         if sender is None:
             self._note(node, message, now_ms)
+        if node.inbound is None:
+            cluster.bus.recognize(node)
         node.pong_received_ms = now_ms
         node.ping_sent_ms = 0
         if sent_ms > node.recheck_ms:
@@ -160,6 +164,8 @@ class ClusterEvents(BusHandler):
             sender.recheck_ms = now_ms
         for entry in message.gossip:
             self._take_entry(sender, entry, now_ms)
+        if message.known_nodes > len(cluster.topology.nodes):
+            cluster.gossip.better_informed = sender
         cluster.membership.told_forgotten(message.forgotten, now_ms)
         hostname = message.hostname or ""
         human_name = message.human_name or ""
@@ -179,7 +185,7 @@ class ClusterEvents(BusHandler):
         if node is None:
             node = cluster.membership.adopt(entry, now_ms)
             if node is not None:
-                # A replica that has not heard its new master knows none of its slots and could not succeed it.
+                # A replica that has not heard its new master knows none of its slots and cannot succeed it.
                 cluster.gossip.dial(node, now_ms)
         elif node is not cluster.topology.myself:
             cluster.failures.report(sender, node, entry, now_ms)

@@ -34,6 +34,8 @@ from redoubt.state import ServerState
 # Redis: of five random nodes, each second, the one not heard of for longest.
 RANDOM_NODES: Final = 5
 RANDOM_PING_MS: Final = 1_000
+# With each regular tick, also one that comes a little early; a node that saves has one each millisecond.
+IN_TURN_MS: Final = 95
 # A watched node speaks to us within half the node timeout, or, among more than a hundred, within so long
 # for each of them: 67 pings a second. What happens to a node meanwhile is known from others.
 DIRECT_MS_EACH: Final = 15
@@ -51,8 +53,11 @@ class Gossip:
         self.topology = topology
         self.bus = bus
         self._random_ping_ms = 0
+        self._in_turn_ms = 0
         self.patrol = Patrol(state, topology)
         self.rumours = Rumours(state, topology, self.patrol)
+        # Who has said since the last tick that it knows more nodes than we do.
+        self.better_informed: ClusterNode | None = None
         # When the collectors last got our suspicions, and how many we had had until then.
         self._reported_ms = 0
         self._reported_suspicions = 0
@@ -66,12 +71,13 @@ class Gossip:
     def tick(self, now_ms: int) -> None:
         """Dial whoever has no stream, ping whoever is due, and give up streams that are stuck."""
         self.patrol.look(now_ms)
-        self.rumours.tick()
         for node in self.patrol.watched:
             if node.link is None and not node.flags & (flag.MYSELF | flag.NOADDR):
                 self.dial(node, now_ms)
         self._redial_one(now_ms)
-        if self.topology.is_large:
+        if self.topology.is_large and now_ms - self._in_turn_ms >= IN_TURN_MS:
+            self._in_turn_ms = now_ms
+            self.rumours.tick()
             self._ping_in_turn(now_ms)
         if now_ms - self._random_ping_ms >= RANDOM_PING_MS:
             self._random_ping_ms = now_ms
@@ -141,6 +147,9 @@ class Gossip:
 
     def _ping_in_turn(self, now_ms: int) -> None:
         """Ping the next of those whom we do not watch; more of them while their pongs bring news."""
+        if self.better_informed is not None and self._may_be_pinged(self.better_informed):
+            self.ping(self.better_informed, now_ms)
+        self.better_informed = None
         for _ in range(NEWS_RECEIVERS_IN_TURN if self.rumours.has_news(now_ms) else 1):
             node = self.patrol.next_in_turn()
             if node is not None:
@@ -262,12 +271,18 @@ class Gossip:
 
     def _entries(self, receiver: ClusterNode | None, ping: Message | None, now_ms: int) -> list[GossipEntry]:
         """Choose what to say about others; ping: the one that is answered."""
-        is_light = ping.is_light if ping is not None else receiver is not None and receiver.is_light
-        is_unheard = ping is None and receiver is not None and not receiver.heard_ms
-        if self.topology.is_large and is_light:
+        if not self.topology.is_large:
+            return self.rumours.in_full(receiver, now_ms)
+        if ping is None and receiver is not None and _is_greeted(receiver):
+            return []  # a thousand nodes that meet, or meet again, send a million of these
+        if ping.is_light if ping is not None else receiver is not None and receiver.is_light:
             return self.rumours.in_short(receiver, ping, now_ms)
-        # A thousand nodes that meet send a million first pings, most of them to a node that ignores strangers.
-        return [] if self.topology.is_large and is_unheard else self.rumours.in_full(receiver, now_ms)
+        return self.rumours.in_full(receiver, now_ms)
+
+
+def _is_greeted(node: ClusterNode) -> bool:
+    """Say whether a ping to a node is the first on its stream."""
+    return node.link is not None and not node.link.pongs_received and not node.link.pings_sent_ms
 
 
 def _pong_received_ms(node: ClusterNode) -> int:

@@ -448,7 +448,7 @@ class Migrations:
         if self.dropped:
             keyspace = self.dropped[-1]
             keyspace.release(BUCKETS_RELEASED)
-            if not keyspace.discarded.buckets:
+            if keyspace.discarded.is_empty():
                 self.dropped.pop()
 
     def _repeat_grants(self) -> None:

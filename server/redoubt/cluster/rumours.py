@@ -3,10 +3,10 @@
 As in Redis it has entries about a tenth of the nodes (at least three) and about every suspected one, so
 reports of failures reach a majority within the validity of a report. While somebody is new there are more.
 
-Between our own nodes of a large cluster a message stays short, whatever happens: three nodes by chance, the
-newest ones, and a few of those in trouble. All suspicions of a voter go to three collectors only, the same for everybody, which
-thus see a majority at once. A pong tells of the nodes that the ping missed, since they may have moved, and of
-many if its receiver knows fewer than we do.
+Between our own nodes of a large cluster a message stays short, whatever happens: one node by chance, the
+newest ones, and a few of those in trouble. All suspicions of a voter go to three collectors only, the same
+for everybody, which thus see a majority at once. A pong tells of the nodes that the ping missed and that have
+moved, and of many if its receiver knows fewer than we do.
 
 Called by `gossip.py` for each message. Source: the Redis Cluster specification, "Heartbeat packet content".
 """
@@ -18,7 +18,7 @@ from typing import Final
 from redoubt.cluster import topology as flag
 from redoubt.cluster.messages import ENTRY_OVERDUE, GossipEntry, Message
 from redoubt.cluster.patrol import Patrol
-from redoubt.cluster.topology import ClusterNode, Topology
+from redoubt.cluster.topology import FEW_NODES, ClusterNode, Topology
 from redoubt.state import ServerState
 
 # Redis: entries about a tenth of the nodes, at least three.
@@ -38,8 +38,10 @@ COLLECTORS: Final = 3
 NEWS_MS: Final = 1_000
 NEWS_ENTRIES_MAX: Final = 32
 # In a large cluster so many pongs of a tick tell a node that knows fewer than we do of so many.
-INTRODUCTIONS_MAX: Final = 8
+INTRODUCTIONS_MAX: Final = 4
 INTRODUCED_MAX: Final = 128
+# The other such pongs tell of so many, whom it can ask in turn.
+INTRODUCED_MIN: Final = 4
 
 
 class Rumours:
@@ -69,14 +71,16 @@ class Rumours:
         return entries + [_entry(node) for node in suspected[:SUSPECTED_ENTRIES_MAX]]
 
     def in_short(self, receiver: ClusterNode | None, ping: Message | None, now_ms: int) -> list[GossipEntry]:
-        """Speak of a few nodes by chance, of a few in trouble, and of what the answered ping lacks."""
+        """Speak of a node by chance, of a few in trouble, and of what the answered ping lacks."""
+        if ping is not None and not ping.gossip and ping.known_nodes > FEW_NODES:
+            return []  # a greeting
         is_behind = ping is not None and ping.known_nodes < len(self.topology.nodes)
         if is_behind and self._introductions < INTRODUCTIONS_MAX:
             self._introductions += 1
             entries = self._by_chance(receiver, INTRODUCED_MAX)
         else:
-            entries = self._by_chance(receiver, ENTRIES_MIN)
-        if self.has_news(now_ms):
+            entries = self._by_chance(receiver, INTRODUCED_MIN if is_behind else 1)
+        if ping is None and self.has_news(now_ms):
             newest = self.topology.circle()[-ENTRIES_MIN:]
             entries += [_entry(node) for node in newest if not node.flags & UNFIT]
         if self.patrol.troubled:

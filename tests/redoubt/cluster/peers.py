@@ -29,6 +29,7 @@ class Stream(Client):
         for packet in self.reader.feed(data):
             message = messages.decode(packet)
             assert message is not None
+            self.peer.signatures.append(packet[:4])
             self.peer.took(self, message)
 
 
@@ -52,6 +53,7 @@ class Peer:
         self.listens = True
         self.answers = True
         self.got: list[Message] = []
+        self.signatures: list[bytes] = []
         self._own: Stream | None = None
         self._dialled: Stream | None = None
         self._owed: list[tuple[Stream, Message]] = []

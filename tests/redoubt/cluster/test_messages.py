@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from redoubt.cluster import messages
 from redoubt.cluster.messages import HEADER_BYTES, BadPacket, GossipEntry, Message
 from redoubt.cluster.packets import PACKET_BYTES_MAX, PacketReader
-from redoubt.cluster.slots import mask_of
+from redoubt.cluster.slots import mask_of, ranges_of
 
 IDS = st.integers(0, (1 << 160) - 1).map(lambda number: f"{number:040x}")
 PORTS = st.integers(0, 65535)
@@ -76,6 +76,23 @@ def test_every_message_reads_back_as_it_was_written(message: Message) -> None:
     decoded = messages.decode(messages.encode(message))
     assert decoded is not None
     assert fields(decoded) == fields(message)
+
+
+@given(packets(), st.integers(0, 300))
+def test_a_light_header_says_the_same_in_1984_bytes_less(message: Message, cut: int) -> None:
+    ranges = messages.light_slots(message.slots)
+    assert (ranges is None) == (len(ranges_of(message.slots)) > 16)
+    packet = messages.encode(message, ranges=ranges)
+    assert len(messages.encode(message)) - len(packet) == (0 if ranges is None else 1984)
+    reader = PacketReader()
+    assert reader.feed(packet[:cut]) + reader.feed(packet[cut:]) == [packet]
+    assert fields(messages.decode(packet)) == fields(message)
+
+
+def test_a_light_header_with_slots_that_do_not_exist_is_refused() -> None:
+    packet = messages.encode(Message(messages.PING, "a" * 40), ranges=messages.LIGHT_RANGE.pack(16383, 2))
+    with pytest.raises(BadPacket, match="ends beyond slot 16383"):
+        messages.decode(packet)
 
 
 def test_a_fail_message_has_the_layout_of_redis() -> None:
