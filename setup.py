@@ -40,7 +40,10 @@ SERVER = ROOT / "server" / "redoubt"
 ARCHIVED_REVISION = "revision.txt"
 
 # Modules with a second form, which Cython compiles, by path below server/redoubt.
-PACKED = ("data/entries", "data/order", "data/packs", "data/small", "resp/bulks")
+PACKED = (
+    "data/entries", "data/order", "data/packs", "data/prefetch", "data/small", "data/tag_checksum",
+    "resp/batch", "resp/bulks", "runtime/sending",
+)  # fmt: skip
 # Modules and whole packages that stay interpreted.
 INTERPRETED = {
     **{f"{name}.py": "the compiled server has its .pyx in its place" for name in PACKED},
@@ -58,7 +61,7 @@ IS_COMPILED = os.environ.get("REDOUBT_MYPYC") == "1"
 OPT_LEVEL = os.environ.get("REDOUBT_OPT_LEVEL", "2")
 # Needs `bench` beside this file. gcc only.
 IS_PROFILED = os.environ.get("REDOUBT_PROFILED") == "1"
-TRAINING = "ping,set,get,incr,mset,lpush,rpush,lpop,rpop,lrange_100,sadd,spop,hset,zadd,zpopmin"
+TRAINING = ([], ["--cluster"], ["--form", "one"])
 JOBS = len(os.sched_getaffinity(0))
 # Builds kept in the cache, of 8 MB each: a branch or two and what they are compared with.
 KEPT_MAX = 8
@@ -121,16 +124,17 @@ class CompileServer(build_ext):
         super().build_extensions()
         self.train()
         using = [f"-fprofile-use={counts}", "-fprofile-partial-training", "-Wno-missing-profile"]
-        library.extra_objects = self.compile_at_once(library, sources, using)
-        library.extra_link_args = []
+        # A command passes through a dozen modules, whose small functions only the linker can put together.
+        library.extra_objects = self.compile_at_once(library, sources, [*using, "-flto"])
+        library.extra_link_args = [*library.extra_compile_args, f"-flto={JOBS}"]
         self.force = True
         self.build_extension(library)
 
     def train(self) -> None:
         """Run the benchmark with the library that counts."""
         places = os.pathsep.join([os.path.abspath(self.build_lib), str(ROOT)])
-        for mode in ([], ["--cluster"]):
-            command = [sys.executable, "-m", "bench.hot_path", "--repetitions", "3", "--tests", TRAINING]
+        for mode in TRAINING:
+            command = [sys.executable, "-m", "bench.hot_path", "--repetitions", "3", "--tests", "all"]
             subprocess.run([*command, *mode], cwd=ROOT, env={**os.environ, "PYTHONPATH": places}, check=True)
 
     def precompile(self, extension: Extension, sources: list[str]) -> list[str]:
@@ -174,6 +178,8 @@ def mypyc_extensions() -> list[Extension]:
         extension.extra_compile_args.append("-w")
         # Within the library functions then call one another directly instead of through its table of symbols.
         extension.extra_compile_args.append("-fvisibility=hidden")
+        # And the interpreter's functions without a jump in between.
+        extension.extra_compile_args.append("-fno-plt")
     return list(made)
 
 
@@ -186,7 +192,7 @@ def packed_extensions() -> list[Extension]:
     ]
     made: list[Extension] = cythonize(sources, include_path=["server"], build_dir="build", quiet=True)
     for extension in made:
-        extension.extra_compile_args += ["-O3", "-w"]
+        extension.extra_compile_args += ["-O3", "-w", "-fno-plt"]
     return made
 
 

@@ -4,56 +4,51 @@
 
 One client deletes, another one asks PING after PING; its longest wait from the deletion until some seconds
 later counts, beside the longest before, when nothing else happened. What is deleted: a database, and single
-keys with a million elements. redis-server is asked to do the same.
+keys with a million elements. redis-server is asked to do the same. Behind each wait stands the longest for
+which the server computed during one: the rest is what else the machine did.
 """
 
 from __future__ import annotations
 
 import argparse
 import socket
-import threading
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
 from bench.memory import resident_bytes
 from bench.report import ONE_SERVER, Report
 from bench.server import Server, commands
-from bench.workloads import Words, batches, chunks, encoded, fill
+from bench.workloads import Batch, Words, batches, chunks, encoded, fill
 
 # For so long the other client is watched, undisturbed and after each deletion.
-WATCHED_S: Final = 4.0
+WATCHED_S: Final = 3.0
 
 
-class Pings:
-    """A client that asks PING after PING, and its longest wait."""
-
-    def __init__(self, port: int) -> None:
-        self.connection = socket.create_connection(("127.0.0.1", port))
-        self.longest_s = 0.0
-        self.is_over = False
-        self.thread = threading.Thread(target=self.run)
-        self.thread.start()
-
-    def run(self) -> None:
-        """Ask until told to stop."""
-        while not self.is_over:
-            begun = time.perf_counter()
-            self.connection.sendall(b"PING\r\n")
-            assert self.connection.recv(64) == b"+PONG\r\n"
-            self.longest_s = max(self.longest_s, time.perf_counter() - begun)
-
-    def stop(self) -> float:
-        """Return the longest wait in milliseconds."""
-        self.is_over = True
-        self.thread.join()
-        self.connection.close()
-        return self.longest_s * 1000
+def longest_wait(server: Server, deletion: Words) -> str:
+    """Have one client send a command, and another one PING after PING for a while; tell its longest wait."""
+    address = ("127.0.0.1", server.port)
+    longest_s = computed_us = 0.0
+    with socket.create_connection(address) as deleting, socket.create_connection(address) as asking:
+        for connection in (deleting, asking):
+            connection.sendall(b"PING\r\n")
+            connection.recv(64)
+        until_s = time.perf_counter() + WATCHED_S
+        before_us = server.cpu_us()
+        deleting.sendall(encoded(deletion))
+        while (begun_s := time.perf_counter()) < until_s:
+            asking.sendall(b"PING\r\n")
+            assert asking.recv(64) == b"+PONG\r\n"
+            waited_s, after_us = time.perf_counter() - begun_s, server.cpu_us()
+            longest_s = max(longest_s, waited_s)
+            computed_us, before_us = max(computed_us, min(after_us - before_us, waited_s * 1e6)), after_us
+    return f"{longest_s * 1000:.1f} / {computed_us / 1000:.1f} ms"
 
 
-def strings(count: int) -> list[Words]:
+def strings(count: int) -> Iterator[Words]:
     """Return the commands that fill a database."""
-    return [[b"SET", b"key:%012d" % number, b"value:%d" % number] for number in range(count)]
+    return ([b"SET", b"key:%012d" % number, b"value:%d" % number] for number in range(count))
 
 
 def large(command: bytes, count: int) -> list[Words]:
@@ -69,20 +64,13 @@ def large(command: bytes, count: int) -> list[Words]:
     return list(chunks([command, b"large"], words, count, width))
 
 
-def waits(server: Server, made: list[Words], deletion: Words) -> tuple[float, float, float]:
-    """Fill a server and delete; return the longest waits before and after, and the megabytes that stay."""
+def waits(server: Server, made: list[Batch], deletion: Words) -> str:
+    """Fill a server and delete; tell the longest waits after and before, and the megabytes that stay."""
     before = resident_bytes(server)
-    fill(server.port, batches(iter(made)))
+    fill(server.port, made)
     time.sleep(1)
-    pings = Pings(server.port)
-    time.sleep(WATCHED_S)
-    undisturbed_ms = pings.stop()
-    pings = Pings(server.port)
-    with socket.create_connection(("127.0.0.1", server.port)) as connection:
-        connection.sendall(encoded(deletion))
-        connection.recv(64)
-        time.sleep(WATCHED_S)
-    return undisturbed_ms, pings.stop(), (resident_bytes(server) - before) / 1e6
+    undisturbed, disturbed = longest_wait(server, [b"PING"]), longest_wait(server, deletion)
+    return f"{disturbed} ({undisturbed} before), {(resident_bytes(server) - before) / 1e6:.0f} MB stay"
 
 
 def main() -> None:
@@ -100,19 +88,17 @@ def main() -> None:
     }
     for command, name in ((b"SADD", "set"), (b"HSET", "hash"), (b"ZADD", "sorted set"), (b"RPUSH", "list")):
         cases[f"DEL of a {name} of {options.elements:,}"] = (command, [b"DEL", b"large"])
+    database = batches(strings(options.keys))
     for case, (command, deletion) in cases.items():
-        made = large(command, options.elements) if command else strings(options.keys)
+        made = batches(iter(large(command, options.elements))) if command else database
         for name, start in commands(options.only.split(",")).items():
             server = Server(name, start, is_cluster=False)
             try:
-                undisturbed, wait, left = waits(server, made, deletion)
+                report.figure(
+                    f"{case}: longest wait of another client", waits(server, made, deletion), column=name
+                )
             finally:
                 server.stop()
-            report.figure(
-                f"{case}: longest wait of another client",
-                f"{wait:.1f} ms ({undisturbed:.1f} ms before), {left:.0f} MB stay",
-                column=name,
-            )
     report.close()
 
 

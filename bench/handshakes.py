@@ -38,6 +38,7 @@ from redoubt.runtime.clock import Clock
 from redoubt.runtime.loop import Runtime
 
 KEY_EXCHANGE: Final = "prime256v1"
+TURN_MS_MAX: Final = 5.0
 SILENCE_S_MAX: Final = 60  # of a server that answers nobody any more
 
 
@@ -184,7 +185,9 @@ def main() -> None:
         sys.exit("not all clients were answered")
     report.say(f"all were answered after {took_s:.2f} s")
     kind = "plain clients" if options.plain else f"TLS clients ({options.key})"
-    turns.tell(f"processor time of a turn while {options.clients:,} {kind} connect at once", report)
+    turns.tell(
+        f"processor time of a turn while {options.clients:,} {kind} connect at once", report, TURN_MS_MAX
+    )
     report.close()
 
 

@@ -20,6 +20,7 @@ from redoubt.build import BUILD
 from redoubt.config.config import Config
 from redoubt.interfaces import LISTEN_CLIENT, Link
 from redoubt.node import Node
+from redoubt.resp.bulks import take_joined
 from redoubt.resp.replies import encode_command
 
 BATCHES = 400
@@ -31,14 +32,14 @@ def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--batch", type=int, default=16)
     parser.add_argument("--form", choices=list(FORMS), default="keys")
-    parser.add_argument("--tests", default="ping,set,get,incr,mset")
+    parser.add_argument("--tests", default="ping,set,get,incr,mset", help="commands by name, or all")
     parser.add_argument("--cluster", action="store_true")
     parser.add_argument("--maxmemory", default="0")
     parser.add_argument("--repetitions", type=int, default=25)
     parser.add_argument("--json", action="store_true")
     options = parser.parse_args()
     figures: dict[str, float] = {}
-    for test in options.tests.split(","):
+    for test in FORMS[options.form] if options.tests == "all" else options.tests.split(","):
         if options.cluster and test == "mset":
             continue
         node = start(options)
@@ -110,8 +111,7 @@ def measure(node: Node, link: Link, work: Workload, options: argparse.Namespace)
 def take(node: Node, link: Link, data: bytes, now_ms: int) -> bytes:
     """Hand bytes to the node and return the replies, as one loop turn does."""
     node.received(link, data, now_ms)
-    replies = b"".join(link.out)
-    link.out.clear()
+    replies = take_joined(link.out)
     link.is_dirty = False
     node.state.dirty_lanes[link.lane].clear()
     return replies

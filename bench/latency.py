@@ -1,42 +1,55 @@
 """Latency under half load, beside redis-server: what clients wait while the server has time to spare.
 
-    python -m bench.latency [--seconds 10] [--only compiled] [--write docs/benchmarks.md]
+    python -m bench.latency [--seconds 10] [--rounds 5] [--only compiled] [--write docs/benchmarks.md]
 
 The rate is half of what redis-server reaches without pipelining, measured at the beginning, and the same for
 all. Commands are sent by the clock, not when the one before is answered, so that a pause of the server is
 seen by all commands that were due meanwhile; a latency counts from when its command was due. Meanwhile the
 housekeeping is kept busy: every fourth command is a new key, every fourth expires within two seconds, and the
-metrics page is fetched twice a second. The client is Python, whose own delays meet all servers alike; how
-late it sent stands beside.
+metrics page is fetched twice a second, of redis-server INFO. The client is Python, whose own delays meet all
+servers alike; how late it sent stands beside.
 """
 
 from __future__ import annotations
 
 import argparse
+import os
 import random
 import select
 import socket
-import subprocess
-import sys
 import time
 from collections import deque
 from pathlib import Path
+from statistics import median
 from typing import Final
 
+from bench.peers import INSTALLED
 from bench.ports import free_port
 from bench.report import ONE_SERVER, Report
-from bench.server import Server, commands, measure
+from bench.server import Server, commands, compared, measure
 from bench.workloads import KEYS, KEYS_FORM, encoded
 
 CONNECTIONS: Final = 8
 # Commands are due in portions, one portion for one connection in turn.
 PORTION: Final = 5
-SCRAPER: Final = """
-import time, urllib.request
-while True:
-    urllib.request.urlopen("http://127.0.0.1:%d/metrics").read()
-    time.sleep(0.5)
-"""
+SCRAPE_S: Final = 0.5
+SHARES: Final = (0.5, 0.99, 0.999, 1.0)
+
+
+class Scraper:
+    """Asks for all figures now and then, over a connection that it keeps: the metrics page, or INFO."""
+
+    def __init__(self, port: int, request: bytes) -> None:
+        self.socket = socket.create_connection(("127.0.0.1", port))
+        self.request = request
+        self.asked_s = 0.0
+
+    def go_on(self, now_s: float) -> None:
+        """Take the last answer and ask again, if it is time."""
+        if now_s - self.asked_s >= SCRAPE_S:
+            assert not self.asked_s or self.socket.recv(1 << 17), "the server has closed the connection"
+            self.asked_s = now_s
+            self.socket.sendall(self.request)
 
 
 class Connection:
@@ -70,13 +83,21 @@ class Figures:
         self.latencies_s = sorted(latencies_s)
         self.late_s = sorted(late_s)
 
-    def tell(self, name: str, report: Report) -> None:
-        """Report them in the column of a server."""
-        cells = [f"{percentile(self.latencies_s, share) * 1000:.3f}" for share in (0.5, 0.99, 0.999)]
-        cells.append(f"{self.latencies_s[-1] * 1000:.2f} ms")
-        report.figure("half load: p50 / p99 / p99.9 / longest", " / ".join(cells), column=name)
-        late = f"{percentile(self.late_s, 0.999) * 1000:.3f} / {self.late_s[-1] * 1000:.2f} ms"
-        report.figure("by which the client was late: p99.9 / longest", late, column=name)
+
+def tell(name: str, rounds: list[Figures], reference: list[Figures], report: Report) -> None:
+    """Report the medians of the rounds in the column of a server, and the ratio of its p99.9."""
+
+    def medians_ms(each: list[list[float]], shares: tuple[float, ...]) -> str:
+        found = (median(percentile(ordered, share) for ordered in each) for share in shares)
+        return " / ".join(f"{seconds * 1000:.2f}" for seconds in found) + " ms"
+
+    text = medians_ms([one.latencies_s for one in rounds], SHARES)
+    if rounds is not reference:
+        tails = [[percentile(one.latencies_s, 0.999) for one in each] for each in (rounds, reference)]
+        text += f", p99.9 **{compared(*tails):.2f}x**"
+    report.figure("half load: p50 / p99 / p99.9 / longest", text, column=name)
+    late = medians_ms([one.late_s for one in rounds], SHARES[2:])
+    report.figure("by which the client was late: p99.9 / longest", late, column=name)
 
 
 def percentile(ordered: list[float], share: float) -> float:
@@ -105,7 +126,7 @@ def portions() -> list[bytes]:
     return made
 
 
-def drive(port: int, rate: float, seconds: float, data: list[bytes]) -> Figures:
+def drive(port: int, rate: float, seconds: float, data: list[bytes], scraper: Scraper) -> Figures:
     """Send portions by the clock for some seconds."""
     connections = [Connection(port) for _ in range(CONNECTIONS)]
     poll = select.epoll()
@@ -123,6 +144,7 @@ def drive(port: int, rate: float, seconds: float, data: list[bytes]) -> Figures:
             late_s.append(now_s - due_s)
             connections[sent % CONNECTIONS].send(data[sent % len(data)], due_s)
             sent += 1
+            scraper.go_on(now_s)
             timeout_s = 0.0
         else:
             timeout_s = due_s - now_s if due_s - now_s > 0.001 else 0.0
@@ -138,20 +160,23 @@ def drive(port: int, rate: float, seconds: float, data: list[bytes]) -> Figures:
 
 
 def run(name: str, command: list[str], rate: float, seconds: float, data: list[bytes]) -> Figures:
-    """Measure one server, with a scraper beside it if it has a metrics page."""
-    scraper: subprocess.Popen[bytes] | None = None
+    """Measure one server. The client never sleeps, so it gets a core of its own."""
     metrics_port = free_port()
-    if name != "redis-server":
+    if name != INSTALLED:
         command = [*command, "--metrics-port", str(metrics_port)]
     server = Server(name, command, is_cluster=False)
+    cores = sorted(os.sched_getaffinity(0))
     try:
-        if name != "redis-server":
-            scraper = subprocess.Popen([sys.executable, "-c", SCRAPER % metrics_port])
-        return drive(server.port, rate, seconds, data)
+        os.sched_setaffinity(server.process.pid, cores[:1])
+        os.sched_setaffinity(0, cores[-1:])
+        if name == INSTALLED:
+            scraper = Scraper(server.port, encoded([b"INFO", b"ALL"]))
+        else:
+            scraper = Scraper(metrics_port, b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        with scraper.socket:
+            return drive(server.port, rate, seconds, data, scraper)
     finally:
-        if scraper is not None:
-            scraper.kill()
-            scraper.wait()
+        os.sched_setaffinity(0, cores)
         server.stop()
 
 
@@ -159,7 +184,7 @@ def reference_rate(command: list[str]) -> float:
     """Return how many SET a second a server reaches without pipelining."""
     server = Server("redis-server", command, is_cluster=False)
     try:
-        return max(measure(server, KEYS_FORM["set"], [], 1, 100_000).rate for _ in range(2))
+        return max(measure(server, KEYS_FORM["set"], 1, 100_000).rate for _ in range(2))
     finally:
         server.stop()
 
@@ -168,6 +193,7 @@ def main() -> None:
     """Run the comparison."""
     parser = argparse.ArgumentParser(description="Compare latencies under half load with redis-server's.")
     parser.add_argument("--seconds", type=float, default=10)
+    parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--only", default="compiled", help="interpreted, compiled; redis-server always runs")
     parser.add_argument("--write", type=Path, help="put the figures into this file, in the place of the last")
     options = parser.parse_args()
@@ -176,8 +202,12 @@ def main() -> None:
     rate = reference_rate(servers["redis-server"]) / 2
     report.say(f"{rate:,.0f} commands/s, half of redis-server's most without pipelining")
     data = portions()
-    for name, command in servers.items():
-        run(name, command, rate, options.seconds, data).tell(name, report)
+    rounds: dict[str, list[Figures]] = {name: [] for name in servers}
+    for _ in range(options.rounds):
+        for name, command in servers.items():
+            rounds[name].append(run(name, command, rate, options.seconds, data))
+    for name in servers:
+        tell(name, rounds[name], rounds[INSTALLED], report)
     report.close()
 
 

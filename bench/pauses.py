@@ -6,7 +6,7 @@ A node without a process is filled, key by key, while every step is timed on the
 what else the machine does meanwhile does not count: single inserts while the directory of keys grows, ticks
 while hundreds of thousands of keys are due at once, collections of young objects with the thresholds of the
 real process, and the slices in which the metrics page is made. The longest of each kind is printed; none may
-take 5 ms. Run it by the interpreter of `.venv-compiled`.
+take 2 ms. Run it by the interpreter of `.venv-compiled`.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from redoubt.resp.replies import encode_command
 from redoubt.runtime.health import SLICE_S_MAX
 from redoubt.runtime.loop import GC_THRESHOLDS
 
-PAUSE_MS_MAX: Final = 5.0
+PAUSE_MS_MAX: Final = 2.0
 # The time to live of the keys that are all due at once.
 LIFETIME_MS: Final = 50_000
 
@@ -48,10 +48,10 @@ class Pauses:
         """Stop the clock."""
         self.durations_ms.append((time.thread_time_ns() - self.began_ns) / 1e6)
 
-    def tell(self, what: str, report: Report) -> None:
+    def tell(self, what: str, report: Report, limit_ms: float = PAUSE_MS_MAX) -> None:
         """Report the median and the longest."""
         longest = max(self.durations_ms, default=0.0)
-        verdict = "" if longest < PAUSE_MS_MAX else ", TOO LONG"
+        verdict = "" if longest < limit_ms else ", TOO LONG"
         median = statistics.median(self.durations_ms or [0.0])
         report.figure(what, f"{median:.3f} ms", f"{longest:.2f} ms{verdict}")
 

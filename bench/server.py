@@ -4,8 +4,8 @@
                            [--cluster | --tls] [--only compiled] [--peers redis-server,valkey-9]
                            [--write docs/benchmarks.md]
 
-Each figure is the median of several rounds of all tests. Within a round the servers run the same test one
-right after the other, and the ratio to a peer is the median of those pairs, so that what else the machine
+Each figure is the median of several rounds of all tests. Within a round the servers run the same test in
+short turns, and the ratio to a peer is the median of those pairs, so that what else the machine
 does meanwhile meets all of them alike. What is shown is the ratio to the fastest peer of each row. Only the
 ratios mean something elsewhere; the absolute figures belong to the machine named in the heading.
 
@@ -28,6 +28,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final
 
@@ -45,9 +46,11 @@ RATE_GUESS: Final = {1: 60_000, 16: 400_000, 100: 600_000}
 GOAL_OF_TEXTS: Final = 1.0
 GOAL: Final = 0.8
 TEXTS: Final = ("get", "set", "incr", "mset")
-# What a filling leaves to do (Redis's table grows, our heap gets its large pages) is done by then: a server
+# What a filling leaves to do (a table grows, the last test's memory goes back) is done by then: a server
 # that is asked for keys has had them for a while.
-SETTLE_S: Final = 1.5
+SETTLE_S: Final = 0.5
+# A shared machine changes its speed by a quarter from one second to the next: the servers take short turns.
+SLICES: Final = 6
 # A start takes a second; a machine with much else to do may take a hundred times that.
 START_S_MAX: Final = 100.0
 TITLES: Final = {
@@ -119,12 +122,34 @@ class Figure:
         self.cpu_us = cpu_us
 
 
-def measure(server: Server, work: Workload, filling: list[Batch], batch: int, requests: int) -> Figure:
-    """Run one test on freshly filled keys."""
-    fill(server.port, filling)
-    if filling:
-        time.sleep(SETTLE_S)
+def measure_in_turn(
+    servers: list[Server], work: Workload, filling: list[Batch], batch: int, requests: int
+) -> list[Figure]:
+    """Run one test on freshly filled keys of each server, slice by slice; return a figure for each."""
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda server: fill(server.port, filling), servers))
+    time.sleep(SETTLE_S)
+    slices: dict[Server, list[Figure]] = {server: [] for server in servers}
+    for turn in range(SLICES):
+        # Every other time in the opposite order: who follows whom must not matter.
+        for server in servers if turn % 2 == 0 else reversed(servers):
+            slices[server].append(measure(server, work, batch, requests // SLICES))
+    return [
+        Figure(
+            statistics.harmonic_mean([one.rate for one in figures]),
+            statistics.median(one.p99_ms for one in figures),
+            statistics.mean(one.cpu_us for one in figures),
+        )
+        for figures in slices.values()
+    ]
+
+
+def measure(server: Server, work: Workload, batch: int, requests: int) -> Figure:
+    """Run one test on the keys that are there; server and client each on a core of its own."""
+    cores = sorted(os.sched_getaffinity(0))
+    os.sched_setaffinity(server.process.pid, cores[:1])
     command = [
+        "taskset", "-c", str(cores[-1]),
         "redis-benchmark", *server.reached_by, "-c", str(CLIENTS), "-r", str(KEYS),
         "-n", str(requests), "-P", str(batch), "--csv", *work.words,
     ]  # fmt: skip
@@ -187,10 +212,10 @@ def run(options: argparse.Namespace, programs: dict[str, list[str]]) -> Figures:
                 work = FORMS[options.form][test]
                 requests = int(RATE_GUESS[batch] * options.seconds * work.share)
                 if (test, batch) not in fillings:
-                    fillings[test, batch] = batches(work.filling(requests)) if work.filling else []
-                # Every other round in the opposite order: who follows whom must not matter.
-                for server in servers if turn % 2 == 0 else reversed(servers):
-                    figure = measure(server, work, fillings[test, batch], batch, requests)
+                    sent = requests + SLICES * batch  # redis-benchmark sends whole batches
+                    fillings[test, batch] = batches(work.filling(sent)) if work.filling else []
+                measured = measure_in_turn(servers, work, fillings[test, batch], batch, requests)
+                for server, figure in zip(servers, measured, strict=True):
                     figures.setdefault((test, batch, server.name), []).append(figure)
             print(f"round {turn + 1} of {options.rounds}, {time.monotonic() - began:.0f} s", file=sys.stderr)
     finally:

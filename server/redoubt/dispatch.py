@@ -38,9 +38,11 @@ from redoubt.command_table.declare import (
 )
 from redoubt.command_table.gates import GATE_NO_TOUCH, GATE_PAUSED, GATE_TRACKING, MONITORED
 from redoubt.command_time import CommandTime
+from redoubt.data.prefetch import WORTH_KEYS_MIN, prefetch_commands
 from redoubt.hooks import Dispatcher, UsageMeter
 from redoubt.interfaces import Link
 from redoubt.reports.slow_commands import NEVER_US, SlowCommands
+from redoubt.resp.bulks import take_joined
 from redoubt.resp.replies import (
     BULK_HEADERS,
     CRLF,
@@ -190,6 +192,8 @@ class ClientDispatcher(Dispatcher):
         self.stretch_at = self.until_sample
         try:
             while True:
+                if parser.read_ahead() > 1 and ctx.db.key_count >= WORTH_KEYS_MIN:
+                    prefetch_commands(ctx.db.tables, parser.ahead)
                 argv = parser.next()
                 if argv is None:
                     break
@@ -232,9 +236,7 @@ class ClientDispatcher(Dispatcher):
         self.batch_end_us = self.stretch_us
         state.current = None
         if is_joined and len(out) > 1 and out_bytes <= JOINED_BYTES_MAX:
-            replies = b"".join(out)
-            out.clear()
-            out.append(replies)
+            out.append(take_joined(out))
         if ctx.pushes:
             ctx.release_pushes()
         if out and not ctx.is_dirty:
@@ -249,8 +251,8 @@ class ClientDispatcher(Dispatcher):
         if isinstance(reply, ErrorReply):
             self.count_error(reply)
         elif len(out) - pieces > 1:
-            for piece in out[pieces:]:
-                size += len(piece)
+            for place in range(pieces, len(out)):
+                size += len(out[place])
         return size
 
     def is_wanted(self, ctx: Session, reply: Reply) -> bool:

@@ -520,6 +520,10 @@ class ProcessHook:
         """Have the allocator return to the system what it holds without use; say whether it can."""
         return False
 
+    def give_back_some_memory(self) -> bool:
+        """Do a slice of the same; say whether it wants to be called again."""
+        return False
+
     def monotonic_ms(self) -> int:
         """Read a clock for durations while a script runs."""
         return 0

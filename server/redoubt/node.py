@@ -129,8 +129,8 @@ if TYPE_CHECKING:
     from redoubt.config.config import Config
 
 TICK_MS: Final = 100
-# While expiry or eviction have more to do than one tick may take.
-BUSY_TICK_MS: Final = 10
+# Between two slices, while expiry, eviction or freeing have more to do than one may take.
+CATCH_UP_MS: Final = 1
 
 
 def no_clock() -> int:
@@ -177,6 +177,7 @@ class Node(LifecycleHook):
         state.limits.follow(config)
         self.clients = Clients(state)
         self.ticked_ms = now_ms
+        self.caught_up_ms = now_ms
         self.shutdown: Shutdown | None = None
 
     def start(self, nodes_conf: bytes, now_ms: int) -> None:
@@ -263,6 +264,10 @@ class Node(LifecycleHook):
         """Do what time demands: timeouts, gossip, elections, replication, expiry, saves."""
         state = self.state
         state.now_ms = now_ms
+        self.caught_up_ms = now_ms
+        if self.is_between_ticks(now_ms):
+            self.upkeep.catch_up(now_ms)
+            return
         self.ticked_ms = now_ms
         state.blocking.tick(now_ms)
         state.transfers.tick(now_ms)
@@ -289,8 +294,15 @@ class Node(LifecycleHook):
 
     def next_tick_ms(self) -> int:
         """Return the clock reading at which the next tick is wanted: in 100 ms, or as soon as a part asks."""
+        return self.caught_up_ms + CATCH_UP_MS if self.upkeep.is_behind() else self._due_ms()
+
+    def is_between_ticks(self, now_ms: int) -> bool:
+        """Say whether only the upkeep wants this tick: all else would cost too much each millisecond."""
+        return self.upkeep.is_behind() and now_ms < self._due_ms()
+
+    def _due_ms(self) -> int:
         state = self.state
-        wanted_ms = self.ticked_ms + (BUSY_TICK_MS if self.upkeep.is_behind() else TICK_MS)
+        wanted_ms = self.ticked_ms + TICK_MS
         wanted_ms = sooner(wanted_ms, state.blocking.next_deadline_ms())
         wanted_ms = sooner(wanted_ms, state.transfers.next_tick_ms())
         wanted_ms = sooner(wanted_ms, state.replication.next_tick_ms())

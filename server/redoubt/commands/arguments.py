@@ -38,6 +38,11 @@ _NUMBER_LENGTH_MAX: Final = 64 * 1024
 _NUMBER_BYTES: Final = b"0123456789+-.abcdefxpinty"
 # Up to here every integer is a double.
 _WHOLE_MAX: Final = 1 << 53
+# So few digits are neither too large for a double nor too small.
+_PLAIN_LENGTH_MAX: Final = 32
+_POINT: Final = 0x2E
+_ZERO: Final = 0x30
+_NINE: Final = 0x39
 _ZERO_MANTISSA: Final = b"0+-.x \t\n\v\f\r"
 _SPACE_BYTES: Final = b" \t\n\v\f\r"
 
@@ -63,6 +68,8 @@ def number(word: bytes, error: bytes = NOT_A_FLOAT) -> float:
     whole = parse_integer(word)
     if whole is not None and -_WHOLE_MAX <= whole <= _WHOLE_MAX:
         return float(whole)
+    if len(word) <= _PLAIN_LENGTH_MAX and _is_plain(word):
+        return float(word)
     if not word or word[:1].isspace():
         raise CommandError(error)
     value = loose_number(word, error)
@@ -71,6 +78,17 @@ def number(word: bytes, error: bytes = NOT_A_FLOAT) -> float:
     if value == 0.0 and not is_zero(word.lower()):
         raise CommandError(error)
     return value
+
+
+def _is_plain(word: bytes) -> bool:
+    """Say whether a word is digits with one point at most: how nearly every score and amount is written."""
+    points = 0
+    for place in range(len(word)):
+        if word[place] == _POINT:
+            points += 1
+        elif not _ZERO <= word[place] <= _NINE:
+            return False
+    return points <= 1 and len(word) > points
 
 
 def is_zero(text: bytes) -> bool:

@@ -43,14 +43,26 @@ def writable_list(ctx: Session, key: bytes) -> TextList | None:
     raise CommandError(WRONG_TYPE)
 
 
-def push(ctx: Session, key: bytes, texts: list[bytes], is_first: bool) -> int:
-    """Push elements one after the other, making the list if there is none; return its length."""
+def push_one(ctx: Session, key: bytes, text: bytes, is_first: bool) -> int:
+    """Push one element, the short way where there is one."""
     limits = ctx.state.limits
-    if len(texts) == 1 and limits.allows_small:
-        total = small_changes.push(ctx.db, key, texts[0], is_first, ctx.now_ms)
+    if limits.allows_small:
+        total = small_changes.push(ctx.db, key, text, is_first, limits, ctx.now_ms)
         if total != NOT_SMALL:
             ctx.notify(EVENT_LIST, b"lpush" if is_first else b"rpush", key)
             return total
+    return push(ctx, key, [text], is_first)
+
+
+def _push(ctx: Session, argv: list[bytes], is_first: bool) -> int:
+    if len(argv) == 3:
+        return push_one(ctx, argv[1], argv[2], is_first)
+    return push(ctx, argv[1], argv[2:], is_first)
+
+
+def push(ctx: Session, key: bytes, texts: list[bytes], is_first: bool) -> int:
+    """Push elements one after the other, making the list if there is none; return its length."""
+    limits = ctx.state.limits
     found = writable_list(ctx, key)
     ctx.elements = len(texts)
     if found is None:
@@ -114,28 +126,28 @@ def pop_many(ctx: Session, key: bytes, found: TextList, count: int, is_first: bo
          since="1.0.0", complexity="O(N) for N elements",
          summary="Put elements before the first, making the list if there is none.")  # fmt: skip
 def lpush(ctx: Session, argv: list[bytes]) -> Reply:
-    return push(ctx, argv[1], argv[2:], True)
+    return _push(ctx, argv, True)
 
 
 @command("RPUSH", "key element [element ...]", group=LIST, flags=WRITE | DENYOOM | FAST, use=RW | INSERT,
          since="1.0.0", complexity="O(N) for N elements",
          summary="Put elements behind the last, making the list if there is none.")  # fmt: skip
 def rpush(ctx: Session, argv: list[bytes]) -> Reply:
-    return push(ctx, argv[1], argv[2:], False)
+    return _push(ctx, argv, False)
 
 
 @command("LPUSHX", "key element [element ...]", group=LIST, flags=WRITE | DENYOOM | FAST, use=RW | INSERT,
          since="2.2.0", complexity="O(N) for N elements",
          summary="Put elements before the first of a list that exists.")  # fmt: skip
 def lpushx(ctx: Session, argv: list[bytes]) -> Reply:
-    return 0 if writable_list(ctx, argv[1]) is None else push(ctx, argv[1], argv[2:], True)
+    return 0 if writable_list(ctx, argv[1]) is None else _push(ctx, argv, True)
 
 
 @command("RPUSHX", "key element [element ...]", group=LIST, flags=WRITE | DENYOOM | FAST, use=RW | INSERT,
          since="2.2.0", complexity="O(N) for N elements",
          summary="Put elements behind the last of a list that exists.")  # fmt: skip
 def rpushx(ctx: Session, argv: list[bytes]) -> Reply:
-    return 0 if writable_list(ctx, argv[1]) is None else push(ctx, argv[1], argv[2:], False)
+    return 0 if writable_list(ctx, argv[1]) is None else _push(ctx, argv, False)
 
 
 @command("LPOP", "key [count]", group=LIST, flags=WRITE | FAST, use=RW | ACCESS | DELETE, since="1.0.0",
@@ -201,7 +213,7 @@ def move(ctx: Session, source_key: bytes, target_key: bytes, from_first: bool, t
         notify_popped(ctx, source_key, False, from_first)
         return text
     text = take(ctx, source_key, source, from_first)
-    push(ctx, target_key, [text], to_first)
+    push_one(ctx, target_key, text, to_first)
     notify_popped(ctx, source_key, source.total == 0, from_first)
     return text
 

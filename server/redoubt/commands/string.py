@@ -33,6 +33,7 @@ from redoubt.command_table.declare import (
 from redoubt.commands.expiry_times import StringOptions, due_time, parse_string_options
 from redoubt.commands.reading import WRONG_TYPE, read, read_text
 from redoubt.commands.reply_size import REPLY_BYTES_FREE, raised_size_max
+from redoubt.data.prefetch import KEYS_MAX, WORTH_KEYS_MIN, prefetch_keys
 from redoubt.data.structure import Structure
 from redoubt.data.text import text_bytes, text_length
 from redoubt.resp.replies import OK, CommandError, Reply
@@ -187,8 +188,9 @@ def getex(ctx: Session, argv: list[bytes]) -> Reply:
 def mget(ctx: Session, argv: list[bytes]) -> Reply:
     reply: list[Reply] = []
     size, size_max = 0, REPLY_BYTES_FREE
-    for key in argv[1:]:
-        value = read(ctx, key)
+    for index in range(1, len(argv)):
+        _fetch_ahead(ctx, argv, index, 1)
+        value = read(ctx, argv[index])
         # What is not a string counts as missing here, the one place where Redis does not call it an error.
         if value is None or isinstance(value, Structure):
             reply.append(None)
@@ -223,6 +225,11 @@ def msetnx(ctx: Session, argv: list[bytes]) -> Reply:
     return 1
 
 
+def _fetch_ahead(ctx: Session, argv: list[bytes], index: int, step: int) -> None:
+    if (index - 1) & (KEYS_MAX * step - 1) == 0 and ctx.db.key_count >= WORTH_KEYS_MIN:
+        prefetch_keys(ctx.db.tables, argv, index, step)
+
+
 def _require_pairs(argv: list[bytes], name: bytes) -> None:
     if len(argv) % 2 == 0:
         raise CommandError(WRONG_ARITY % name)
@@ -233,6 +240,7 @@ def _set_pairs(ctx: Session, argv: list[bytes]) -> None:
     ctx.elements = len(argv) // 2
     is_heard = ctx.state.event_classes != 0
     for index in range(1, len(argv), 2):
+        _fetch_ahead(ctx, argv, index, 2)
         if is_heard:
             ctx.overwrite(argv[index], argv[index + 1])
             ctx.notify(EVENT_STRING, b"set", argv[index])

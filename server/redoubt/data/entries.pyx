@@ -18,6 +18,7 @@ key, and a value that is none of all these, is an object of its own, to which th
 of these objects can refer back to a bucket, so the collector of cycles need not know the entries.
 """
 
+cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.float cimport PyFloat_AS_DOUBLE, PyFloat_CheckExact, PyFloat_FromDouble
 from cpython.long cimport PyLong_CheckExact, PyLong_FromLongLong
@@ -27,7 +28,7 @@ from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport INT64_MAX, INT64_MIN, int64_t, uint8_t, uint32_t
 from libc.string cimport memchr, memcmp, memcpy, memmove
 
-from redoubt.data.packing cimport rounded
+from redoubt.data.packing cimport fetch, rounded
 
 cdef extern from *:
     """
@@ -94,6 +95,10 @@ cdef struct Coded:
     uint8_t length
     const void *content
     int64_t number
+
+
+cdef inline uint8_t _tag_of(bytes key) noexcept:
+    return (PyObject_Hash(key) >> 40) & 255
 
 
 cdef inline uint32_t _key_at(const uint8_t *entry) noexcept nogil:
@@ -174,6 +179,7 @@ cdef inline object _encode(object value, Coded *coded):
     return value
 
 
+@cython.final
 cdef class Entries:
     """Values by key, the one used last at the end."""
 
@@ -214,7 +220,7 @@ cdef class Entries:
         # Return the place of a key, or -1.
         cdef Py_ssize_t length = PyBytes_GET_SIZE(key)
         cdef const char *text = PyBytes_AS_STRING(key)
-        cdef int tag = (PyObject_Hash(key) >> 40) & 255
+        cdef int tag = _tag_of(key)
         cdef uint8_t *tags = self.room
         cdef uint8_t *hit
         cdef uint8_t *entry
@@ -251,20 +257,21 @@ cdef class Entries:
         if room == NULL:
             raise MemoryError
         if self.room != NULL:
-            memcpy(room, self.room, self.count)
+            memmove(room, self.room, self.count)
             starts = <uint32_t *>(room + places)
             if self.gone:
+                fetch(self.entries(), self.used)
                 for place in range(self.count):
                     entry = self.entry_at(place)
                     length = _length_of(entry)
-                    memcpy(room + index_bytes + used, entry, length)
+                    memmove(room + index_bytes + used, entry, length)
                     starts[place] = used
                     used += length
                 self.used = used
                 self.gone = 0
             else:
-                memcpy(starts, self.starts(), self.count * sizeof(uint32_t))
-                memcpy(room + index_bytes, self.entries(), self.used)
+                memmove(starts, self.starts(), self.count * sizeof(uint32_t))
+                memmove(room + index_bytes, self.entries(), self.used)
             PyMem_Free(self.room)
         self.room = room
         self.places = places
@@ -294,8 +301,8 @@ cdef class Entries:
             self.fit(self.count, self.content() + length + change + (self.content() >> 2))
             entry = self.entry_at(place)
         moved = self.entries() + self.used
-        memcpy(moved, entry, at)
-        memcpy(moved + at + change, entry + at, behind)
+        memmove(moved, entry, at)
+        memmove(moved + at + change, entry + at, behind)
         self.starts()[place] = self.used
         self.used += length + change
         self.gone += length
@@ -320,12 +327,12 @@ cdef class Entries:
             Py_INCREF(key)
             memcpy(entry + HEAD_BYTES, &reference, POINTER_BYTES)
         else:
-            memcpy(entry + HEAD_BYTES, PyBytes_AS_STRING(key), key_length)
-        memcpy(entry + HEAD_BYTES + near_bytes, value.content, value.length)
+            memmove(entry + HEAD_BYTES, PyBytes_AS_STRING(key), key_length)
+        memmove(entry + HEAD_BYTES + near_bytes, value.content, value.length)
         if value.kind == REFERENCE:
             Py_INCREF(<object><PyObject *>value.number)
         self.references += _references_in(entry)
-        self.room[self.count] = (PyObject_Hash(key) >> 40) & 255
+        self.room[self.count] = _tag_of(key)
         self.starts()[self.count] = self.used
         self.used += length
         self.count += 1
@@ -344,7 +351,7 @@ cdef class Entries:
             entry = self.entry_at(place)
         entry[0] = (entry[0] & ~(KIND | INLINE)) | value.kind
         entry[2] = value.length
-        memcpy(entry + at, value.content, value.length)
+        memmove(entry + at, value.content, value.length)
         if value.kind == REFERENCE:
             self.references += 1
             Py_INCREF(<object><PyObject *>value.number)
@@ -404,7 +411,7 @@ cdef class Entries:
         # Append an entry of another bucket, whose references go along; there is room for it.
         cdef uint8_t *entry = other.entry_at(place)
         cdef uint32_t length = _length_of(entry)
-        memcpy(self.entries() + self.used, entry, length)
+        memmove(self.entries() + self.used, entry, length)
         self.room[self.count] = other.room[place]
         self.starts()[self.count] = self.used
         self.used += length
@@ -571,6 +578,45 @@ cdef int put_small(object values, Py_ssize_t place, const uint8_t *content, uint
     return (<Entries>values).change(place, &coded)
 
 
+cdef inline PyObject *_object_at(Entries entries, Py_ssize_t place) noexcept:
+    cdef uint8_t *entry = NULL if place < 0 else entries.entry_at(place)
+    if entry == NULL or (entry[0] & KIND) != REFERENCE:
+        return NULL
+    return _reference(entry + _key_at(entry) + entry[1])
+
+
+cdef object object_at(object values, Py_ssize_t place):
+    # Return the value at a place that `small_of` has found, if it is an object of its own; else None.
+    cdef PyObject *found = _object_at(values, place)
+    return None if found == NULL else <object>found
+
+
+cdef PyObject *object_of(object values, bytes key) except? NULL:
+    # Return where the value of a key is, without touching it, if it is an object of its own; else NULL.
+    cdef Entries entries = values
+    return _object_at(entries, entries.find(key)) if entries.references else NULL
+
+
+cdef int fetch_tags(object values) except -1:
+    # Fetch the tags and the starts.
+    cdef Entries entries = values
+    fetch(entries.room, entries.places + sizeof(uint32_t) * entries.count)
+    return 0
+
+
+cdef int fetch_entry(object values, bytes key) except -1:
+    # Fetch the entries that may be the key's, each for as long as one is on average; else where it would come.
+    cdef Entries entries = values
+    cdef uint8_t tag = _tag_of(key)
+    cdef uint8_t *hit = <uint8_t *>memchr(entries.room, tag, entries.count) if entries.count else NULL
+    if hit == NULL or entries.gone:
+        fetch(entries.entries() + entries.used, PyBytes_GET_SIZE(key))
+    while hit != NULL:
+        fetch(entries.entry_at(hit - entries.room), entries.used // entries.count)
+        hit = <uint8_t *>memchr(hit + 1, tag, entries.room + entries.count - hit - 1)
+    return 0
+
+
 cdef class Numbers:
     """The expiry times or the access counters of the entries that have one."""
 
@@ -590,7 +636,7 @@ cdef class Numbers:
 
     cdef inline int64_t number(self, uint8_t *entry) noexcept nogil:
         cdef int64_t number = 0
-        memcpy(&number, self.at(entry), 8 >> self.which)
+        memmove(&number, self.at(entry), 8 >> self.which)
         return number
 
     def __len__(self):
@@ -639,7 +685,7 @@ cdef class Numbers:
             entry = self.values.entry_at(place)
             entry[0] |= EXPIRES << self.which
             self.values.numbered[self.which] += 1
-        memcpy(self.at(entry), &number, 8 >> self.which)
+        memmove(self.at(entry), &number, 8 >> self.which)
 
     def pop(self, bytes key not None, int64_t default):
         cdef Py_ssize_t place = self.values.find(key)

@@ -8,7 +8,7 @@ million keys that expire together are gone within seconds, and the share of dead
 at about the share that it tolerates.
 
 The core has no clock, so the bound on one call's work is a count: keys deleted, expiry times looked at and
-buckets visited each have a limit, chosen so that a call takes a few milliseconds. A call that stopped at a
+buckets visited each have a limit, chosen so that a call takes half a millisecond. A call that stopped at a
 limit says that it is behind, and is called again sooner than the next regular tick.
 
 The cursor counts through the keyspace's list of all buckets. Splits append to that list and merges fill a gap
@@ -30,11 +30,11 @@ if TYPE_CHECKING:
 # Redis: keys per loop, and the share of stale ones that ends the cycle (10 % at effort 1, 1 % at effort 10).
 KEYS_PER_LOOP: Final = 20
 STALE_PERCENT: Final = 10
-# Deleting and propagating a key takes 1 to 2 us compiled, 3 us interpreted: at most 4 ms a call at effort 1,
+# Deleting and propagating a key takes 1 to 2 us compiled, 3 us interpreted: about 0.4 ms a call at effort 1,
 # and 2.5 times that at effort 10. Looking at an expiry time takes a fiftieth of it, at an empty bucket less.
-KEYS_DELETED_MAX: Final = 2_000
-KEYS_EXAMINED_MAX: Final = 100_000
-BUCKETS_VISITED_MAX: Final = 20_000
+KEYS_DELETED_MAX: Final = 250
+KEYS_EXAMINED_MAX: Final = 4_000
+BUCKETS_VISITED_MAX: Final = 2_000
 # A loop that finds few expiry times ends after so many buckets (Redis: 20 buckets per key of the loop).
 BUCKETS_PER_LOOP: Final = 400
 

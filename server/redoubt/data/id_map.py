@@ -35,6 +35,14 @@ class IdMap:
         # The last id of each chunk.
         self._lasts: list[int] = []
 
+    def shed(self) -> bool:
+        """Free a chunk of a map that nobody will read again; say whether there was one."""
+        if not self._ids:
+            return False
+        self._ids.pop()
+        self._values.pop()
+        return True
+
     def get(self, entry_id: int) -> Pending | None:
         """Return what is pending under an id, or None."""
         place = bisect_left(self._lasts, entry_id)

@@ -415,14 +415,16 @@ class Keyspace:
     def flush(self, at_once: int | None = None) -> None:
         """Remove every key at once; snapshots under way keep the old tables.
 
-        at_once: so many buckets are freed now, the others little by little, by `release`; None: all.
+        at_once: up to so many buckets are freed now, more of them little by little, by `release`; None: all.
         """
         self.tell_database_changed()
         for table in self.tables:
             if table is not None:
                 table.detached_at = self.snapshot_number
-        if at_once is not None:
-            self.discarded.buckets.extend(self.buckets[at_once:])
+        if at_once is not None and len(self.buckets) > at_once:
+            self.discarded.flushed(self.tables, self.buckets, self.key_count)
+        elif at_once is not None and not self.snapshots:
+            self.discarded.free_values(self.buckets, is_lazy=False)
         self.changes += 1
         self.start_empty()
 
@@ -544,10 +546,7 @@ class Keyspace:
 
     def all_keys(self) -> list[bytes]:
         """Return every key, expired ones included, O(n)."""
-        keys: list[bytes] = []
-        for bucket in self.buckets:
-            keys.extend(bucket.values)
-        return keys
+        return [key for bucket in self.buckets for key in bucket.values]
 
     # What eviction and INFO ask.
 

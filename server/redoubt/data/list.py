@@ -1,8 +1,8 @@
 """Lists: texts in a row, in chunks of packed bytes of every size.
 
 A Python object per element would take four times the memory of Redis. So a list of any length is a row of
-listpacks of about 8 KiB (list-max-listpack-size), each an immutable `bytes`: pushing and popping at either
-end makes one chunk anew, which is a short copy; an element in the middle is found by the counts of the
+listpacks of about 8 KiB (list-max-listpack-size), each a `bytes`: pushing and popping at either
+end changes one chunk, which is a short copy at most; an element in the middle is found by the counts of the
 chunks before it; a copy of a list shares all its chunks. One chunk is what Redis calls a listpack, more a
 quicklist.
 
@@ -24,7 +24,6 @@ from mypy_extensions import mypyc_attr
 from redoubt.data import listpack, packs
 from redoubt.data.limits import Limits
 from redoubt.data.list_chunk import compressed, is_compressed, plain
-from redoubt.data.listpack import FIRST
 from redoubt.data.memory import size_of_bytes
 from redoubt.data.structure import INLINE_LIST, INLINE_MAX, STRUCTURE_BYTES, Structure
 
@@ -33,6 +32,8 @@ CHUNK_BYTES: Final = 16
 LISTS_BYTES: Final = 176
 # Where list-max-listpack-size says a number of elements, their bytes are limited all the same, as in Redis.
 SAFE_BYTES_MAX: Final = 8192
+_push: Final = packs.push
+_pop: Final = packs.pop
 
 
 @mypyc_attr(acyclic=True)
@@ -85,32 +86,39 @@ class TextList(Structure):
         """Return the number of elements."""
         return self.total
 
+    def shed(self, pieces: int) -> bool:
+        del self.chunks[-pieces:]
+        del self.counts[-pieces:]
+        return len(self.chunks) > 0
+
     # At the ends.
 
     def push(self, text: bytes, is_first: bool, limits: Limits) -> None:
         """Put an element before the first or behind the last."""
-        entry = listpack.encode(text)
-        self.total += 1
         place = 0 if is_first else len(self.chunks) - 1
-        if not self.chunks or not _has_room(self.chunks[place], self.counts[place], len(entry), limits):
-            pack = listpack.assemble(entry, 1)
-            self._insert(0 if is_first else len(self.chunks), pack, 1, limits.list_depth)
-            return
-        chunk = self.chunks[place]
-        at = FIRST if is_first else len(chunk) - 1
-        count = self.counts[place] + 1
-        self._replace(place, packs.splice(chunk, at, at, entry, count), count)
+        if self.chunks:
+            count = self.counts[place]
+            size = size_of_bytes(self.chunks[place])
+            if _push(self.chunks, text, is_first, _bytes_max(count, limits)):
+                self.bytes_of_chunks += size_of_bytes(self.chunks[place]) - size
+                self.counts[place] = count + 1
+                self.total += 1
+                return
+        pack = listpack.assemble(listpack.encode(text), 1)
+        self._insert(0 if is_first else place + 1, pack, 1, limits.list_depth)
+        self.total += 1
 
     def pop(self, is_first: bool) -> bytes:
         """Take away and return the first element or the last; there must be one."""
         place = 0 if is_first else len(self.chunks) - 1
-        text, rest = packs.pop(self.chunks[place], is_first)
+        size = size_of_bytes(self.chunks[place])
+        text = _pop(self.chunks, is_first)
+        self.bytes_of_chunks += size_of_bytes(self.chunks[place]) - size
         count = self.counts[place] - 1
+        self.counts[place] = count
         self.total -= 1
         if count == 0:
             self._remove(place)
-        else:
-            self._replace(place, rest, count)
         return text
 
     def pop_many(self, count: int, is_first: bool) -> list[bytes]:
@@ -316,7 +324,7 @@ class TextList(Structure):
     def _rebuild(self, place: int, texts: list[bytes], limits: Limits) -> None:
         """Pack the elements of one chunk anew: into two if they are too many for one."""
         chunk = listpack.build(texts)
-        if len(texts) == 1 or _has_room(chunk, len(texts) - 1, 0, limits):
+        if len(texts) == 1 or len(chunk) <= _bytes_max(len(texts) - 1, limits):
             self._replace(place, chunk, len(texts))
         else:
             middle = len(texts) // 2
@@ -326,12 +334,11 @@ class TextList(Structure):
         self._compress(place)
 
 
-def _has_room(chunk: bytes, count: int, entry_bytes: int, limits: Limits) -> bool:
-    """Say whether a chunk may take one entry more."""
-    size = len(chunk) + entry_bytes
+def _bytes_max(count: int, limits: Limits) -> int:
+    """Return how long a chunk of so many elements may become by one more."""
     if limits.list_elements:
-        return count < limits.list_elements and size <= SAFE_BYTES_MAX
-    return size <= limits.list_bytes
+        return SAFE_BYTES_MAX if count < limits.list_elements else 0
+    return limits.list_bytes
 
 
 def _without(texts: list[bytes], text: bytes, count: int, from_end: bool) -> list[bytes]:

@@ -3,7 +3,7 @@
 
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint32_t, uint64_t
-from libc.string cimport memcmp, memcpy
+from libc.string cimport memcmp, memcpy, memmove
 
 cdef enum:
     # Where the first entry begins.
@@ -84,7 +84,7 @@ cdef inline int64_t integer_in(const uint8_t *entry) noexcept nogil:
         return number if number < 4096 else number - 8192
     size = content_bytes(entry) - 1
     # The sign spreads from the highest byte.
-    memcpy(<uint8_t *>&number + 8 - size, entry + 1, size)
+    memmove(<uint8_t *>&number + 8 - size, entry + 1, size)
     return number >> 8 * (8 - size)
 
 
@@ -101,7 +101,7 @@ cdef inline uint32_t write_integer(int64_t number, char *text) noexcept nogil:
         if not rest:
             break
     text[0] = 45
-    memcpy(text + sign, digits + at, sizeof(digits) - at)
+    memmove(text + sign, digits + at, sizeof(digits) - at)
     return sign + sizeof(digits) - at
 
 
@@ -154,7 +154,7 @@ cdef inline uint32_t encode_integer(int64_t number, uint8_t *entry) noexcept nog
     else:
         size = 8
     entry[0] = 0xF4 if size == 8 else 0xF1 + size - 2
-    memcpy(entry + 1, &number, size)
+    memmove(entry + 1, &number, size)
     entry[1 + size] = 1 + size
     return 2 + size
 
@@ -177,7 +177,7 @@ cdef inline size_t encode(const char *text, size_t length, uint8_t *entry) noexc
         entry[0] = 0xF0
         memcpy(entry + 1, &length, sizeof(uint32_t))
         size = 5
-    memcpy(entry + size, text, length)
+    memmove(entry + size, text, length)
     size += length
     if size < 128:
         entry[size] = size

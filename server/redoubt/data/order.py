@@ -87,6 +87,21 @@ class Order:
             self._tidy(row)
         return pairs
 
+    def pop(self, is_lowest: bool) -> tuple[bytes, float]:
+        """Remove the first entry or the last, and return it; there must be one."""
+        rank = 0 if is_lowest else self.count - 1
+        return self.cut(rank, rank + 1)[0]
+
+    def outermost(self, count: int, is_lowest: bool) -> list[bytes]:
+        """Return up to so many members at one end, as far as the row there has them."""
+        return self.members[0][:count] if is_lowest else self.members[-1][-count:]
+
+    def shed(self, rows: int) -> bool:
+        """Free so many rows of an order that nobody will read again; say whether more are left."""
+        del self.scores[-rows:]
+        del self.members[-rows:]
+        return len(self.scores) > 0
+
     def rows_from_end(self) -> Iterator[tuple[list[bytes], list[float]]]:
         """Return the entries in rows of members and their scores, the last row first; to be read only."""
         return zip(reversed(self.members), reversed(self.scores), strict=True)

@@ -12,6 +12,7 @@ An entry that comes or goes moves scores and starts; members stay where they are
 gone. A member too long for a length of one byte is an object of its own, to which the row has a reference.
 """
 
+cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.mem cimport PyMem_Free, PyMem_Malloc, PyMem_Realloc
 from cpython.object cimport PyObject
@@ -19,7 +20,7 @@ from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport uint8_t, uint32_t
 from libc.string cimport memcmp, memcpy, memmove
 
-from redoubt.data.packing cimport rounded
+from redoubt.data.packing cimport fetch, rounded
 
 cdef enum:
     FAR = 255
@@ -42,6 +43,8 @@ cdef struct Row:
     uint32_t used
     uint32_t gone
     uint32_t size
+    # The score of the last entry: the search for a row looks into none.
+    double last
 
 
 cdef inline double *_scores(const Row *row) noexcept nogil:
@@ -97,17 +100,20 @@ cdef int _copy(Row *target, const Row *source, uint32_t first, uint32_t past) no
     cdef uint32_t length
     cdef uint8_t *member
     cdef uint8_t *members = target.room + PLACE_BYTES * <size_t>target.places
-    memcpy(_scores(target) + target.count, _scores(source) + first, (past - first) * sizeof(double))
+    memmove(_scores(target) + target.count, _scores(source) + first, (past - first) * sizeof(double))
     for place in range(first, past):
         member = _member_at(source, place)
         length = _length_of(member)
-        memcpy(members + target.used, member, length)
+        memmove(members + target.used, member, length)
         _starts(target)[target.count] = target.used
         target.used += length
         target.count += 1
+    if first < past:
+        target.last = _scores(source)[past - 1]
     return 0
 
 
+@cython.final
 cdef class Order:
     """Entries of score and member, in order."""
 
@@ -150,6 +156,7 @@ cdef class Order:
         made.places = places
         made.size = total - PLACE_BYTES * <size_t>places
         if row.room != NULL:
+            fetch(row.room + PLACE_BYTES * <size_t>row.places, row.used)
             _copy(&made, row, 0, row.count)
             self.room_bytes -= PLACE_BYTES * <size_t>row.places + row.size
             PyMem_Free(row.room)
@@ -168,7 +175,7 @@ cdef class Order:
             self.row_places = 2 * self.row_places + 1
         memmove(self.rows + number + 1, self.rows + number, (self.row_count - number) * sizeof(Row))
         self.row_count += 1
-        self.rows[number] = Row(NULL, 0, 0, 0, 0, 0)
+        self.rows[number] = Row(NULL, 0, 0, 0, 0, 0, 0)
         return self.rows + number
 
     cdef void close_row(self, Py_ssize_t number) noexcept:
@@ -180,12 +187,14 @@ cdef class Order:
 
     cdef Py_ssize_t row_of(self, double score, bytes member) noexcept:
         # Return the first row whose last entry is not before this one; the number of rows if none is.
+        cdef Row *row
         cdef Py_ssize_t low = 0
         cdef Py_ssize_t past = self.row_count
         cdef Py_ssize_t middle
         while low < past:
             middle = (low + past) >> 1
-            if _is_before(&self.rows[middle], self.rows[middle].count - 1, score, member):
+            row = &self.rows[middle]
+            if row.last < score or (row.last == score and _is_before(row, row.count - 1, score, member)):
                 low = middle + 1
             else:
                 past = middle
@@ -196,6 +205,7 @@ cdef class Order:
         cdef uint32_t low = 0
         cdef uint32_t past = row.count
         cdef uint32_t middle
+        fetch(row.room, PLACE_BYTES * row.places)  # half of it is about to be moved
         while low < past:
             middle = (low + past) >> 1
             if _is_before(row, middle, score, member):
@@ -256,9 +266,10 @@ cdef class Order:
             memcpy(entry + 1, &reference, POINTER_BYTES)
         else:
             entry[0] = length
-            memcpy(entry + 1, PyBytes_AS_STRING(member), length)
+            memmove(entry + 1, PyBytes_AS_STRING(member), length)
         row.used += needed
         row.count += 1
+        row.last = _scores(row)[row.count - 1]
         return 0
 
     cdef int take(self, Py_ssize_t number, uint32_t first, uint32_t past) except -1:
@@ -273,6 +284,8 @@ cdef class Order:
         memmove(_starts(row) + first, _starts(row) + past, behind * sizeof(uint32_t))
         row.count -= past - first
         self.count -= past - first
+        if row.count:
+            row.last = _scores(row)[row.count - 1]
         if row.count == 0:
             self.close_row(number)
         elif (
@@ -339,7 +352,7 @@ cdef class Order:
         cdef uint32_t place
         assert number < self.row_count, "there is no such entry"
         place = self.place_in(&self.rows[number], score, member)
-        assert _text_of(_member_at(&self.rows[number], place)) == member
+        assert _compared(_member_at(&self.rows[number], place), member, len(member)) == 0
         self.take(number, place, place + 1)
         return member
 
@@ -354,6 +367,32 @@ cdef class Order:
             self.take(number, place, place + here)
             past -= here
         return pairs
+
+    def pop(self, bint is_lowest):
+        assert self.count, "there is no entry"
+        cdef Py_ssize_t number = 0 if is_lowest else self.row_count - 1
+        cdef Row *row = &self.rows[number]
+        cdef uint32_t place = 0 if is_lowest else row.count - 1
+        pair = _text_of(_member_at(row, place)), _scores(row)[place]
+        self.take(number, place, place + 1)
+        return pair
+
+    def outermost(self, uint32_t count, bint is_lowest):
+        assert self.count, "there is no entry"
+        cdef Row *row = &self.rows[0 if is_lowest else self.row_count - 1]
+        cdef uint32_t found = min(count, row.count)
+        cdef uint32_t first = 0 if is_lowest else row.count - found
+        cdef uint32_t place
+        return [_text_of(_member_at(row, place)) for place in range(first, first + found)]
+
+    def shed(self, Py_ssize_t rows):
+        cdef Row *row
+        for _ in range(min(rows, self.row_count)):
+            row = &self.rows[self.row_count - 1]
+            self.release(row, 0, row.count)
+            self.count -= row.count
+            self.close_row(self.row_count - 1)
+        return self.row_count > 0
 
     def rows_from_end(self):
         cdef Py_ssize_t number
@@ -378,7 +417,7 @@ cdef class Order:
         cdef double other
         while low < past:
             middle = (low + past) >> 1
-            other = _scores(&self.rows[middle])[self.rows[middle].count - 1]
+            other = self.rows[middle].last
             if other < score or (is_behind and other == score):
                 low = middle + 1
             else:

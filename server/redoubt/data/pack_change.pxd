@@ -6,7 +6,7 @@
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from libc.stdint cimport uint8_t, uint16_t, uint32_t
-from libc.string cimport memcmp, memcpy
+from libc.string cimport memcmp, memcpy, memmove
 
 from redoubt.data.listpack cimport (
     DIGITS_MAX,
@@ -73,16 +73,20 @@ cdef inline void replace(
 cdef inline void write(const Change *change, uint8_t *target) noexcept nogil:
     # Write the new pack, for which there is room.
     cdef uint8_t *at = target
-    cdef uint32_t total = change.size
-    cdef uint16_t count
     cdef int part
     for part in range(PARTS_MAX):
         if change.sizes[part]:
-            memcpy(at, change.parts[part], change.sizes[part])
+            memmove(at, change.parts[part], change.sizes[part])
             at += change.sizes[part]
+    write_head(target, change.size, change.more)
+
+
+cdef inline void write_head(uint8_t *target, uint32_t total, int more) noexcept nogil:
+    # Give a pack its new size, and so many entries more.
+    cdef uint16_t count
     memcpy(&count, target + 4, sizeof(count))
     if count != 0xFFFF:  # else they have to be counted, and that remains so
-        count += change.more
+        count += more
     memcpy(target, &total, sizeof(total))
     memcpy(target + 4, &count, sizeof(count))
 

@@ -1,9 +1,17 @@
 # cython: language_level=3
-"""How much memory the packed forms ask for."""
+"""How much memory the packed forms ask for, and how they fetch it ahead.
+
+They copy by `memmove` wherever the length varies: of a `memcpy` that is known to be short gcc makes a string
+instruction, which takes longer to begin than the library takes for all of it.
+"""
+
+cdef extern from *:
+    void __builtin_prefetch(const void *address) nogil
 
 cdef enum:
     # Above this CPython asks malloc, which puts 8 bytes in front.
     SMALL_BYTES_MAX = 512
+    CACHE_LINE_BYTES = 64
 
 
 cdef inline size_t rounded(size_t size) noexcept nogil:
@@ -15,3 +23,11 @@ cdef inline size_t rounded(size_t size) noexcept nogil:
         while step * 32 <= size:
             step *= 2
     return (size + header + step - 1) // step * step - header
+
+
+cdef inline void fetch(const void *first, size_t size) noexcept nogil:
+    # Have the processor fetch these bytes without waiting for them. Any address will do, NULL too.
+    cdef size_t line = <size_t>first & ~<size_t>(CACHE_LINE_BYTES - 1)
+    while first != NULL and line < <size_t>first + size:
+        __builtin_prefetch(<const void *>line)
+        line += CACHE_LINE_BYTES

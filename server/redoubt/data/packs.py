@@ -1,7 +1,8 @@
 """What the data types do with a whole listpack: each in one step, which returns a new pack.
 
 This form runs interpreted; the compiled server has `packs.pyx` in its place, where such a step is one call
-and one copy. `tests/redoubt/data/test_packs.py` holds both to the same answers.
+and one copy. `tests/redoubt/data/test_packs.py` holds both to the same answers. `push` and `pop` need no copy
+there if nobody but the row has the pack.
 
 In the pack of a hash each field is followed by its value, in that of a sorted set each member by its score;
 those are ordered by score and then by member.
@@ -79,11 +80,24 @@ def splice(pack: bytes, at: int, past: int, entries: bytes, count: int) -> bytes
     return assemble(pack[FIRST:at] + entries + pack[past:-1], count)
 
 
-def pop(pack: bytes, is_first: bool) -> tuple[bytes, bytes]:
-    """Take the first text or the last out of a pack; return it and the others."""
-    past = len(pack) - 1
-    at = FIRST if is_first else previous_entry(pack, past)
-    return text_at(pack, at), splice(pack, at, next_entry(pack, at), b"", length(pack) - 1)
+def push(row: list[bytes], text: bytes, is_first: bool, bytes_max: int) -> bool:
+    """Put a text before the first pack of a row or behind the last, into it; False: it would be too long."""
+    place = 0 if is_first else -1
+    pack, entry = row[place], encode(text)
+    if len(pack) + len(entry) > bytes_max:
+        return False
+    at = FIRST if is_first else len(pack) - 1
+    row[place] = splice(pack, at, at, entry, length(pack) + 1)
+    return True
+
+
+def pop(row: list[bytes], is_first: bool) -> bytes:
+    """Take the first text out of the first pack of a row, or the last out of the last."""
+    place = 0 if is_first else -1
+    pack = row[place]
+    at = FIRST if is_first else previous_entry(pack, len(pack) - 1)
+    row[place] = splice(pack, at, next_entry(pack, at), b"", length(pack) - 1)
+    return text_at(pack, at)
 
 
 def pop_at(pack: bytes, index: int) -> tuple[bytes, bytes]:

@@ -3,7 +3,10 @@
 """The packed form of `packs.py`, which describes what both do; this one is in the compiled server."""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from cpython.list cimport PyList_GET_ITEM
+from cpython.object cimport PyObject
 from libc.stdint cimport int64_t, uint8_t, uint16_t
+from libc.string cimport memmove
 
 from redoubt.data.listpack cimport (
     ENTRY_FRAME,
@@ -24,11 +27,33 @@ from redoubt.data.pack_change cimport (
     replace,
     score_in,
     write,
+    write_head,
 )
 
 from redoubt.resp.doubles import double_text
 
+cdef extern from *:
+    """
+    /* As _PyBytes_Resize, for an item that only its list has; that one drops the bytes if there is no memory. */
+    static int resize_alone(PyObject *row, Py_ssize_t place, Py_ssize_t size) {
+        PyObject *item = PyList_GET_ITEM(row, place);
+        if (Py_REFCNT(item) != 1 || ((PyBytesObject *)item)->ob_shash != -1) return 0;
+        int stays = size <= Py_SIZE(item) && size / 64 == Py_SIZE(item) / 64;  /* too little to give back */
+        PyObject *moved = stays ? item : PyObject_Realloc(item, offsetof(PyBytesObject, ob_sval) + size + 1);
+        if (moved == NULL && size > Py_SIZE(item)) return 0;
+        if (moved != NULL) item = moved;
+        Py_SET_SIZE(item, size);
+        PyBytes_AS_STRING(item)[size] = 0;
+        PyList_SET_ITEM(row, place, item);
+        return 1;
+    }
+    """
+    bint resize_alone(list row, Py_ssize_t place, Py_ssize_t size)
+
 cdef double WHOLE_MAX = 1e15
+cdef enum:
+    # An entry of this size is made on the stack.
+    NEAR_BYTES = 512
 
 
 cdef inline const uint8_t *_start(bytes pack) noexcept:
@@ -95,12 +120,55 @@ def splice(bytes pack not None, Py_ssize_t at, Py_ssize_t past, bytes entries no
     return made
 
 
-def pop(bytes pack not None, bint is_first):
+cdef uint8_t *_own(list row, Py_ssize_t place, Py_ssize_t size) except NULL:
+    # Give a pack of a row another size, and return its bytes for writing. Whoever else has it keeps the old one.
+    cdef PyObject *pack = PyList_GET_ITEM(row, place)
+    cdef bytes made
+    if not resize_alone(row, place, size):
+        made = PyBytes_FromStringAndSize(NULL, size)
+        memmove(<uint8_t *>_start(made), _start(<bytes>pack), min(size, PyBytes_GET_SIZE(<bytes>pack)))
+        row[place] = made
+    return <uint8_t *>_start(<bytes>PyList_GET_ITEM(row, place))
+
+
+cdef inline Py_ssize_t _size_at(list row, Py_ssize_t place) except -1:
+    cdef bytes pack = row[place] if row else b""
+    if len(pack) <= PACK_FIRST:
+        raise _broken()
+    return len(pack)
+
+
+def push(list row not None, bytes text not None, bint is_first, Py_ssize_t bytes_max):
+    cdef Py_ssize_t place = 0 if is_first else len(row) - 1
+    cdef Py_ssize_t size = _size_at(row, place)
+    cdef Py_ssize_t at = PACK_FIRST if is_first else size - 1
+    cdef uint8_t near[NEAR_BYTES]
+    cdef bytes room = None if len(text) + ENTRY_FRAME <= NEAR_BYTES else _room_for(text, b"")
+    cdef uint8_t *entry = &near[0] if room is None else <uint8_t *>_start(room)
+    cdef Py_ssize_t more = encode(PyBytes_AS_STRING(text), len(text), entry)
+    cdef uint8_t *pack
+    if size + more > bytes_max:
+        return False
+    pack = _own(row, place, size + more)
+    memmove(pack + at + more, pack + at, size - at)
+    memmove(pack + at, entry, more)
+    write_head(pack, size + more, 1)
+    return True
+
+
+def pop(list row not None, bint is_first):
+    cdef Py_ssize_t place = 0 if is_first else len(row) - 1
+    cdef Py_ssize_t size = _size_at(row, place)
+    cdef uint8_t *pack = _own(row, place, size)
     cdef Change change
-    cdef const uint8_t *entry = pop_entry(&change, _start(pack), _end(pack), is_first)
+    cdef const uint8_t *entry = pop_entry(&change, pack, pack + size, is_first)
     if entry == NULL:
         raise _broken()
-    return text_in(entry), _made(&change)
+    text = text_in(entry)
+    memmove(<uint8_t *>entry, change.parts[2], change.sizes[2])
+    write_head(pack, change.size, -1)
+    _own(row, place, change.size)
+    return text
 
 
 cdef const uint8_t *_at_index(const uint8_t *pack, const uint8_t *end, Py_ssize_t index) except NULL:

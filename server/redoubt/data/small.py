@@ -7,10 +7,11 @@ changes one element of a small structure, or reads one, is done by these functio
 Each of them finds that it has nothing to do there (None) if the key holds something else, if the pack would
 become too long for its place, or if that is not worth knowing here: a list that ends, a score in an unusual
 spelling. Then nothing has changed, and the structure is looked up. In this form, which runs interpreted, they
-always say so, since all structures are objects here; the compiled server has `small.pyx` in its place.
+never do anything, since all structures are objects here; the compiled server has `small.pyx` in its place.
 `tests/redoubt/data/test_small_changes.py` holds what that does against the structures themselves.
 
 Those that change something return what the command wants to know, and by how many bytes the value has grown.
+Those that push and pop return the value instead where it is an object of its own: a queue is looked up once.
 Called by `redoubt.data.small_changes`, which does what else belongs to a change.
 """
 
@@ -23,14 +24,14 @@ from redoubt.data.entries import Entries
 Done = tuple[int, int]
 
 
-def push(values: Entries[Any], key: bytes, text: bytes, is_first: bool) -> Done | None:
+def push(values: Entries[Any], key: bytes, text: bytes, is_first: bool) -> Any:
     """Put an element before the first of a list, or behind the last; return how many there are then."""
-    return None
+    return values.get(key)
 
 
-def pop(values: Entries[Any], key: bytes, is_first: bool) -> tuple[bytes, int] | None:
+def pop(values: Entries[Any], key: bytes, is_first: bool) -> Any:
     """Take the first or the last element of a list, which keeps others."""
-    return None
+    return values.get(key)
 
 
 def field(values: Entries[Any], key: bytes, name: bytes) -> bytes | None:
@@ -53,6 +54,6 @@ def put_score(values: Entries[Any], key: bytes, score: bytes, member: bytes) -> 
     return None
 
 
-def pop_member(values: Entries[Any], key: bytes, is_lowest: bool) -> tuple[tuple[bytes, float], int] | None:
+def pop_member(values: Entries[Any], key: bytes, is_lowest: bool) -> Any:
     """Take the member with the lowest or the highest score of a sorted set, which keeps others."""
-    return None
+    return values.get(key)

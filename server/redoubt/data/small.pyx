@@ -8,9 +8,9 @@ front of a pack says what it is, by one of the INLINE letters of `structure.py`.
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from libc.stdint cimport int64_t, uint8_t, uint16_t, uint32_t
-from libc.string cimport memcpy
+from libc.string cimport memcpy, memmove
 
-from redoubt.data.entries cimport put_small, small_of
+from redoubt.data.entries cimport object_at, put_small, small_of
 from redoubt.data.listpack cimport (
     PACK_FIRST,
     encode,
@@ -77,7 +77,9 @@ def push(values, bytes key not None, bytes text not None, bint is_first):
     cdef size_t size
     cdef const uint8_t *pack = small_of(values, key, c"l", &place)
     cdef const uint8_t *at
-    if pack == NULL or PyBytes_GET_SIZE(text) > TEXT_MAX:
+    if pack == NULL:
+        return object_at(values, place)
+    if PyBytes_GET_SIZE(text) > TEXT_MAX:
         return None
     size = encode(PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text), entry)
     at = pack + PACK_FIRST if is_first else _end_of(pack) - 1
@@ -90,7 +92,9 @@ def pop(values, bytes key not None, bint is_first):
     cdef Change change
     cdef const uint8_t *pack = small_of(values, key, c"l", &place)
     cdef const uint8_t *entry
-    if pack == NULL or _count_of(pack) < 2:
+    if pack == NULL:
+        return object_at(values, place)
+    if _count_of(pack) < 2:
         return None
     entry = pop_entry(&change, pack, _end_of(pack), is_first)
     return None if entry == NULL else _put(values, place, pack, &change, text_in(entry))
@@ -163,16 +167,16 @@ cdef object _add_integer(object values, bytes key, bytes member):
         return None
     at = INTEGERS_FIRST
     while behind:
-        memcpy(<uint8_t *>&other + 8 - width, pack + at, width)
+        memmove(<uint8_t *>&other + 8 - width, pack + at, width)
         if other >> shift >= number:
             break
         at += width
         behind -= width
     if behind and other >> shift == number:
         return 0, 0
-    memcpy(made, pack - 1, 1 + at)
-    memcpy(made + 1 + at, &number, width)
-    memcpy(made + 1 + at + width, pack + at, behind)
+    memmove(made, pack - 1, 1 + at)
+    memmove(made + 1 + at, &number, width)
+    memmove(made + 1 + at + width, pack + at, behind)
     count += 1
     memcpy(made + 5, &count, sizeof(count))
     put_small(values, place, made, 1 + INTEGERS_FIRST + width * count)
@@ -240,7 +244,9 @@ def pop_member(values, bytes key not None, bint is_lowest):
     cdef const uint8_t *past
     cdef const uint8_t *entry
     cdef const uint8_t *score
-    if pack == NULL or _count_of(pack) < 4:
+    if pack == NULL:
+        return object_at(values, place)
+    if _count_of(pack) < 4:
         return None
     past = _end_of(pack) - 1
     entry = pack + PACK_FIRST

@@ -2,21 +2,35 @@
 
 The commands ask here first. What `redoubt.data.small` does at the structure's place in its bucket is settled
 here as `Keyspace.end_change` settles the others. Whatever else it may be (a large structure, another type,
-none at all), the answer is NOT_SMALL or None, nothing has changed, and the command goes its long way.
+none at all), the answer is NOT_SMALL or None, nothing has changed, and the command goes its long way. One
+element at an end of a list or sorted set is a small change at any size, and is done here, too.
 
 Called by the counters, and by the commands on lists, hashes, sets and sorted sets for one element at a time.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, cast
 
 from redoubt.data import small
-from redoubt.data.keyspace import ACCESS_UNORDERED, Keyspace
+from redoubt.data.keyspace import ACCESS_UNORDERED, LARGE_BYTES, Keyspace
+from redoubt.data.limits import Limits
+from redoubt.data.list import TextList
+from redoubt.data.memory import SHORT_MAX
 from redoubt.data.outcome import SAME
+from redoubt.data.sorted_set import SortedSet
+from redoubt.data.structure import Structure
 from redoubt.data.table import NO_NUMBERS, Bucket
 
 NOT_SMALL: Final = -1
+# Bound once: compiled code looks up what a packed module has at each call.
+_push: Final = small.push
+_pop: Final = small.pop
+_field: Final = small.field
+_put_field: Final = small.put_field
+_add_member: Final = small.add_member
+_put_score: Final = small.put_score
+_pop_member: Final = small.pop_member
 
 
 def increase(db: Keyspace, key: bytes, number: int, now_ms: int) -> int | None:
@@ -28,30 +42,44 @@ def increase(db: Keyspace, key: bytes, number: int, now_ms: int) -> int | None:
     return total
 
 
-def push(db: Keyspace, key: bytes, text: bytes, is_first: bool, now_ms: int) -> int:
+def push(db: Keyspace, key: bytes, text: bytes, is_first: bool, limits: Limits, now_ms: int) -> int:
     """Push an element to a list; return how many it has then, or NOT_SMALL."""
     bucket = _bucket_of(db, key, now_ms, True)
-    done = None if bucket is None else small.push(bucket.values, key, text, is_first)
-    if bucket is None or done is None:
+    if bucket is None or len(text) > LARGE_BYTES:
         return NOT_SMALL
-    _settle(db, bucket, key, done[1], True)
-    return done[0]
+    found: object = _push(bucket.values, key, text, is_first)
+    if isinstance(found, TextList):
+        size_before = found.size_bytes()
+        found.push(text, is_first, limits)
+        _settle_object(db, bucket, key, found, size_before)
+        return found.total
+    if not isinstance(found, tuple):
+        return NOT_SMALL
+    _settle(db, bucket, key, found[1], True)
+    return cast(int, found[0])
 
 
 def pop(db: Keyspace, key: bytes, is_first: bool, now_ms: int) -> bytes | None:
-    """Take an element of a list that keeps others; None: it is not small, or has no others."""
+    """Take an element of a list that keeps others; None: it is no such list."""
     bucket = _bucket_of(db, key, now_ms, True)
-    done = None if bucket is None else small.pop(bucket.values, key, is_first)
-    if bucket is None or done is None:
+    if bucket is None:
         return None
-    _settle(db, bucket, key, done[1], True)
-    return done[0]
+    found: object = _pop(bucket.values, key, is_first)
+    if isinstance(found, TextList) and found.total > 1:
+        size_before = found.size_bytes()
+        text = found.pop(is_first)
+        _settle_object(db, bucket, key, found, size_before)
+        return text
+    if not isinstance(found, tuple):
+        return None
+    _settle(db, bucket, key, found[1], True)
+    return cast(bytes, found[0])
 
 
 def field(db: Keyspace, key: bytes, name: bytes, now_ms: int) -> bytes | None:
     """Return the value of a field of a hash; None: it is not small, or has no such field."""
     bucket = _bucket_of(db, key, now_ms, False)
-    value = None if bucket is None else small.field(bucket.values, key, name)
+    value = None if bucket is None else _field(bucket.values, key, name)
     if bucket is not None and value is not None:
         _note_use(db, bucket, key)
     return value
@@ -60,7 +88,7 @@ def field(db: Keyspace, key: bytes, name: bytes, now_ms: int) -> bytes | None:
 def put_field(db: Keyspace, key: bytes, name: bytes, value: bytes, now_ms: int) -> int:
     """Set a field of a hash; return 1 if it is new, 0 if not, or NOT_SMALL."""
     bucket = _bucket_of(db, key, now_ms, True)
-    done = None if bucket is None else small.put_field(bucket.values, key, name, value)
+    done = None if bucket is None else _put_field(bucket.values, key, name, value)
     if bucket is None or done is None:
         return NOT_SMALL
     _settle(db, bucket, key, done[1], True)
@@ -70,7 +98,7 @@ def put_field(db: Keyspace, key: bytes, name: bytes, value: bytes, now_ms: int) 
 def add_member(db: Keyspace, key: bytes, member: bytes, now_ms: int) -> int:
     """Add a member to a set; return 1 if it is new, 0 if not, or NOT_SMALL."""
     bucket = _bucket_of(db, key, now_ms, True)
-    done = None if bucket is None else small.add_member(bucket.values, key, member)
+    done = None if bucket is None else _add_member(bucket.values, key, member)
     if bucket is None or done is None:
         return NOT_SMALL
     _settle(db, bucket, key, done[1], done[0] != 0)
@@ -80,7 +108,7 @@ def add_member(db: Keyspace, key: bytes, member: bytes, now_ms: int) -> int:
 def put_score(db: Keyspace, key: bytes, score: bytes, member: bytes, now_ms: int) -> int:
     """Set the score of a member of a sorted set; return SAME, ADDED or UPDATED, or NOT_SMALL."""
     bucket = _bucket_of(db, key, now_ms, True)
-    done = None if bucket is None else small.put_score(bucket.values, key, score, member)
+    done = None if bucket is None else _put_score(bucket.values, key, score, member)
     if bucket is None or done is None:
         return NOT_SMALL
     _settle(db, bucket, key, done[1], done[0] != SAME)
@@ -88,13 +116,20 @@ def put_score(db: Keyspace, key: bytes, score: bytes, member: bytes, now_ms: int
 
 
 def pop_member(db: Keyspace, key: bytes, is_lowest: bool, now_ms: int) -> tuple[bytes, float] | None:
-    """Take the outermost member of a sorted set; None: it is not small, or has no others."""
+    """Take the outermost member of a sorted set that keeps others; None: it is no such set."""
     bucket = _bucket_of(db, key, now_ms, True)
-    done = None if bucket is None else small.pop_member(bucket.values, key, is_lowest)
-    if bucket is None or done is None:
+    if bucket is None:
         return None
-    _settle(db, bucket, key, done[1], True)
-    return done[0]
+    found: object = _pop_member(bucket.values, key, is_lowest)
+    if isinstance(found, SortedSet) and found.count() > 1:
+        size_before = found.size_bytes()
+        pair = found.pop(is_lowest)
+        _settle_object(db, bucket, key, found, size_before)
+        return pair
+    if not isinstance(found, tuple):
+        return None
+    _settle(db, bucket, key, found[1], True)
+    return cast("tuple[bytes, float]", found[0])
 
 
 def _bucket_of(db: Keyspace, key: bytes, now_ms: int, is_change: bool) -> Bucket | None:
@@ -110,6 +145,13 @@ def _bucket_of(db: Keyspace, key: bytes, now_ms: int, is_change: bool) -> Bucket
             db.save_bucket(bucket, table)
         db.changing = table
     return bucket
+
+
+def _settle_object(db: Keyspace, bucket: Bucket, key: bytes, value: Structure, size_before: int) -> None:
+    size = value.size_bytes()
+    if size <= SHORT_MAX:  # it fits into its bucket again
+        bucket.values[key] = value
+    _settle(db, bucket, key, size - size_before, True)
 
 
 def _settle(db: Keyspace, bucket: Bucket, key: bytes, growth: int, has_changed: bool) -> None:

@@ -23,9 +23,12 @@ from redoubt.data.listpack import EMPTY, FIRST
 from redoubt.data.memory import size_of_bytes
 from redoubt.data.order import FallingEntries, Order
 from redoubt.data.outcome import ADDED, SAME, UPDATED
+from redoubt.data.prefetch import WORTH_KEYS_MIN, prefetch_keys
 from redoubt.data.structure import INLINE_MAX, INLINE_SORTED_SET, STRUCTURE_BYTES, Structure
 
 PAIR: Final = 2
+# Who pops goes on doing so: the table is fetched for so many members at once.
+POPS_FETCHED: Final = 16
 
 
 class Bound:
@@ -46,6 +49,7 @@ class SortedSet(Structure):
         self.packed = packed
         self.table: Elements | None = None
         self.order: Order | None = None
+        self.pops = 0
 
     def type_name(self) -> bytes:
         return b"zset"
@@ -77,6 +81,9 @@ class SortedSet(Structure):
     def count(self) -> int:
         """Return the number of members."""
         return listpack.length(self.packed) // PAIR if self.table is None else self.table.key_count
+
+    def shed(self, pieces: int) -> bool:
+        return self.order is not None and self.order.shed(pieces)
 
     # Members.
 
@@ -145,6 +152,19 @@ class SortedSet(Structure):
             return pairs
         pairs, self.packed = packs.pop_pairs(self.packed, first, past - first)
         return pairs
+
+    def pop(self, is_lowest: bool) -> tuple[bytes, float]:
+        """Remove the member with the lowest score or the highest, and return it; there must be one."""
+        table, order = self.table, self.order
+        if table is None or order is None:
+            rank = 0 if is_lowest else self.count() - 1
+            return self.pop_ranks(rank, rank + 1)[0]
+        self.pops += 1
+        if self.pops % POPS_FETCHED == 0 and table.key_count >= WORTH_KEYS_MIN:
+            prefetch_keys([table], order.outermost(POPS_FETCHED, is_lowest), 0, 1)
+        pair = order.pop(is_lowest)
+        table.remove(pair[0])
+        return pair
 
     def members(self) -> list[bytes]:
         """Return all members by score."""

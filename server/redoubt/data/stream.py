@@ -65,6 +65,11 @@ class Stream(Structure):
     def encoding_name(self) -> bytes:
         return b"stream"
 
+    def shed(self, pieces: int) -> bool:
+        del self.packs[-pieces:]
+        del self.node_ids[-pieces:]
+        return len(self.packs) > 0 or any(group.shed() for group in self.groups.values())
+
     def size_bytes(self) -> int:
         nodes = self.bytes_of_packs + NODE_BYTES * len(self.packs)
         return STRUCTURE_BYTES + STREAM_BYTES + nodes + self.tally.size_bytes

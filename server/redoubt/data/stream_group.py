@@ -57,6 +57,10 @@ class Group:
         self.tally = tally
         tally.size_bytes += GROUP_BYTES
 
+    def shed(self) -> bool:
+        """Free some of what is pending in a group that nobody will read again; say whether there was any."""
+        return self.pending.shed() or any(one.pending.shed() for one in self.consumers.values())
+
     def add_consumer(self, name: bytes, now_ms: int) -> Consumer:
         """Make a consumer, which must not exist yet."""
         consumer = Consumer(name, now_ms)

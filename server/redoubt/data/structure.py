@@ -61,3 +61,10 @@ class Structure:
     def count(self) -> int:
         """Return the number of elements."""
         raise AssertionError
+
+    def shed(self, pieces: int) -> bool:
+        """Free so many pieces of a value that nobody will read again; say whether more are left.
+
+        Its table of elements is not meant: `redoubt.data.lazy_free` takes that apart itself.
+        """
+        return False

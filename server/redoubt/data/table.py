@@ -202,8 +202,3 @@ def place_of(hashed: i64) -> i64:
 def _place_of_key(key: bytes) -> int:
     """Return where SCAN finds a key."""
     return place_of(hash(key))
-
-
-def objects_in(discarded: list[Bucket]) -> int:
-    """Count the keys of buckets that were part of a database; those of a single value hold none."""
-    return sum([len(bucket.values) for bucket in discarded if bucket.place >= 0])

@@ -14,8 +14,8 @@ from typing import Final
 from redoubt.data.keyspace import Keyspace
 from redoubt.data.table import Bucket
 
-# About 16,000 keys of 64 a bucket: some 2 ms.
-BUCKETS_PER_TICK: Final = 256
+# About 4,000 keys of 64 a bucket: half a millisecond where each is an object.
+BUCKETS_PER_TICK: Final = 64
 
 
 class Discard:

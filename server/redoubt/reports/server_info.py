@@ -18,7 +18,6 @@ from redoubt.build import BUILD, source_revision
 from redoubt.clients.pubsub import CHANNEL, PATTERN, SHARD_CHANNEL
 from redoubt.command_table.declare import DURATION_BITS_MAX, Row, all_rows
 from redoubt.config.kinds import percentage
-from redoubt.data.table import objects_in
 from redoubt.reports import info
 from redoubt.reports.memory_report import MemoryReport, human
 from redoubt.version import REDIS_VERSION, REDOUBT_VERSION
@@ -147,7 +146,6 @@ def memory(state: ServerState) -> Fields:
     total = state.process.memory_total_bytes
     fragmentation = report.fragmentation_bytes()
     figures = state.limits.compression.figures
-    discarded = [bucket for keyspace in state.keyspaces for bucket in keyspace.discarded.buckets]
     return [
         *fields,
         ("used_memory_peak_perc", f"{100 * report.used / max(report.peak, 1):.2f}%"),
@@ -192,7 +190,10 @@ def memory(state: ServerState) -> Fields:
         ("mem_aof_buffer", report.log_bytes),
         ("mem_allocator", "cpython"),
         ("active_defrag_running", 0),
-        ("lazyfree_pending_objects", objects_in(discarded)),
+        (
+            "lazyfree_pending_objects",
+            sum([keyspace.discarded.pending_objects for keyspace in state.keyspaces]),
+        ),
         ("lazyfreed_objects", sum([keyspace.discarded.released_objects for keyspace in state.keyspaces])),
     ]
 

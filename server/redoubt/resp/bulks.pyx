@@ -4,10 +4,20 @@
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.list cimport PyList_GET_ITEM, PyList_GET_SIZE
+from cpython.long cimport PyLong_AsLongLongAndOverflow
 from cpython.object cimport PyObject
+from cpython.ref cimport Py_XDECREF
 from libc.string cimport memcpy
 
+from redoubt.data.listpack cimport DIGITS_MAX, write_integer
+
+cdef extern from "Python.h":
+    void Py_SET_SIZE(PyListObject *items, Py_ssize_t size)
+    ctypedef struct PyListObject
+
 cdef enum:
+    # A list of so many pieces has 1 KiB of room.
+    KEPT_PIECES_MAX = 128
     # Dollar, and two line breaks.
     FRAME_BYTES = 5
 
@@ -51,3 +61,47 @@ def bulk_strings(list items not None, Py_ssize_t bytes_max):
         memcpy(at + 2, PyBytes_AS_STRING(<object>PyList_GET_ITEM(items, place)), length)
         at += length + 4
     return made
+
+
+def integer_line(number):
+    cdef char line[DIGITS_MAX + 4]
+    cdef int overflow = 0
+    cdef int length = write_integer(PyLong_AsLongLongAndOverflow(number, &overflow), line + 1)
+    if overflow:
+        return b":%d\r\n" % number
+    line[0] = c":"
+    line[length + 1] = c"\r"
+    line[length + 2] = c"\n"
+    return PyBytes_FromStringAndSize(line, length + 3)
+
+
+cdef bytes _joined(list pieces):
+    cdef Py_ssize_t size = 0
+    cdef char *at
+    for piece in pieces:
+        if not PyBytes_CheckExact(piece):
+            return b"".join(pieces)
+        size += PyBytes_GET_SIZE(piece)
+    if len(pieces) == 1:
+        return pieces[0]
+    made = PyBytes_FromStringAndSize(NULL, size)
+    at = PyBytes_AS_STRING(made)
+    for piece in pieces:
+        memcpy(at, PyBytes_AS_STRING(piece), PyBytes_GET_SIZE(piece))
+        at += PyBytes_GET_SIZE(piece)
+    return made
+
+
+def take_joined(list pieces not None):
+    cdef bytes joined = _joined(pieces)
+    cdef Py_ssize_t count = len(pieces)
+    cdef PyObject *piece
+    if count > KEPT_PIECES_MAX:
+        pieces.clear()
+        return joined
+    while count:
+        count -= 1
+        piece = PyList_GET_ITEM(pieces, count)
+        Py_SET_SIZE(<PyListObject *>pieces, count)
+        Py_XDECREF(piece)
+    return joined

@@ -34,6 +34,8 @@ BULK_BYTES_MAX: Final = 512 * 1024 * 1024  # Redis: proto-max-bulk-len
 ITEMS_MAX: Final = 1 << 31
 DEPTH_MAX: Final = 128
 LINE_BYTES_MAX: Final = 1024 * 1024
+# A bulk string with so short a length is within every limit, and is most of what replies consist of.
+SHORT_DIGITS_MAX: Final = 4
 
 
 class NeedMore:
@@ -120,7 +122,12 @@ class ReplyDecoder:
             return NEED_MORE
         mark = self.buffer[self.position]
         line = bytes(self.buffer[self.position + 1 : line_end])
-        self.position = line_end + 2
+        start = self.position = line_end + 2
+        if mark == 0x24 and len(line) <= SHORT_DIGITS_MAX and line.isdigit():
+            end = start + int(line)
+            if end + 2 <= len(self.buffer):
+                self.position = end + 2
+                return bytes(self.buffer[start:end])
         return self.typed(mark, line)
 
     def typed(self, mark: int, line: bytes) -> Any:

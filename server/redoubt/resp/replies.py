@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from typing import Any, Final, TypeAlias
 
-from redoubt.resp.bulks import bulk_strings
+from redoubt.resp.bulks import bulk_strings, integer_line
 from redoubt.resp.doubles import double_text
 
 CRLF: Final = b"\r\n"
@@ -256,6 +256,7 @@ PONG: Final = SimpleString(b"PONG")
 QUEUED: Final = SimpleString(b"QUEUED")
 NULL_ARRAY: Final = NullArray()
 NO_REPLY: Final = NoReply()
+_integer_line: Final = integer_line
 
 
 def encode(reply: Reply, resp: int, out: list[bytes]) -> None:
@@ -263,7 +264,8 @@ def encode(reply: Reply, resp: int, out: list[bytes]) -> None:
     if isinstance(reply, bytes):
         encode_bulk(reply, out)
     elif isinstance(reply, int):
-        out.append(INTEGERS[reply] if 0 <= reply < HEADERS else b":%d\r\n" % reply)
+        number: int = reply
+        out.append(INTEGERS[number] if 0 <= number < HEADERS else _integer_line(number))
     elif isinstance(reply, SimpleString):
         out.append(reply.wire)
     elif reply is None:

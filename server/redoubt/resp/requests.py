@@ -3,7 +3,8 @@
 One parser belongs to one connection. `feed` takes bytes as they came from the socket, `next` returns one
 command at a time, or None when the rest has not arrived. It works by index over one buffer: no splitting,
 no copy besides the arguments themselves. A command that arrives in pieces is never parsed twice, and a big
-bulk string is gathered as a list of pieces and joined once, so no input costs quadratic time.
+bulk string is gathered as a list of pieces and joined once, so no input costs quadratic time. Ordinary
+commands are read several at a time (`redoubt.resp.batch`).
 
 Whatever breaks the protocol raises ProtocolError with Redis's text; the dispatcher sends it and closes.
 Every length has a limit; unauthenticated clients get tight ones. The parser executes nothing and knows no
@@ -18,6 +19,7 @@ from typing import Final
 
 from mypy_extensions import i64
 
+from redoubt.resp.batch import read_batch
 from redoubt.resp.inline import split_words
 from redoubt.resp.replies import ProtocolError
 
@@ -28,8 +30,6 @@ UNAUTHENTICATED_ARGUMENTS_MAX: Final = 10  # Redis: hard-coded since CVE-2021-32
 UNAUTHENTICATED_BULK_BYTES_MAX: Final = 16384
 # Bulk strings from this length on are gathered piecewise while incomplete (Redis: PROTO_MBULK_BIG_ARG).
 BIG_BULK_BYTES: Final = 32 * 1024
-# Names of commands up to this length, which has one digit, are recognised when they are repeated.
-NAME_LENGTH_MAX: Final = 9
 # A length of more digits than this is certainly over every limit.
 LENGTH_DIGITS_MAX: Final = 19
 
@@ -38,6 +38,8 @@ DOLLAR: Final = 0x24
 ZERO: Final = 0x30
 NINE: Final = 0x39
 CARRIAGE_RETURN: Final = 0x0D
+TAKEN: Final[list[bytes]] = []
+_read_batch: Final = read_batch
 
 
 class RequestParser:
@@ -50,8 +52,11 @@ class RequestParser:
         self.position = 0
         # Bytes that were trimmed from the buffer's front, for `consumed_bytes`.
         self.trimmed_bytes = 0
-        # The first argument of the latest command, if it was a short one.
-        self.name = b""
+        # Commands that have been read ahead, and their bytes; the one at `position`, and how many they are.
+        self.ahead: list[list[bytes]] = []
+        self.ahead_sizes: list[int] = []
+        self.ahead_at = 0
+        self.ahead_count = 0
         # The command whose arguments are arriving.
         self.argv: list[bytes] = []
         self.arguments_missing = 0
@@ -94,8 +99,32 @@ class RequestParser:
         """Count the bytes of the stream up to the end of the last command that `next` returned."""
         return self.trimmed_bytes + self.position
 
+    def read_ahead(self) -> int:
+        """Read some ordinary commands into `ahead` if that is used up; return how many have been read."""
+        if self.ahead_at < self.ahead_count or self.position >= len(self.buffer):
+            return 0
+        if self.arguments_missing or self.is_unauthenticated:
+            return 0
+        self.ahead_count = _read_batch(self.buffer, self.position, self.ahead, self.ahead_sizes)
+        self.ahead_at = 0
+        return self.ahead_count
+
     def next(self) -> list[bytes] | None:
         """Return the next command (never empty), or None if it has not arrived whole."""
+        if self.is_unauthenticated:  # after RESET its limits hold for what was read ahead, too
+            self.ahead_count = 0
+        if self.ahead_at >= self.ahead_count and not self.read_ahead():
+            return self.next_checked()
+        at = self.ahead_at
+        argv = self.ahead[at]
+        self.ahead[at] = TAKEN
+        self.ahead_at = at + 1
+        self.position += self.ahead_sizes[at]
+        self.gathered_bytes = 0
+        return argv
+
+    def next_checked(self) -> list[bytes] | None:
+        """Read the next command, whatever it looks like and in whatever pieces it comes."""
         while True:
             if self.arguments_missing == 0:
                 if self.position >= len(self.buffer):
@@ -112,7 +141,6 @@ class RequestParser:
                     return None
                 if self.arguments_missing == 0:
                     continue
-                self.take_known_name()
             if self.bulk_length >= 0 and not self.finish_bulk():
                 return None
             if self.arguments_missing > 0 and not self.read_bulks():
@@ -120,9 +148,6 @@ class RequestParser:
             argv = self.argv
             self.argv = []
             self.gathered_bytes = 0
-            name = argv[0]
-            if name is not self.name and len(name) <= NAME_LENGTH_MAX:
-                self.name = name
             return argv
 
     def begin_array(self) -> bool:
@@ -156,34 +181,10 @@ class RequestParser:
         self.arguments_missing = max(number, 0)  # Redis skips an empty or negative array silently
         return True
 
-    def take_known_name(self) -> None:
-        """Take the first argument if it is the same as that of the command before.
-
-        Most clients repeat a command. One object for all its names is made once and hashed once, and the
-        dispatcher knows it by its identity.
-        """
-        name = self.name
-        buffer = self.buffer
-        length: i64 = len(name)
-        header: i64 = self.position
-        body: i64 = header + 4
-        if body + length + 2 > len(buffer) or buffer[header + 1] != ZERO + length or length == 0:
-            return
-        if buffer[header] != DOLLAR or buffer[header + 2] != CARRIAGE_RETURN:
-            return
-        place: i64 = 0
-        while place < length:
-            if buffer[body + place] != name[place]:
-                return
-            place += 1
-        self.argv.append(name)
-        self.position = body + length + 2
-        self.arguments_missing -= 1
-
     def read_bulks(self) -> bool:
         """Read the missing arguments by index; False if they have not arrived whole.
 
-        This is the innermost loop of the server. The length of a bulk is read digit by digit, since that
+        The length of a bulk is read digit by digit, since that
         compiles to a few machine instructions; whatever is not plain digits goes to `begin_bulk`.
         """
         buffer = self.buffer

@@ -46,7 +46,7 @@ REQUEST_S_MAX: Final = 10.0
 # Between two requests of a kept connection; longer than the scrape interval that Prometheus is used to.
 IDLE_S_MAX: Final = 90.0
 # How long one slice of rendering may hold the loop.
-SLICE_S_MAX: Final = 0.001
+SLICE_S_MAX: Final = 0.0002
 # The longest `wait` of /readyz, and how often it is looked at meanwhile.
 WAIT_S_MAX: Final = 5.0
 WAIT_LOOK_S: Final = 0.02

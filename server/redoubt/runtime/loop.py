@@ -61,10 +61,10 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("redoubt")
 
-# Only the youngest generation is collected by itself, in small portions: 2,000 containers take about 1 ms,
+# Only the youngest generation is collected by itself, in small portions: 700 containers take 0.3 ms,
 # since the entries of each are looked at. What outlives that is not looked at again: the object graph is
 # acyclic by construction, and thirty thousand containers take 30 ms, a million 96.
-GC_THRESHOLDS: Final = (2_000, 1_000_000, 1_000_000)
+GC_THRESHOLDS: Final = (700, 1_000_000, 1_000_000)
 # A fault that repeats at every tick must not fill the disk with its traces.
 FAULTS_LOGGED_MAX: Final = 100
 
@@ -258,10 +258,11 @@ class Runtime:
     def tick(self) -> None:
         """Let the node do what time demands, and come back when it wishes."""
         now_ms = self.begin_turn()
-        for stream in self.streams.values():
-            link = stream.link
-            if link is not None and (link.lane == LANE_REPLICA or stream.is_backed_up):
-                stream.sample()
+        if not self.node.is_between_ticks(now_ms):
+            for stream in self.streams.values():
+                link = stream.link
+                if link is not None and (link.lane == LANE_REPLICA or stream.is_backed_up):
+                    stream.sample()
         stays = self.node.shutdown is not None and self.node.shutdown.has_failed
         try:
             self.node.tick(now_ms)

@@ -6,19 +6,18 @@ The figures come from /proc on Linux, and from getrusage where there is no /proc
 
 from __future__ import annotations
 
-import ctypes
 import os
 import platform
 import resource
 import sys
 import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from redoubt.cluster.ports import dials_tls
 from redoubt.hooks import ProcessHook
 from redoubt.runtime.conversation import converse
+from redoubt.runtime.free_pages import FreePages
 
 if TYPE_CHECKING:
     from redoubt.clients.session import Session
@@ -46,7 +45,7 @@ class RunningProcess(ProcessHook):
         self.operating_system = f"{platform.system()} {platform.release()} {platform.machine()}"
         self.memory_total_bytes = PAGE_BYTES * os.sysconf("SC_PHYS_PAGES")
         self.resident_start_bytes = self.resident_bytes()
-        self._malloc_trim = find_malloc_trim()
+        self._free_pages = FreePages()
 
     def resident_bytes(self) -> int:
         """Read the resident set size; without /proc, the largest that it ever was."""
@@ -57,11 +56,13 @@ class RunningProcess(ProcessHook):
             return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024
 
     def give_back_memory(self) -> bool:
-        """Return free pages to the system: Python's arenas go by themselves, glibc has to be told."""
-        if self._malloc_trim is None:
-            return False
-        self._malloc_trim(0)
-        return True
+        """Return all free pages to the system."""
+        self._free_pages.give_all()
+        return self._free_pages.is_possible
+
+    def give_back_some_memory(self) -> bool:
+        """Return some free pages to the system."""
+        return self._free_pages.give_some()
 
     def serve_others(self, caller: Session) -> None:
         """Serve other clients from within a script, where there are sockets."""
@@ -112,15 +113,6 @@ class RunningProcess(ProcessHook):
     def unguessable(self, count: int) -> bytes:
         """Ask the operating system for random bytes."""
         return os.urandom(count)
-
-
-def find_malloc_trim() -> Callable[[int], int] | None:
-    """Find glibc's malloc_trim; other C libraries have none."""
-    try:
-        found: Callable[[int], int] = ctypes.CDLL(None).malloc_trim
-    except (AttributeError, OSError):
-        return None
-    return found
 
 
 def container_limit_bytes(paths: tuple[Path, ...] = CONTAINER_LIMITS) -> int:

@@ -12,7 +12,6 @@ this one.
 from __future__ import annotations
 
 import asyncio
-import os
 import socket
 import struct
 from collections.abc import Callable
@@ -20,6 +19,8 @@ from fcntl import ioctl
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from redoubt.interfaces import LANE_REPLICA, Link
+from redoubt.resp.bulks import take_joined
+from redoubt.runtime.sending import send
 
 if TYPE_CHECKING:
     from redoubt.runtime.loop import Runtime
@@ -28,7 +29,8 @@ if TYPE_CHECKING:
 # count: it arrives without this process, and delayed acknowledgements would make it look unsent for 40 ms.
 SIOCOUTQNSD: Final = 0x894B
 # Bound once: each batch of replies is one call.
-_write: Final[Callable[[int, bytes], int]] = os.write
+_write: Final[Callable[[int, bytes], int]] = send
+_take_joined: Final = take_joined
 
 
 class Stream:
@@ -165,13 +167,12 @@ class Stream:
             out.clear()
         elif out and not self.is_ended:
             try:
-                data = out[0] if len(out) == 1 else b"".join(out)
+                data = _take_joined(out)
             except MemoryError:
                 self.runtime.fault(f"the replies to {link.peer}, for which there is no memory")
                 out.clear()
                 self.abort()
                 return
-            out.clear()
             self.write(link, data)
         if link.closes_after_flush and not link.is_closed:
             link.is_closed = True

@@ -29,11 +29,9 @@ if TYPE_CHECKING:
     from redoubt.state import ServerState
 
 # Buckets that one tick gives back: at most so many portions of so many, and none after this time.
-BUCKETS_RELEASED: Final = 64
+BUCKETS_RELEASED: Final = 16
 RELEASES: Final = 32
-RELEASE_US_MAX: Final = 1_000
-# Of half a millisecond each (maxmemory-eviction-tenacity), in one tick: some 4,000 keys.
-EVICTION_SLICES: Final = 4
+RELEASE_US_MAX: Final = 250
 _DIRECTIVES: Final = (
     "maxmemory", "maxmemory-policy", "maxmemory-samples", "maxmemory-eviction-tenacity", "lfu-log-factor",
     "lfu-decay-time", "active-expire-effort", "repl-backlog-size", "import-mode",
@@ -54,6 +52,7 @@ class Upkeep(UpkeepHook):
         self.clock_us = clock_us
         # Since when eviction has not brought the dataset below maxmemory; 0: it is below.
         self.exceeded_since_ms = 0
+        self.is_freeing = False  # as of the last slice
         self.idle_memory = IdleMemory(state)
         self.expiry = ActiveExpiry(state.keyspaces)
         self.fields = FieldExpiry(state)
@@ -117,24 +116,29 @@ class Upkeep(UpkeepHook):
             keyspace.clock_ms = now_ms
             if keyspace.key_count:
                 keyspace.measure()
-        if self.is_releasing():
-            self.release()
-        if not self.is_releasing():  # before that there is nothing to give back
+        self.catch_up(now_ms)
+
+    def catch_up(self, now_ms: int) -> None:
+        """Free, expire and evict for a slice of time each."""
+        self.release()
+        self.is_freeing = self.is_releasing()
+        if not self.is_freeing:  # before that there is nothing to give back
             self.idle_memory.tick(now_ms, self.is_behind())
+            self.is_freeing = self.idle_memory.is_giving
         self.expiry.is_behind = self.fields.is_behind = False
         if self.state.replication.is_replica or self.is_importing or self.state.gates & GATE_PAUSED:
             self.evictor.is_behind = False
             return
         if self.is_expiring:
             self.expire(now_ms)
-        self.evict_in_slices(now_ms)
+        self.evict(now_ms)
 
     def release(self) -> None:
         """Give back some memory of what was dropped; the rest waits for the next tick, which comes soon."""
         begun_us = self.clock_us()
         releases = 0
         for keyspace in self.state.keyspaces:
-            while keyspace.discarded.buckets:
+            while not keyspace.discarded.is_empty():
                 if releases == RELEASES or self.clock_us() - begun_us > RELEASE_US_MAX:
                     return
                 keyspace.release(BUCKETS_RELEASED)
@@ -151,24 +155,23 @@ class Upkeep(UpkeepHook):
         statistics.expiry_limits_reached += self.expiry.is_behind
         self.state.latency.end(EXPIRE_CYCLE, begun_us, self.state.now_ms)
 
-    def evict_in_slices(self, now_ms: int) -> None:
+    def evict(self, now_ms: int) -> None:
         """Go on with an eviction, or begin one that no write asks for: a lower limit, grown buffers."""
         self.evictor.is_behind = self.evictor.limit_bytes > 0
-        slices = EVICTION_SLICES
-        while self.evictor.is_behind and slices > 0:
+        if self.evictor.is_behind:
             self.make_room(now_ms)
-            slices -= 1
 
     def is_releasing(self) -> bool:
         """Say whether memory of what was dropped is still being given back."""
         for keyspace in self.state.keyspaces:  # noqa: SIM110 - a generator costs more than all databases
-            if keyspace.discarded.buckets:
+            if not keyspace.discarded.is_empty():
                 return True
         return False
 
     def is_behind(self) -> bool:
         """Say whether a tick sooner than the next regular one would find work."""
-        return self.expiry.is_behind or self.fields.is_behind or self.evictor.is_behind or self.is_releasing()
+        is_deleting = self.expiry.is_behind or self.fields.is_behind or self.evictor.is_behind
+        return is_deleting or self.is_freeing
 
     def reap_fields(
         self, keyspace: Keyspace, key: bytes, found: Hash, now_ms: int, named: list[bytes]

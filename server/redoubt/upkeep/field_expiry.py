@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from redoubt.data.keyspace import Keyspace
     from redoubt.state import ServerState
 
-# Removing a field takes some microseconds, in a pack about ten: at most 20 ms a tick, 1 ms an access.
-FIELDS_PER_TICK: Final = 2_000
+# Removing a field takes some microseconds, in a pack about ten: at most 1.5 ms a slice, 1 ms an access.
+FIELDS_PER_TICK: Final = 150
 FIELDS_PER_ACCESS: Final = 100
 
 

@@ -1,9 +1,9 @@
 """What the allocator holds without use goes back to the system.
 
-glibc keeps free pages that lie below a block in use, and returns them only when told, which takes 0.1 to 0.3
-ms for each MB that lies free. So it is told when there is much to gain: after the dataset has shrunk
-(FLUSHALL, a wave of expiry or eviction), and, less urgently, after buffers of clients have gone. What lies
-free between small values is left alone: it is needed again soon, and would cost a pause each time.
+glibc keeps its free pages until it is told, and returning them takes 0.1 to 0.3 ms for each MB, in slices
+(`redoubt.runtime.free_pages`). So that is done when there is much to gain: after the dataset has shrunk
+(FLUSHALL, a wave of expiry or eviction), and, less urgently, after buffers of clients have gone or the
+process has grown beyond its data. What lies free between small values is needed again soon, and left alone.
 
 Upkeep calls `tick`. Figures: docs/memory.md.
 """
@@ -34,6 +34,11 @@ class IdleMemory:
         self.buffer_bytes = 0
         self.given_ms = 0
         self.pause_ms = PERIOD_MS
+        self.surplus_bytes = 0
+        self.weighed_ms = 0
+        # More slices are to come, and what those so far have taken.
+        self.is_giving = False
+        self.spent_ms = 0
 
     def tick(self, now_ms: int, is_shrinking: bool) -> None:
         """Give memory back if that is worth it; is_shrinking: a wave of deletions is under way."""
@@ -41,24 +46,46 @@ class IdleMemory:
         buffers = self.state.client_bytes
         self.dataset_bytes = max(self.dataset_bytes, dataset)
         self.buffer_bytes = max(self.buffer_bytes, buffers)
-        if is_much(self.dataset_bytes - dataset, self.dataset_bytes):
+        if self.is_giving:
+            self.give_back(now_ms, dataset, buffers)
+        elif is_much(self.dataset_bytes - dataset, self.dataset_bytes):
             # Once the wave is over, or now and then.
             if not is_shrinking or now_ms - self.given_ms > PERIOD_MS:
                 self.give_back(now_ms, dataset, buffers)
-        elif now_ms - self.given_ms > self.pause_ms and is_much(
-            self.buffer_bytes - buffers, self.dataset_bytes + self.buffer_bytes
+        elif now_ms - self.given_ms > self.pause_ms and (
+            is_much(self.buffer_bytes - buffers, self.dataset_bytes + self.buffer_bytes)
+            or self.has_swollen(now_ms, dataset + buffers)
         ):
             self.give_back(now_ms, dataset, buffers)
 
-    def give_back(self, now_ms: int, dataset: int, buffers: int) -> None:
-        """Have the allocator return its free pages."""
+    def has_swollen(self, now_ms: int, used_bytes: int) -> bool:
+        """Say, now and then, whether the process has much more beside its data than it has been seen with."""
+        if now_ms - self.weighed_ms < PERIOD_MS:
+            return False
+        self.weighed_ms = now_ms
+        surplus = self.measure_surplus(used_bytes)
+        self.surplus_bytes = min(self.surplus_bytes, surplus)
+        return is_much(surplus - self.surplus_bytes, used_bytes)
+
+    def measure_surplus(self, used_bytes: int) -> int:
+        """Return by how much the process has grown for nothing that is counted."""
         process = self.state.process
+        return max(process.resident_bytes() - process.resident_start_bytes - used_bytes, 0)
+
+    def give_back(self, now_ms: int, dataset: int, buffers: int) -> None:
+        """Have the allocator return some of its free pages."""
+        process = self.state.process
+        if not self.is_giving:
+            self.spent_ms = 0
+            self.dataset_bytes = dataset
+            self.buffer_bytes = buffers
         begun_ms = process.monotonic_ms()
-        process.give_back_memory()
-        self.pause_ms = max(PERIOD_MS, PAUSES * (process.monotonic_ms() - begun_ms))
-        self.given_ms = now_ms
-        self.dataset_bytes = dataset
-        self.buffer_bytes = buffers
+        self.is_giving = process.give_back_some_memory()
+        self.spent_ms += process.monotonic_ms() - begun_ms
+        if not self.is_giving:
+            self.pause_ms = max(PERIOD_MS, PAUSES * self.spent_ms)
+            self.given_ms = now_ms
+            self.surplus_bytes = self.measure_surplus(dataset + buffers)
 
 
 def is_much(gained_bytes: int, total_bytes: int) -> bool:

@@ -27,12 +27,12 @@ def test_a_lower_maxmemory_evicts_in_slices_though_nobody_writes() -> None:
     assert client.ask("CONFIG", "SET", "maxmemory", used // 4) == OK
     left = [KEYS]
     while harness.node.upkeep.is_behind():
-        harness.advance(10)
+        harness.advance(1)
         size = client.ask("DBSIZE")
         assert isinstance(size, int)
         left.append(size)
     assert left[-1] == pytest.approx(KEYS // 4, rel=0.2)
-    assert max(before - after for before, after in itertools.pairwise(left)) <= 4000  # a tick's share
+    assert max(before - after for before, after in itertools.pairwise(left)) <= 1000  # one slice
     assert len(left) > 2
 
 

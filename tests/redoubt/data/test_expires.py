@@ -22,7 +22,7 @@ def filled(count: int, due_ms: int, database: int = 0) -> Keyspace:
 def test_keys_that_nobody_asks_for_are_deleted() -> None:
     keyspace = filled(1000, NOW_MS - 1)
     expiry = ActiveExpiry([keyspace])
-    assert expiry.run(NOW_MS) == 1000
+    assert sum(expiry.run(NOW_MS) for _ in range(1000 // KEYS_DELETED_MAX + 1)) == 1000
     assert len(keyspace) == 0
     assert not expiry.is_behind
 

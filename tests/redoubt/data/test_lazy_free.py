@@ -77,7 +77,7 @@ def test_a_large_value_goes_little_by_little_whatever_removes_it(call: list[str]
     client.ask("SADD", "small", "a")
     client.ask("SADD", "large", *members(10_000))
     client.ask(*call)
-    assert lazily(client)[0] == (0 if call == ["FLUSHALL"] else 1)
+    assert lazily(client)[0] == 1
     harness.advance(200)
     assert lazily(client)[0] == 0
 
@@ -121,3 +121,43 @@ def test_a_snapshot_that_began_before_a_flush_holds_large_values_whole(then: lis
     client.ask(*then)
     harness.advance(5000)
     assert Harness(files=harness.files).connect().ask("SCARD", "large") == 10_000
+
+
+FILLINGS = {
+    "list": lambda texts: [["RPUSH", "large", *texts]],
+    "sorted set": lambda texts: [["ZADD", "large", *(word for text in texts for word in (1, text))]],
+    "stream": lambda texts: [
+        *(["XADD", "large", "*", "field", text * 10] for text in texts[::10]),
+        ["XGROUP", "CREATE", "large", "group", "0"],
+        ["XREADGROUP", "GROUP", "group", "me", "STREAMS", "large", ">"],
+    ],
+}
+
+
+@pytest.mark.parametrize("kind", FILLINGS)
+def test_what_lies_in_no_table_goes_piece_by_piece_and_leaves_a_copy_whole(kind: str) -> None:
+    harness = Harness()
+    client = harness.connect()
+    for call in FILLINGS[kind](members(17_000)):
+        client.ask(*call)
+    client.ask("COPY", "large", "copy")
+    before = client.ask("DUMP", "copy")
+    client.ask("DEL", "large")
+    keyspace = harness.node.state.keyspaces[0]
+    keyspace.release(1)
+    assert len(keyspace.discarded.values) == 1
+    harness.advance(200)
+    assert keyspace.discarded.is_empty()
+    assert client.ask("DUMP", "copy") == before
+
+
+def test_a_snapshot_that_began_before_a_flush_holds_every_key_of_a_large_table() -> None:
+    harness = Harness("--snapshot-mode", "forkless")
+    client = harness.connect()
+    client.ask("MSET", *range(24_000))
+    client.ask("BGSAVE")
+    client.ask("FLUSHALL")
+    assert lazily(client) == (12_000, 0)
+    harness.advance(5000)
+    assert lazily(client) == (0, 12_000)
+    assert Harness(files=harness.files).connect().ask("DBSIZE") == 12_000

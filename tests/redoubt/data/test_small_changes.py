@@ -90,7 +90,7 @@ def test_a_list_is_pushed_to_and_popped_from(steps: list[tuple[bytes, bool, bool
     for text, is_first, is_push in steps:
         changes = db.changes
         if is_push:
-            total = small_changes.push(db, KEY, text, is_first, 0)
+            total = small_changes.push(db, KEY, text, is_first, LIMITS, 0)
             if total == NOT_SMALL:
                 assert db.changes == changes
                 assert not entries.IS_PACKED or size_of(model) + len(text) > 240
@@ -201,7 +201,7 @@ def test_other_values_and_absent_keys_are_left_alone() -> None:
     db.set(KEY, b"a string")
     for key in (KEY, b"absent"):
         changes = db.changes
-        assert small_changes.push(db, key, b"x", True, 0) == NOT_SMALL
+        assert small_changes.push(db, key, b"x", True, LIMITS, 0) == NOT_SMALL
         assert small_changes.pop(db, key, True, 0) is None
         assert small_changes.field(db, key, b"x", 0) is None
         assert small_changes.put_field(db, key, b"x", b"y", 0) == NOT_SMALL

@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from redoubt.build import BUILD
 from redoubt.resp.replies import ProtocolError, encode_command
 from redoubt.resp.requests import BIG_BULK_BYTES, INLINE_BYTES_MAX, RequestParser
 
@@ -77,10 +78,42 @@ def test_repeated_names_are_recognised_in_any_pieces(
     assert found == commands
 
 
+@pytest.mark.skipif(BUILD != "compiled", reason="interpreted, nothing is read ahead")
 def test_a_repeated_name_is_one_object() -> None:
     first, other, second, third = parse(b"".join(encode_command([name, b"k"]) for name in NAMES_IN_A_ROW))
-    assert second[0] is third[0]
-    assert first[0] is not second[0] is not other[0]
+    assert first[0] is second[0] is third[0] is not other[0]
+
+
+@given(
+    st.lists(arguments, min_size=1, max_size=40),
+    st.lists(st.tuples(st.integers(min_value=0), st.sampled_from(b"*$-019\r\n")), max_size=3),
+)
+def test_what_is_read_ahead_is_what_the_checks_would_find_in_a_damaged_stream(commands, damages) -> None:
+    stream = bytearray(b"".join(map(encode_command, commands)))
+    for place, byte in damages:
+        stream[place % len(stream)] = byte
+
+    def outcome(way: str) -> list[object]:
+        parser, found = RequestParser(), []
+        parser.feed(bytes(stream))
+        try:
+            while (argv := getattr(parser, way)()) is not None:
+                found.append((argv, parser.consumed_bytes()))
+        except ProtocolError as error:
+            found.append(error.text)
+        return found
+
+    assert outcome("next") == outcome("next_checked")
+
+
+def test_who_logs_out_within_a_pipeline_has_the_limits_of_a_stranger_for_the_rest() -> None:
+    parser = RequestParser()
+    parser.feed(encode_command([b"RESET"]) + encode_command([b"x"] * 11))
+    assert parser.next() == [b"RESET"]
+    parser.is_unauthenticated = True
+    with pytest.raises(ProtocolError) as raised:
+        parser.next()
+    assert raised.value.text == b"unauthenticated multibulk length"
 
 
 @given(st.lists(st.integers(min_value=0, max_value=3 * BIG_BULK_BYTES), max_size=30), st.booleans())

@@ -24,10 +24,10 @@ class Process(ProcessHook):
     def monotonic_ms(self) -> int:
         return self.clock_ms
 
-    def give_back_memory(self) -> bool:
+    def give_back_some_memory(self) -> bool:
         self.given += 1
         self.clock_ms += self.takes_ms
-        return True
+        return False
 
 
 @pytest.fixture

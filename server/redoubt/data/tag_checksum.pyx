@@ -1,0 +1,39 @@
+# cython: language_level=3, boundscheck=False, wraparound=False, initializedcheck=False, cdivision=True
+# cython: binding=False, always_allow_keywords=False
+"""The packed form of `tag_checksum.py`, which describes what both do; this one is in the compiled server."""
+
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
+from libc.stdint cimport uint8_t, uint16_t
+from libc.string cimport memchr
+
+from binascii import crc_hqx
+
+# The checksum of each byte with 0 to 3 zeros behind it: four bytes then take one step.
+cdef uint16_t SUMS[4][256]
+for zeros in range(4):
+    for byte in range(256):
+        SUMS[zeros][byte] = crc_hqx(bytes([byte]) + bytes(zeros), 0)
+
+
+cdef unsigned int checksum_of(bytes key) noexcept:
+    cdef const uint8_t *at = <const uint8_t *>PyBytes_AS_STRING(key)
+    cdef const uint8_t *past = at + PyBytes_GET_SIZE(key)
+    cdef const uint8_t *opening = <const uint8_t *>memchr(at, c"{", past - at)
+    cdef const uint8_t *closing
+    cdef uint16_t crc = 0
+    if opening != NULL:
+        closing = <const uint8_t *>memchr(opening, c"}", past - opening)
+        if closing != NULL and closing > opening + 1:
+            at = opening + 1
+            past = closing
+    while past - at >= 4:
+        crc = SUMS[3][at[0] ^ crc >> 8] ^ SUMS[2][at[1] ^ crc & 255] ^ SUMS[1][at[2]] ^ SUMS[0][at[3]]
+        at += 4
+    while at < past:
+        crc = crc << 8 ^ SUMS[0][at[0] ^ crc >> 8]
+        at += 1
+    return crc
+
+
+def tag_checksum(bytes key not None):
+    return checksum_of(key)

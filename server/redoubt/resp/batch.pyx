@@ -1,0 +1,101 @@
+# cython: language_level=3, boundscheck=False, wraparound=False, initializedcheck=False, cdivision=True
+# cython: binding=False, always_allow_keywords=False
+"""The packed form of `batch.py`, which describes what both do; this one is in the compiled server."""
+
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from cpython.list cimport PyList_New, PyList_SET_ITEM
+from cpython.ref cimport Py_INCREF
+from libc.string cimport memcmp
+
+cdef enum:
+    # What so many keys need fits into the processor's first cache (`redoubt.data.prefetch`).
+    COMMANDS_MAX = 32
+    WORDS_MAX = 512
+    # No command is begun behind so many bytes, and no word has a length of more digits.
+    BYTES_MAX = 16384
+    DIGITS_MAX = 4
+    NAMES = 64
+    NAME_LENGTH_MAX = 24
+
+
+cdef struct Word:
+    const char *text
+    Py_ssize_t length
+
+
+cdef list _names = [b""] * NAMES
+
+
+cdef inline const char *_line(const char *at, const char *end, char sign, Py_ssize_t *number) noexcept nogil:
+    # Read a sign, a number and a line break; return what follows, or NULL.
+    cdef const char *first = at + 1
+    if end - at < 4 or at[0] != sign:
+        return NULL
+    number[0] = 0
+    at = first
+    while end - at > 2 and at - first < DIGITS_MAX and c"0" <= at[0] <= c"9":
+        number[0] = number[0] * 10 + (at[0] - c"0")
+        at += 1
+    if at == first or at[0] != c"\r" or (first[0] == c"0" and at - first > 1):
+        return NULL
+    return at + 2
+
+
+cdef inline const char *_words(const char *at, const char *end, Word *words, Py_ssize_t count) noexcept nogil:
+    # Find so many bulk strings; return what follows, or NULL.
+    cdef Py_ssize_t place
+    for place in range(count):
+        at = _line(at, end, c"$", &words[place].length)
+        if at == NULL or end - at < words[place].length + 2:
+            return NULL
+        words[place].text = at
+        at += words[place].length + 2
+    return at
+
+
+cdef inline object _name(const char *text, Py_ssize_t length):
+    cdef size_t place
+    if not 2 <= length <= NAME_LENGTH_MAX:
+        return PyBytes_FromStringAndSize(text, length)
+    place = <size_t>(text[0] + 5 * text[1] + 11 * text[length - 1] + length) % NAMES
+    name = _names[place]
+    if PyBytes_GET_SIZE(name) != length or memcmp(PyBytes_AS_STRING(name), text, length) != 0:
+        name = _names[place] = PyBytes_FromStringAndSize(text, length)
+    return name
+
+
+cdef inline list _command(const Word *words, Py_ssize_t count):
+    cdef list argv = PyList_New(count)
+    cdef Py_ssize_t place
+    for place in range(count):
+        if place:
+            word = PyBytes_FromStringAndSize(words[place].text, words[place].length)
+        else:
+            word = _name(words[0].text, words[0].length)
+        Py_INCREF(word)
+        PyList_SET_ITEM(argv, place, word)
+    return argv
+
+
+def read_batch(bytes buffer not None, Py_ssize_t position, list commands not None, list sizes not None):
+    cdef const char *first = PyBytes_AS_STRING(buffer) + position
+    cdef const char *end = PyBytes_AS_STRING(buffer) + PyBytes_GET_SIZE(buffer)
+    cdef const char *start = first
+    cdef const char *at
+    cdef Py_ssize_t count = 0
+    cdef Py_ssize_t found = 0
+    cdef Word words[WORDS_MAX]
+    while found < COMMANDS_MAX and start - first < BYTES_MAX:
+        at = _line(start, end, c"*", &count)
+        at = _words(at, end, words, count) if at != NULL and 0 < count <= WORDS_MAX else NULL
+        if at == NULL:
+            break
+        if found < len(commands) and found < len(sizes):
+            commands[found] = _command(words, count)
+            sizes[found] = at - start
+        else:
+            commands.append(_command(words, count))
+            sizes.append(at - start)
+        found += 1
+        start = at
+    return found
