@@ -10,28 +10,32 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import itertools
 import json
 import multiprocessing
-import re
 import resource
 import sys
 import tempfile
 import time
-import urllib.request
 from collections.abc import Callable, Sequence
+from operator import sub
 from typing import Any, Final
+
+import aiohttp
 
 from bench.clusters import read_options
 from bench.fleet_members import NODE, SCHEDULER, Share, play
 from bench.latency import percentile
-from bench.report import CLUSTERS, Report
+from bench.report import Report
 from devcluster.cluster import DevCluster
 from devcluster.deployment import OPERATOR_NAMESPACE, Deployment
 from redoubt_operator.kube import CLUSTERS as RESOURCE
 from redoubt_operator.kube import Kube, Resource
 from redoubt_operator.kubectl.kubeconfig import connect
 from redoubt_operator.names import API_VERSION, KIND
+from redoubt_operator.observe.projection import holds
 
+TITLE: Final = "A fleet of clusters"
 NAMESPACES: Final = Resource("v1", "Namespace", "namespaces")
 IDLE_S: Final = 60.0
 CHANGES: Final = 100
@@ -39,12 +43,10 @@ CLUSTERS_EACH: Final = 500
 """One process plays so many."""
 FILES_EACH: Final = 30
 """Six members, each with two ports and the operator's connections to both."""
-WAIT_S_MAX: Final = 900.0
+WAIT_S_MAX: Final = 1800.0
 SPEC: Final = {"shards": 3, "replicasPerShard": 1, "podTemplate": {"schedulerName": SCHEDULER}}
-WRITES: Final = re.compile(r"redoubt_operator_api_requests_total\{([^}]*)\} (\S+)")
-SERVED: Final = re.compile(r'^redoubt_operator_shard_serving\{cluster="([^"]*)"', re.MULTILINE)
-LEADS: Final = "redoubt_operator_leader 1.0"
-RESIDENT: Final = re.compile(r"^process_resident_memory_bytes (\S+)", re.MULTILINE)
+SCRAPE_S: Final = 30.0  # as Prometheus does it
+REQUESTS: Final = "redoubt_operator_api_requests_total"
 
 
 def manifest(number: int) -> dict[str, Any]:
@@ -54,43 +56,43 @@ def manifest(number: int) -> dict[str, Any]:
 
 
 class Operator:
-    """The leading operator, as its metrics show it."""
+    """One of the operator's pods, as its metrics show it."""
 
-    def __init__(self, deployment: Deployment) -> None:
-        self._deployment = deployment
+    def __init__(self, pod: dict[str, Any]) -> None:
+        self.name = pod["metadata"]["name"]
+        self._url = f"http://{pod['status']['podIP']}:8080/metrics"
+        self.memory_peak_mb = 0.0
 
-    def read(self) -> str:
-        """Return its metrics."""
-        leader = self._deployment.operator_leader()
-        ip = next(
-            pod["status"]["podIP"]
-            for pod in self._deployment.operator_pods()
-            if pod["metadata"]["name"] == leader
-        )
-        with urllib.request.urlopen(f"http://{ip}:8080/metrics", timeout=30) as answer:
-            return str(answer.read().decode())
-
-    def clusters_seen(self) -> int:
-        """Count the clusters that it has looked at; 0 while nobody leads."""
+    async def read(self, query: str = "") -> str:
+        """Return its metrics; nothing while it is dead."""
         try:
-            found = self.read()
-        except (OSError, StopIteration):  # it is dead, or has not begun to answer
-            return 0
-        return len(set(SERVED.findall(found))) if LEADS in found else 0
+            async with aiohttp.request("GET", self._url + query) as answer:
+                return await answer.text()
+        except aiohttp.ClientError:
+            return ""
 
-    def memory_mb(self) -> float:
-        """Return its resident memory."""
-        found = RESIDENT.search(self.read())
-        assert found is not None
-        return float(found[1]) / 1e6
+    async def total(self, name: str, counts: Callable[[str], bool] = bool) -> float:
+        """Add up the series of a name whose lines count."""
+        lines = (await self.read(f"?name[]={name}")).splitlines()
+        return sum(float(line.split()[-1]) for line in lines if line.startswith(name) and counts(line))
 
-    def writes(self) -> int:
-        """Count its writes to the API so far, but for the Lease that it renews."""
-        return sum(
-            int(float(count))
-            for labels, count in WRITES.findall(self.read())
-            if 'verb="GET"' not in labels and 'resource="leases"' not in labels
-        )
+    async def spent(self) -> list[float]:
+        """Return its writes to the API but for the Lease, its requests, its scrapes, its processor time."""
+        return [
+            await self.total(REQUESTS, lambda line: '"GET"' not in line and '"leases"' not in line),
+            await self.total(REQUESTS),
+            await self.total("redoubt_operator_scrapes_total"),
+            await self.total("process_cpu_seconds_total"),
+        ]
+
+    async def watch(self) -> None:
+        """Read its memory every second, and all metrics now and then, until cancelled."""
+        for second in itertools.count(1):
+            await asyncio.sleep(1)
+            if second % SCRAPE_S == 0:
+                await self.read()
+            memory_mb = await self.total("process_resident_memory_bytes") / 1e6
+            self.memory_peak_mb = max(self.memory_peak_mb, memory_mb)
 
 
 async def until(is_so: Callable[[], bool], what: str) -> float:
@@ -106,14 +108,13 @@ async def until(is_so: Callable[[], bool], what: str) -> float:
 async def count_ready(kube: Kube) -> int:
     """Count the clusters whose condition Ready is true."""
     found = await kube.list_objects(RESOURCE, "", {})
-    conditions = [(one.get("status") or {}).get("conditions") or () for one in found]
-    return sum(any(one["type"] == "Ready" and one["status"] == "True" for one in each) for each in conditions)
+    return sum(holds(one, "Ready") for one in found)
 
 
 async def measure(deployment: Deployment, kubeconfig: str, clusters: int, report: Report) -> None:
     """Take all figures, one after the other."""
     kube = (await connect(kubeconfig, None)).kube
-    operator = Operator(deployment)
+    operators = [Operator(pod) for pod in deployment.operator_pods()]
     ordered_s = multiprocessing.Array("d", clusters, lock=False)
     processes = -(-clusters // CLUSTERS_EACH)
     players = [
@@ -122,33 +123,54 @@ async def measure(deployment: Deployment, kubeconfig: str, clusters: int, report
     ]
     for player in players:
         player.start()
+    watching = [asyncio.create_task(one.watch()) for one in operators]
     try:
-        began_s = time.monotonic()
-        for number in range(clusters):
-            await kube.create_raw(NAMESPACES, {"metadata": {"name": f"c{number}", "namespace": ""}})
-            await kube.create_raw(RESOURCE, manifest(number))
-        applied_s = time.monotonic() - began_s
-        while (ready := await count_ready(kube)) < clusters:
-            if not all(player.is_alive() for player in players):
-                raise SystemExit("a process that plays members has ended")
-            if time.monotonic() - began_s > WAIT_S_MAX:
-                raise SystemExit(f"only {ready} of {clusters} clusters are Ready after {WAIT_S_MAX:.0f} s")
-            await asyncio.sleep(2)
-        took = f"{time.monotonic() - began_s:.0f} s, of which {applied_s:.0f} s to apply them"
-        report.figure(f"{clusters} clusters of 6 members applied at once, until all are Ready", took)
-        await asyncio.sleep(IDLE_S / 2)  # the last figures go into the status
-        before = await asyncio.to_thread(operator.writes)
-        await asyncio.sleep(IDLE_S)
-        writes = await asyncio.to_thread(operator.writes) - before
-        report.figure("its operator: writes in an idle minute", str(writes))
-        report.figure("its operator: memory", f"{await asyncio.to_thread(operator.memory_mb):.0f} MB")
+        await apply_all(kube, clusters, players, report)
+        leader = next(one for one in operators if one.name == deployment.operator_leader())
+        await stay_idle(leader, report)
         await change_specs(kube, ordered_s, clusters, report)
-        await replace_operator(deployment, operator, clusters, report)
+        await asyncio.sleep(IDLE_S / 6)  # the last changes go into the status
+        await replace_operator(deployment, leader, operators, clusters, report)
+        await asyncio.sleep(IDLE_S / 2)
+        peak_mb = max(one.memory_peak_mb for one in operators)
+        report.figure("memory of an operator at its peak, through all of this", f"{peak_mb:.0f} MB")
     finally:
+        for task in watching:
+            task.cancel()
         for player in players:
             player.terminate()
             player.join()
         await kube.close()
+
+
+async def apply_all(
+    kube: Kube, clusters: int, players: list[multiprocessing.Process], report: Report
+) -> None:
+    """Create all clusters at once, and wait until they are Ready."""
+    began_s = time.monotonic()
+    for number in range(clusters):
+        await kube.create_raw(NAMESPACES, {"metadata": {"name": f"c{number}", "namespace": ""}})
+        await kube.create_raw(RESOURCE, manifest(number))
+    while (ready := await count_ready(kube)) < clusters:
+        if not all(player.is_alive() for player in players):
+            raise SystemExit("a process that plays members has ended")
+        if time.monotonic() - began_s > WAIT_S_MAX:
+            raise SystemExit(f"only {ready} of {clusters} clusters are Ready after {WAIT_S_MAX:.0f} s")
+        await asyncio.sleep(1 + clusters / 100)  # the list costs the API server more the longer it is
+    report.figure("applied at once, until all are Ready", f"{time.monotonic() - began_s:.0f} s")
+
+
+async def stay_idle(operator: Operator, report: Report) -> None:
+    """Count what a minute costs in which nothing happens."""
+    await asyncio.sleep(IDLE_S)  # the last figures go into the status
+    before = await operator.spent()
+    await asyncio.sleep(IDLE_S)
+    writes, requests, scrapes, seconds = map(sub, await operator.spent(), before)
+    report.figure("writes in an idle minute", f"{writes:.0f}")
+    text = (
+        f"{requests / IDLE_S:.0f} requests, {scrapes / IDLE_S:.0f} scrapes, {seconds / IDLE_S:.0%} of a core"
+    )
+    report.figure("an idle second", text)
 
 
 async def change_specs(kube: Kube, ordered_s: Sequence[float], clusters: int, report: Report) -> None:
@@ -163,21 +185,24 @@ async def change_specs(kube: Kube, ordered_s: Sequence[float], clusters: int, re
         waits_s.append(ordered_s[number] - began_s)
     waits_s.sort()
     text = f"{percentile(waits_s, 0.5) * 1000:.0f} / {percentile(waits_s, 0.99) * 1000:.0f} ms"
-    report.figure("its operator: from a changed spec to the next order, p50 / p99", text)
+    report.figure("from a changed spec to the next order, p50 / p99", text)
 
 
-async def replace_operator(deployment: Deployment, operator: Operator, clusters: int, report: Report) -> None:
+async def replace_operator(
+    deployment: Deployment, leader: Operator, operators: list[Operator], clusters: int, report: Report
+) -> None:
     """Kill the leading operator, and wait until its successor has looked at every cluster."""
-    leader = deployment.operator_leader()
     began_s = time.monotonic()
-    deployment.platform.faults.kill(leader, OPERATOR_NAMESPACE)
-    while (seen := await asyncio.to_thread(operator.clusters_seen)) < clusters:
-        if time.monotonic() - began_s > WAIT_S_MAX:
-            raise SystemExit(f"the next operator has looked at {seen} of {clusters} clusters only")
+    deployment.platform.faults.kill(leader.name, OPERATOR_NAMESPACE)
+    while time.monotonic() - began_s < WAIT_S_MAX:
         await asyncio.sleep(1)
-    report.figure(
-        "its operator killed: until all have been looked at again", f"{time.monotonic() - began_s:.0f} s"
-    )
+        for one in operators:
+            # Each cluster that has been looked at has this series.
+            if (await one.read("?name[]=redoubt_operator_shard_serving")).count('shard="0"') == clusters:
+                text = f"{time.monotonic() - began_s:.0f} s, {(await one.spent())[0]:.0f} writes"
+                report.figure("the operator killed: until the next one has looked at all", text)
+                return
+    raise SystemExit(f"no operator has looked at all clusters after {WAIT_S_MAX:.0f} s")
 
 
 def main() -> int:
@@ -191,7 +216,7 @@ def main() -> int:
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     except (ValueError, OSError):
         raise SystemExit(f"this needs {files} open files: raise the limit (ulimit -n), or be root") from None
-    report = Report(CLUSTERS, options.write, "devcluster, played members")
+    report = Report(TITLE, options.write, f"{options.clusters:,} clusters of 6 members")
     with tempfile.TemporaryDirectory() as state, DevCluster(nodes=1, state=state) as cluster:
         deployment = Deployment(cluster)
         deployment.install_operator()

@@ -11,6 +11,7 @@ A process may have so many open files, so several of them share the clusters by 
 from __future__ import annotations
 
 import asyncio
+import gc
 import hashlib
 import time
 from collections.abc import MutableSequence
@@ -18,11 +19,14 @@ from dataclasses import fields
 from types import SimpleNamespace
 from typing import Any, Final, NamedTuple
 
+import uvloop
+
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import OK, ErrorReply, MapReply, Reply, encoded
 from redoubt_operator import names
 from redoubt_operator.kube import NODES, PODS, ApiError, Json, Kube
 from redoubt_operator.kubectl.kubeconfig import connect
+from redoubt_operator.main import GC_YOUNG_OBJECTS
 from redoubt_operator.observation import MemberStatus
 from redoubt_operator.observe import projection
 from redoubt_operator.slots import SlotRange
@@ -31,10 +35,10 @@ from tests.redoubt_operator.data_plane import DataPlane, Disk, Host, Refusal, Se
 from tests.redoubt_operator.server_answers import nodes_of, status_of
 
 SCHEDULER: Final = "fleet"
-LOOK_S: Final = 0.2
-AT_ONCE: Final = 32
+LOOK_S: Final = 0.5
+AT_ONCE: Final = 16
 NODE: Final = "fleet"
-HEARTBEAT_S: Final = 5.0
+HEARTBEAT_S: Final = 2.0
 METRICS: Final = b"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: %d\r\n\r\n%s"
 FIGURES: Final = b"redis_memory_used_bytes 1000000\nredis_memory_max_bytes 100000000\nredis_db_keys 10\n"
 
@@ -67,9 +71,11 @@ class Member:
         try:
             while data := await reader.read(65536):
                 decoder.feed(data)
+                replies = []
                 while not isinstance(command := decoder.next(), NeedMore):
                     assert isinstance(command, list)
-                    writer.write(encoded(self._answer(command)))
+                    replies.append(encoded(self._answer(command)))
+                writer.write(b"".join(replies))
         except ConnectionError:
             pass  # the operator has ended
         finally:
@@ -176,13 +182,9 @@ class Fleet:
 
     async def run(self) -> None:
         """Start new pods, until cancelled."""
-        beaten_s = 0.0
+        if self._share.has(0):
+            self._do(self._keep_beating())
         while True:
-            if (
-                self._share.has(0) and time.monotonic() - beaten_s > HEARTBEAT_S
-            ):  # else its pods would be evicted
-                beaten_s = time.monotonic()
-                await self._beat()
             chosen = f"spec.schedulerName={SCHEDULER},spec.nodeName="
             waiting = [("resourceVersion", "0"), ("fieldSelector", chosen)]  # from the API server's cache
             found = await self._kube.request("GET", PODS, "", query=waiting)
@@ -196,6 +198,12 @@ class Fleet:
                     cluster.changed.clear()
                     self._do(self._tell_readiness(cluster))
             await asyncio.sleep(LOOK_S)
+
+    async def _keep_beating(self) -> None:
+        """Say that the node lives, or its pods would be evicted."""
+        while True:
+            self._do(self._beat())
+            await asyncio.sleep(HEARTBEAT_S)
 
     async def _beat(self) -> None:
         now = rfc3339(time.time())
@@ -270,7 +278,8 @@ def play(kubeconfig: str, share: Share, ordered_s: MutableSequence[float]) -> No
         kube = (await connect(kubeconfig, None)).kube
         await Fleet(kube, share, ordered_s).run()
 
-    asyncio.run(run())
+    gc.set_threshold(GC_YOUNG_OBJECTS)
+    uvloop.run(run())
 
 
 async def _tell_metrics(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -6,7 +6,9 @@ annotations on people's objects and repeat errors after a minute. The watches ar
 API server, so that an operator in a cluster of ten thousand pods sees its own alone.
 
 A container that ended goes into the fast lane. Events that say nothing new (our own status patch, a node's
-heartbeat) wake nobody. `main.py` starts kopf with `registry()` and `kopf_settings()`.
+heartbeat) wake nobody. What a list brings, at the start or after the API server has forgotten a watch, is
+routine if it was never seen, and news only if it has changed. `main.py` starts kopf with `registry()` and
+`kopf_settings()`.
 """
 
 from __future__ import annotations
@@ -26,8 +28,10 @@ from redoubt_operator.workqueue import Key, Workqueue
 
 # Hosts beyond this are watched without remembering them: they wake somebody too often instead of too rarely.
 NODES_MAX: Final = 20_000
-# An idle kopf worker for an object costs a task; events come in bursts of less than this.
-KOPF_WORKER_IDLE_S: Final = 1.0
+# An idle kopf worker for an object costs a task, and keeps the object of its last event.
+KOPF_WORKER_IDLE_S: Final = 0.05
+# Objects of one page of a list. A pod takes 50 KB once it is decoded, and a fleet has thousands.
+PAGE_OBJECTS: Final = 100
 
 Body = Mapping[str, Any]
 
@@ -41,6 +45,7 @@ class Waker:
         # What an event was last about: to tell the ones that say something new.
         self._resources: dict[Key, tuple[Any, ...]] = {}
         self._restarts: dict[str, int] = {}
+        self._versions: dict[str, str] = {}  # of pods and volumes, by uid
         self._nodes: dict[str, HostNode] = {}
 
     def resource(self, kind: str | None, body: Body) -> None:
@@ -54,8 +59,10 @@ class Waker:
         annotations = (metadata.get("annotations") or {}).items()
         orders = tuple(sorted(one for one in annotations if one[0].startswith(f"{GROUP}/")))
         news = (metadata["uid"], metadata.get("generation"), metadata.get("deletionTimestamp"), orders)
-        if self._resources.get(key) != news:
-            self._resources[key] = news
+        before, self._resources[key] = self._resources.get(key), news
+        if kind is None and before is None and projection.is_at_rest(body):
+            self._queue.add_routine(key)
+        elif before != news:
             self._queue.add(key)
 
     def pod(self, kind: str | None, body: Body) -> None:
@@ -68,11 +75,11 @@ class Waker:
             del self._restarts[pod.uid]
         is_dead = pod.container.state is ContainerState.TERMINATED
         is_fast = is_gone or is_dead or pod.container.restart_count > restarts_before
-        self._add_owner(body, is_fast=is_fast)
+        self._add_owner(kind, body, is_fast=is_fast)
 
-    def claim(self, body: Body) -> None:
+    def claim(self, kind: str | None, body: Body) -> None:
         """Take an event of a PersistentVolumeClaim with our label."""
-        self._add_owner(body, is_fast=False)
+        self._add_owner(kind, body, is_fast=False)
 
     def node(self, kind: str | None, body: Body) -> None:
         """Take an event of a node: its clusters are woken when it got lost, came back or was cordoned."""
@@ -86,11 +93,19 @@ class Waker:
         for key in self._clusters_on_node(node.name):
             self._queue.add(key, is_fast=kind == "DELETED" or node.is_out_of_service)
 
-    def _add_owner(self, body: Body, *, is_fast: bool) -> None:
+    def _add_owner(self, kind: str | None, body: Body, *, is_fast: bool) -> None:
         metadata = body["metadata"]
         cluster = (metadata.get("labels") or {}).get(LABEL_CLUSTER)
-        if cluster:
-            self._queue.add(Key(metadata["namespace"], cluster), is_fast=is_fast)
+        if not cluster:
+            return
+        key = Key(metadata["namespace"], cluster)
+        before, version = self._versions.pop(metadata["uid"], None), metadata.get("resourceVersion", "")
+        if kind != "DELETED":
+            self._versions[metadata["uid"]] = version
+        if kind is None and before is None and not is_fast:
+            self._queue.add_routine(key)
+        elif kind is not None or before != version:
+            self._queue.add(key, is_fast=is_fast)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -124,8 +139,8 @@ def registry(waker: Waker, kube: Kube, *, watch_nodes: bool) -> kopf.OperatorReg
     @kopf.on.event(
         "", "v1", "persistentvolumeclaims", labels={LABEL_CLUSTER: kopf.PRESENT}, registry=handlers
     )
-    async def claim_changed(body: Body, **_: Any) -> None:
-        waker.claim(body)
+    async def claim_changed(type: str | None, body: Body, **_: Any) -> None:
+        waker.claim(type, body)
 
     if watch_nodes:
 
@@ -144,6 +159,7 @@ def kopf_settings() -> kopf.OperatorSettings:
     chosen.scanning.disabled = True
     chosen.peering.standalone = True
     chosen.queueing.idle_timeout = KOPF_WORKER_IDLE_S
+    chosen.watching.chunk_size = PAGE_OBJECTS
     for plural in ("pods", "persistentvolumeclaims"):
         chosen.watching.label_selectors["", "v1", plural] = LABEL_CLUSTER
     return chosen

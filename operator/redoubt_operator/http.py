@@ -7,20 +7,37 @@ Started by `main.py`.
 
 from __future__ import annotations
 
+import asyncio
+import time
 from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
 
 from aiohttp import web
 from prometheus_client.exposition import choose_encoder
 
 from redoubt_operator.metrics import Metrics
 
+# After a slice of rendering the clusters get as much time, within what Prometheus waits for a scrape.
+SLICE_S: Final = 0.01
+PAUSE_S_MAX: Final = 0.2
+
 
 async def start(metrics: Metrics, can_lead: Callable[[], bool], address: str, port: int) -> web.AppRunner:
     """Serve until `cleanup()` of the runner that is returned."""
 
-    async def render(request: web.Request) -> web.Response:
+    async def render(request: web.Request) -> web.StreamResponse:
         encode, kind = choose_encoder(request.headers.get("Accept", ""))
-        return web.Response(body=metrics.render(encode), headers={"Content-Type": kind})
+        response = web.StreamResponse(headers={"Content-Type": kind})
+        with suppress(ConnectionError):  # whoever asked has given up
+            await response.prepare(request)
+            begun_s = time.thread_time()
+            for piece in metrics.pieces(encode, request.query.getall("name[]", [])):
+                await response.write(piece)
+                if (took_s := time.thread_time() - begun_s) > SLICE_S:
+                    await asyncio.sleep(min(took_s, PAUSE_S_MAX))
+                    begun_s = time.thread_time()
+        return response
 
     async def alive(_: web.Request) -> web.Response:
         return web.Response(text="ok\n")

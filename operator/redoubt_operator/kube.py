@@ -34,9 +34,11 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 import aiohttp
+import orjson
 from kubernetes.aio.client import Configuration
 from kubernetes.aio.config import load_incluster_config, load_kube_config
 
+from redoubt_operator.api_connections import ApiConnections
 from redoubt_operator.keyring import redacted
 from redoubt_operator.names import (
     API_VERSION,
@@ -64,7 +66,6 @@ PAUSE_FIRST_S: Final = 0.1
 PAUSE_GROWTH: Final = 4.0
 # A server may ask for minutes; the work queue's own pauses are the better place to wait that long.
 RETRY_AFTER_MAX_S: Final = 5.0
-CONNECTIONS_MAX: Final = 32
 # Digests of what was applied, one for each Service, ConfigMap and budget that we own.
 APPLIED_MAX: Final = 20_000
 TOO_LARGE: Final = "Too large resource version"  # as the API server words it
@@ -173,11 +174,7 @@ class Kube:
     def __init__(self, configuration: Configuration, observe: RequestObserver | None = None) -> None:
         self.configuration = configuration
         self._tls = RenewedContext(configuration)
-        self._session = aiohttp.ClientSession(
-            connector=aiohttp.TCPConnector(limit=CONNECTIONS_MAX, ssl=self._tls),
-            headers={"User-Agent": FIELD_MANAGER, "Accept": "application/json, */*;q=0.1"},
-            trust_env=True,
-        )
+        self._connections = ApiConnections(configuration.host, configuration.proxy, self._tls)
         self._observe = observe
         self._random = random.Random()
         self._newest: dict[Resource, str] = {}
@@ -185,7 +182,7 @@ class Kube:
 
     async def close(self) -> None:
         """Close the connections."""
-        await self._session.close()
+        await self._connections.close()
 
     def with_token(self, token: str) -> Kube:
         """Return a client of the same API server that logs in with somebody's token, and not as we do."""
@@ -516,14 +513,15 @@ class Kube:
         try:
             configuration = self.configuration
             login = await configuration.get_api_key_with_prefix("BearerToken", alias="authorization")
-            async with self._session.request(
+            session = self._connections.of_lease if resource is LEASES else self._connections.common
+            async with session.request(
                 verb,
                 configuration.host + path,
                 params=query,
                 data=None if body is None else json.dumps(body),
                 headers={"Content-Type": content_type} | ({"Authorization": login} if login else {}),
                 timeout=aiohttp.ClientTimeout(total=timeout_s),
-                proxy=configuration.proxy,
+                proxy=self._connections.proxy,
                 proxy_headers=configuration.proxy_headers,
                 server_hostname=configuration.tls_server_name,
             ) as response:
@@ -577,7 +575,7 @@ def _contents(secret: Manifest | None) -> list[str]:
 
 def _decode(data: bytes) -> Json:
     try:
-        answer = json.loads(data) if data else {}
+        answer = orjson.loads(data) if data else {}
     except ValueError:
         return {}
     return answer if isinstance(answer, dict) else {}

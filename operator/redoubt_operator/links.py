@@ -16,8 +16,9 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from functools import lru_cache
 from itertools import product
-from typing import Final
+from typing import Final, cast
 
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import ErrorReply, ProtocolError, Reply, encode_command
@@ -27,6 +28,8 @@ from redoubt_operator.observation import CONNECTION_REFUSED
 
 # One server's answer to one round of questions; also for connecting and authenticating.
 DEADLINE_S: Final = 1.0
+# Different rounds of questions: all members of a cluster get the same, and most clusters do.
+ROUNDS_KEPT: Final = 64
 
 # Answers to AUTH: another password may be right (a server that has just started says LOADING instead), or
 # there is none, as on a server that was started with an empty one.
@@ -74,8 +77,7 @@ class Link(asyncio.Protocol):
         return self._transport is not None and not self._transport.is_closing()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        assert isinstance(transport, asyncio.Transport)
-        self._transport = transport
+        self._transport = cast(asyncio.Transport, transport)  # those of uvloop do not inherit from it
 
     def data_received(self, data: bytes) -> None:
         self._decoder.feed(data)
@@ -104,12 +106,20 @@ class Link(asyncio.Protocol):
 
     def send(self, *argv: str | bytes | int) -> asyncio.Future[Reply]:
         """Send one command; the future becomes its reply. Raises LinkError when the link has ended."""
+        return self._write(encode_command([_argument(value) for value in argv]), 1)[0]
+
+    def ask_all(self, questions: tuple[tuple[str, ...], ...]) -> list[asyncio.Future[Reply]]:
+        """Send commands without secrets in one write, as `send` does; their bytes are kept for the next."""
+        return self._write(_encoded(questions), len(questions))
+
+    def _write(self, data: bytes, commands: int) -> list[asyncio.Future[Reply]]:
         if self._transport is None or self._transport.is_closing():
             raise LinkError("connection ended")
-        future: asyncio.Future[Reply] = asyncio.get_running_loop().create_future()
-        self._waiting.append(future)
-        self._transport.write(encode_command([_argument(value) for value in argv]))
-        return future
+        loop = asyncio.get_running_loop()
+        futures: list[asyncio.Future[Reply]] = [loop.create_future() for _ in range(commands)]
+        self._waiting.extend(futures)
+        self._transport.write(data)
+        return futures
 
     async def call(
         self, *argv: str | bytes | int, deadline_s: float = DEADLINE_S, secrets: Iterable[str] = ()
@@ -122,6 +132,8 @@ class Link(asyncio.Protocol):
 
     async def receive(self, future: asyncio.Future[Reply], deadline_s: float = DEADLINE_S) -> Reply:
         """Wait for a reply; without one in time the stream is out of step and the link is closed."""
+        if future.done():
+            return future.result()
         try:
             async with asyncio.timeout(deadline_s):
                 return await future
@@ -148,6 +160,11 @@ def accepted(reply: Reply, secrets: Iterable[str] = ()) -> Reply:
 def _refusal(reply: ErrorReply, secrets: Iterable[str]) -> Refused:
     """The refusal as it may be logged: servers quote what they refuse."""
     return Refused(redacted(reply.text.decode(errors="replace"), secrets))
+
+
+@lru_cache(ROUNDS_KEPT)
+def _encoded(questions: tuple[tuple[str, ...], ...]) -> bytes:
+    return b"".join(encode_command([word.encode() for word in words]) for words in questions)
 
 
 def _argument(value: str | bytes | int) -> bytes:

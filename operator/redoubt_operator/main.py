@@ -13,16 +13,20 @@ It puts the parts together and decides nothing else. The flags are in `settings.
 from __future__ import annotations
 
 import asyncio
+import gc
 import logging
 import os
 import random
+import resource
 import signal
 import socket
 import sys
-from collections.abc import Callable, Collection, Coroutine
+from collections.abc import AsyncIterator, Callable, Collection, Coroutine
+from contextlib import suppress
 from dataclasses import replace
 
 import kopf
+import uvloop
 from aiohttp import web
 from kopf._cogs.structs.references import Insights, NamespaceName
 from kopf._core.engines.peering import Identity
@@ -53,6 +57,9 @@ CRD_RETRY_S = 2.0
 DEFAULT_BACKUP_IMAGE = "redoubt-operator:0.1.0"
 # The exit status of a leader that lost its Lease; the kubelet starts it again as a standby.
 LOST_STATUS = 3
+# A look makes thousands of objects that end with it. The default, 700, takes them for old ones, and then goes
+# through all that is kept of every cluster again and again.
+GC_YOUNG_OBJECTS = 20_000
 
 
 def main() -> None:
@@ -62,12 +69,22 @@ def main() -> None:
     if settings.identity == Settings().identity:
         # Two processes with one name would both take themselves for the holder of the Lease.
         settings = replace(settings, identity=f"{socket.gethostname()}-{os.getpid()}")
+    _make_room_for_a_fleet()
     try:
-        status = asyncio.run(run(settings))
+        status = uvloop.run(run(settings))
     except Exception:  # the edge: one line for the whole of it, then the kubelet starts us anew
         log.exception("the operator ends")
         status = 1
     sys.exit(status)
+
+
+def _make_room_for_a_fleet() -> None:
+    """Each member takes two connections, and containers may begin with a soft limit of 1,024 files."""
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with suppress(ValueError, OSError):  # "unlimited" is more than some systems grant
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    gc.freeze()
+    gc.set_threshold(GC_YOUNG_OBJECTS)
 
 
 async def run(settings: Settings, on_boundary: Boundary | None = None) -> int:
@@ -140,7 +157,7 @@ class Leadership:
         metrics.watch_queue(lambda: self._queue.depth, lambda: self._queue.working)
         self._links = Links(self._link_ended)
         self._waiting: set[asyncio.Task[None]] = set()
-        self._monitor = Monitor(metrics, self._queue.add)
+        self._monitor = Monitor(metrics, self._queue.add, first_seen=self._queue.add_routine)
         self._board = site.board
         site.close_up = CloseUp(self._monitor, self._links)
         self._secret_watch = SecretWatch(kube, self._queue.add)
@@ -234,7 +251,7 @@ class Leadership:
             insights.namespaces.update(NamespaceName(name) for name in served)
             insights.revised.notify_all()
         if before:
-            await self._look_at_all(0.0)
+            await self._find_missed()
 
     async def _stop(self, stop: asyncio.Event, stopped: asyncio.Event) -> None:
         """On SIGTERM: first the Lease, so that another operator acts at once; then our work; then kopf."""
@@ -247,7 +264,10 @@ class Leadership:
         if not self.namespaces.serves(key.namespace):
             self._reconciler.forget(key)
             return None
-        return await self._reconciler.reconcile(key)
+        again_after_s = await self._reconciler.reconcile(key)
+        if again_after_s is None or again_after_s < RESYNC_S:
+            return again_after_s
+        return RESYNC_S * random.uniform(1 - RESYNC_JITTER, 1)
 
     def _link_ended(self, pod_uid: str) -> None:
         key = self._reconciler.link_ended(pod_uid)
@@ -268,7 +288,8 @@ class Leadership:
         while True:
             await self.namespaces.look()
             try:
-                await self._clusters()
+                for namespace in self.namespaces.served:
+                    await self._kube.request("GET", CLUSTERS, namespace, query=[("limit", "1")])
                 if self.namespaces.served:
                     return
             except ApiError as error:
@@ -278,26 +299,29 @@ class Leadership:
             await asyncio.sleep(CRD_RETRY_S)
 
     async def _resync(self) -> None:
-        """Look at every cluster once in a while, though nothing happened: events may be lost."""
+        """Look for clusters once in a while: events may be lost. A known one has its next look planned."""
         while True:
             await asyncio.sleep(RESYNC_S * random.uniform(1 - RESYNC_JITTER, 1))
-            await self._look_at_all(RESYNC_S * RESYNC_JITTER)
+            await self._find_missed()
 
-    async def _look_at_all(self, within_s: float) -> None:
+    async def _find_missed(self) -> None:
         try:
-            keys = await self._clusters()
+            for namespace in self.namespaces.served:
+                async for key in self._clusters_in(namespace):
+                    if key not in self._queue:
+                        self._queue.add_routine(key)
         except ApiError as error:
             log.warning("resync failed", extra={"error": str(error)})
-            return
-        for key in keys:
-            self._queue.add_after(key, random.uniform(0, within_s))
 
-    async def _clusters(self) -> list[Key]:
-        keys = []
-        for namespace in self.namespaces.served:
-            for manifest in await self._kube.list_objects(CLUSTERS, namespace, {}):
-                keys.append(Key(manifest["metadata"]["namespace"], manifest["metadata"]["name"]))
-        return keys
+    async def _clusters_in(self, namespace: str) -> AsyncIterator[Key]:
+        limit = ("limit", str(handlers.PAGE_OBJECTS))
+        query = [limit]
+        while query:
+            page = await self._kube.request("GET", CLUSTERS, namespace, query=query)
+            for manifest in page.get("items") or ():
+                yield Key(manifest["metadata"]["namespace"], manifest["metadata"]["name"])
+            token = (page.get("metadata") or {}).get("continue")
+            query = [limit, ("continue", token)] if token else []
 
 
 def _lost(reason: str) -> None:

@@ -2,19 +2,19 @@
 
 The operator's own work is counted in ordinary metric objects; the figures of pods are rendered from the
 monitor's newest samples at the moment of the scrape, so a pod that is gone leaves no stale series behind.
-`main.py` makes one `Metrics` and serves `render()` on /metrics; whoever works counts on it. It decides
+`main.py` makes one `Metrics` and serves its `pieces` on /metrics; whoever works counts on it. It decides
 nothing. Names: `redoubt_operator_*` for the operator, `redoubt_pod_*` for what it knows of pods.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, ProcessCollector, generate_latest
-from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from redoubt_operator.observation import Sample
@@ -40,7 +40,7 @@ class Metrics:
     """The metrics of one operator process."""
 
     def __init__(self) -> None:
-        self.registry = CollectorRegistry()
+        self.registry = CollectorRegistry(auto_describe=True)
         ProcessCollector(registry=self.registry)
         self.leader = Gauge(
             "redoubt_operator_leader", "1 while this operator holds the Lease.", registry=self.registry
@@ -173,9 +173,24 @@ class Metrics:
         """Read the pods' figures whenever they are asked for."""
         self.registry.register(_PodCollector(figures))
 
-    def render(self, encode: Callable[[CollectorRegistry], bytes] = generate_latest) -> bytes:
-        """Render everything, in the text format by default."""
-        return encode(self.registry)
+    def render(self) -> bytes:
+        """Render everything in the text format."""
+        return b"".join(self.pieces(generate_latest))
+
+    def pieces(self, encode: Callable[[Any], bytes], names: Collection[str] = ()) -> Iterator[bytes]:
+        """Render the series of these names, or all, family by family: a fleet's take a second together."""
+        ending = encode(_Families([]))  # OpenMetrics has one
+        for family in (self.registry.restricted_registry(names) if names else self.registry).collect():
+            yield encode(_Families([family])).removesuffix(ending)
+        yield ending
+
+
+class _Families(Collector):
+    def __init__(self, families: list[Metric]) -> None:
+        self._families = families
+
+    def collect(self) -> list[Metric]:
+        return self._families
 
 
 _POD_FIGURES: Final[tuple[tuple[str, str, Callable[[Sample], float | None]], ...]] = (

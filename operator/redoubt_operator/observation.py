@@ -41,6 +41,8 @@ CONNECTION_REFUSED: Final = "connection refused"
 
 # Why nodes are unknown for good, and not only for a moment.
 NODES_NOT_WATCHED: Final = "this operator may not read nodes"
+# Why a sample is unknown before anybody has tried.
+NOT_SCRAPED: Final = "not scraped yet"
 
 
 # --- Kubernetes -------------------------------------------------------------------------------------------

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from redoubt_operator.act.execute import Executor, Failure
-from redoubt_operator.actions import Action, Plan, RecordEvent, SetConfig, SetUser
+from redoubt_operator.actions import Action, Plan, RaiseLease, RecordEvent, SetConfig, SetUser
 from redoubt_operator.kube import CLUSTERS, ApiError, Json, Kube
 from redoubt_operator.links import Links
 from redoubt_operator.metrics import Metrics
@@ -146,6 +146,8 @@ class Reconciler:
         cluster = self._clusters.setdefault(key, _Cluster())
         spec = read_spec(manifest.get("spec") or {})
         begun_s = time.perf_counter()
+        if projection.has_new_spec(manifest):
+            await self._monitor.catch_up(key)
         look = await self._observer.look(manifest, spec, self._lease_transitions())
         now_s = time.time()
         cluster.outages.looked(look.seen, now_s)
@@ -158,7 +160,7 @@ class Reconciler:
                 api_refusals=cluster.api_refusals,
             ),
         )
-        self._take_note(key, cluster, look.seen, spec)
+        self._take_note(key, cluster, look.seen, spec, projection.is_at_rest(manifest))
         seen_s = time.perf_counter()
         wanted = plan(spec, look.seen, now_s)
         planned_s = time.perf_counter()
@@ -182,7 +184,12 @@ class Reconciler:
         return self._again_after_s(cluster, wanted, has_failed=bool(failures) or not is_written)
 
     def _take_note(
-        self, key: Key, cluster: _Cluster, seen: Observation, spec: ClusterSpec | InvalidSpec
+        self,
+        key: Key,
+        cluster: _Cluster,
+        seen: Observation,
+        spec: ClusterSpec | InvalidSpec,
+        is_at_rest: bool,
     ) -> None:
         """Let the links, the monitor and the election know what was seen."""
         if isinstance(seen.pods, Unknown):
@@ -214,7 +221,8 @@ class Reconciler:
             if pod.ip and not pod.is_finished
         ]
         if not isinstance(spec, InvalidSpec):
-            self._monitor.watch(key, targets, float(spec.monitor.interval_seconds))
+            may_rest = is_at_rest and spec.autoscaling is None
+            self._monitor.watch(key, targets, float(spec.monitor.interval_seconds), may_rest=may_rest)
         for outage in seen.outages:
             if outage.ended_at_s is not None:
                 elapsed_s = outage.ended_at_s - outage.began_at_s
@@ -235,7 +243,8 @@ class Reconciler:
 
     def _again_after_s(self, cluster: _Cluster, wanted: Plan, *, has_failed: bool) -> float:
         again_after_s = wanted.again_after_s
-        acted = [action for action in wanted.actions if not isinstance(action, RecordEvent)]
+        # Nothing follows from these two, and a new operator has the second for every cluster.
+        acted = [action for action in wanted.actions if not isinstance(action, (RecordEvent, RaiseLease))]
         is_alike = has_failed or (bool(acted) and acted == list(cluster.actions))
         cluster.rounds_alike = cluster.rounds_alike + 1 if is_alike else 0
         cluster.actions = acted

@@ -3,9 +3,9 @@
 A key is a resource's (namespace, name). Whoever learns that something may have changed adds the key: the
 watches, the end of a connection to a server, the monitor, the resync. Adding costs nothing and decides
 nothing; a key added ten times is reconciled once, and a key added while it is at work is reconciled once
-more afterwards. Three dues exist: now in the fast lane (a server has died: every millisecond is downtime),
-soon in the ordinary lane (events come in bursts, so they settle for a moment), and later (`again_after_s`
-of a plan, or the growing pause after an error).
+more afterwards. There are three lanes. The fast one is for a server that has died: every millisecond is
+downtime. The ordinary one is for news, which come in bursts and settle for a moment, and for work under way.
+The routine one is for looks that nothing has asked for: a thousand of them keep no news waiting.
 
 `Schedule` is the pure rule, driven by an explicit clock; `Workqueue` lets N workers wait on it. Neither
 knows what a reconciliation is. The idea of one key, one worker, with deduplication follows the work queues
@@ -18,6 +18,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from enum import IntEnum
 from typing import Final, NamedTuple
 
 from sortedcontainers import SortedList
@@ -33,6 +34,10 @@ BACKOFF_MAX_S: Final = 30.0
 BACKOFF_DOUBLINGS_MAX: Final = 8
 # One operator watches hundreds of clusters, not millions; beyond this the watches are broken.
 KEYS_MAX: Final = 100_000
+# A look that a plan wants no sooner than this is routine.
+ROUTINE_FROM_S: Final = 30.0
+# Routine that has waited so much longer than the news goes first: news that never end must not starve it.
+ROUTINE_HANDICAP_S: Final = 120.0
 
 
 class Key(NamedTuple):
@@ -45,13 +50,21 @@ class Key(NamedTuple):
         return f"{self.namespace}/{self.name}"
 
 
+class Lane(IntEnum):
+    """How urgent a look is, the most urgent first."""
+
+    FAST = 0
+    ORDINARY = 1
+    ROUTINE = 2
+
+
 @dataclass(slots=True)
 class _Due:
-    """When a key that is not at work shall be taken; fast ones go before all others."""
+    """When a key that is not at work shall be taken."""
 
     at_s: float
     order: int
-    is_fast: bool
+    lane: Lane
 
 
 class Schedule:
@@ -65,14 +78,16 @@ class Schedule:
         self._order = 0
         self._due: dict[Key, _Due] = {}
         # The same in the order in which they are taken, of each lane.
-        self._fast: SortedList[tuple[float, int, Key]] = SortedList()
-        self._ordinary: SortedList[tuple[float, int, Key]] = SortedList()
+        self._lanes: list[SortedList[tuple[float, int, Key]]] = [SortedList() for _ in Lane]
         # Keys at work, with what was asked for them meanwhile.
         self._working: dict[Key, _Due | None] = {}
         self._failures: dict[Key, int] = {}
 
     def __len__(self) -> int:
         return len(self._due)
+
+    def __contains__(self, key: Key) -> bool:
+        return key in self._due or key in self._working
 
     @property
     def working(self) -> int:
@@ -82,27 +97,31 @@ class Schedule:
     def ready(self, now_s: float) -> int:
         """How many keys wait for a worker now: the depth of the queue."""
         after_now = (now_s, self._order + 1)
-        return sum(lane.bisect_left(after_now) for lane in (self._fast, self._ordinary))
+        return sum(lane.bisect_left(after_now) for lane in self._lanes)
 
     def add(self, key: Key, now_s: float, *, is_fast: bool = False) -> None:
         """Ask for a reconciliation soon, or at once in the fast lane. An earlier due stays."""
-        self._ask(key, now_s if is_fast else now_s + self._settle_s, is_fast)
+        self._ask(key, now_s if is_fast else now_s + self._settle_s, Lane.FAST if is_fast else Lane.ORDINARY)
 
-    def add_at(self, key: Key, at_s: float) -> None:
+    def add_routine(self, key: Key, now_s: float) -> None:
+        """Ask for a reconciliation soon, behind all news."""
+        self._ask(key, now_s + self._settle_s, Lane.ROUTINE)
+
+    def add_at(self, key: Key, at_s: float, lane: Lane = Lane.ORDINARY) -> None:
         """Ask for a reconciliation at a time to come, unless one is due before."""
-        self._ask(key, at_s, False)
+        self._ask(key, at_s, lane)
 
-    def _ask(self, key: Key, at_s: float, is_fast: bool) -> None:
+    def _ask(self, key: Key, at_s: float, lane: Lane) -> None:
         in_work = key in self._working
         due = self._working[key] if in_work else self._due.get(key)
         if due is None:
             assert len(self._due) < KEYS_MAX, "the work queue has grown beyond every sane number of clusters"
             self._order += 1
-            due = _Due(at_s, self._order, is_fast)
+            due = _Due(at_s, self._order, lane)
         elif not in_work:
             self._withdraw(key)
         due.at_s = min(due.at_s, at_s)
-        due.is_fast = due.is_fast or is_fast
+        due.lane = min(due.lane, lane)
         if in_work:
             self._working[key] = due
         else:
@@ -110,18 +129,17 @@ class Schedule:
 
     def _enter(self, key: Key, due: _Due) -> None:
         self._due[key] = due
-        self._lane(due).add((due.at_s, due.order, key))
+        self._lanes[due.lane].add((due.at_s, due.order, key))
 
     def _withdraw(self, key: Key) -> None:
         if due := self._due.pop(key, None):
-            self._lane(due).remove((due.at_s, due.order, key))
-
-    def _lane(self, due: _Due) -> SortedList[tuple[float, int, Key]]:
-        return self._fast if due.is_fast else self._ordinary
+            self._lanes[due.lane].remove((due.at_s, due.order, key))
 
     def take(self, now_s: float) -> Key | None:
-        """Take the next due key: fast before ordinary, then by due time, then in the order of asking."""
-        for lane in (self._fast, self._ordinary):
+        """Take the next due key: by lane, then by due time, then in the order of asking."""
+        fast, ordinary, routine = self._lanes
+        is_starved = bool(routine and ordinary) and routine[0][0] + ROUTINE_HANDICAP_S < ordinary[0][0]
+        for lane in (fast, routine, ordinary) if is_starved else self._lanes:
             if lane and lane[0][0] <= now_s:
                 key: Key = lane[0][2]
                 self._withdraw(key)
@@ -134,7 +152,8 @@ class Schedule:
         self._failures.pop(key, None)
         self._give_back(key)
         if again_after_s is not None:
-            self.add_at(key, now_s + again_after_s)
+            lane = Lane.ROUTINE if again_after_s >= ROUTINE_FROM_S else Lane.ORDINARY
+            self.add_at(key, now_s + again_after_s, lane)
 
     def failed(self, key: Key, now_s: float) -> float:
         """Give a key back after an error; returns the pause in seconds until it is tried again.
@@ -147,7 +166,7 @@ class Schedule:
         pause_s = min(BACKOFF_FIRST_S * 2.0 ** min(count, BACKOFF_DOUBLINGS_MAX), BACKOFF_MAX_S)
         self._give_back(key)
         due = self._due.get(key)
-        if due is None or not due.is_fast:
+        if due is None or due.lane is not Lane.FAST:
             self._withdraw(key)
             self.add_at(key, now_s + pause_s)
         return pause_s
@@ -159,7 +178,7 @@ class Schedule:
 
     def next_due_s(self) -> float | None:
         """When `take` will next have something, if nobody adds anything before."""
-        return min((lane[0][0] for lane in (self._fast, self._ordinary) if lane), default=None)
+        return min((lane[0][0] for lane in self._lanes if lane), default=None)
 
 
 # Reconciles one key; returns after how many seconds it wants to be called again, or None for when asked.
@@ -177,6 +196,10 @@ class Workqueue:
         self._woken = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
 
+    def __contains__(self, key: Key) -> bool:
+        """Whether a key is at work, or will be without anybody asking."""
+        return key in self._schedule
+
     @property
     def depth(self) -> int:
         """Keys that wait for a worker now."""
@@ -192,9 +215,9 @@ class Workqueue:
         self._schedule.add(key, self._loop.time(), is_fast=is_fast)
         self._woken.set()
 
-    def add_after(self, key: Key, delay_s: float) -> None:
-        """Ask for a reconciliation of `key` in `delay_s` seconds, unless one is due before."""
-        self._schedule.add_at(key, self._loop.time() + delay_s)
+    def add_routine(self, key: Key) -> None:
+        """Ask for a reconciliation of `key` as soon as no news wait."""
+        self._schedule.add_routine(key, self._loop.time())
         self._woken.set()
 
     def start(self) -> None:

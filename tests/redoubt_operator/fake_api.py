@@ -15,6 +15,7 @@ from contextlib import asynccontextmanager
 from copy import deepcopy
 from typing import Any, Protocol
 
+import uvloop
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 from kubernetes.aio.client import Configuration
@@ -213,5 +214,5 @@ async def serve(api: Handler) -> AsyncIterator[Kube]:
 
 
 def run(scenario: Coroutine[Any, Any, None]) -> None:
-    """Run a test's coroutine to its end, or fail after ten seconds."""
-    asyncio.run(asyncio.wait_for(scenario, 10))
+    """Run a test's coroutine to its end on the loop that the operator has, or fail after ten seconds."""
+    uvloop.run(asyncio.wait_for(scenario, 10))

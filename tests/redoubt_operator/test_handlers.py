@@ -131,7 +131,7 @@ def test_pod_that_is_gone_goes_into_the_fast_lane() -> None:
 
 
 def test_claim_wakes_its_cluster() -> None:
-    assert woken(lambda waker: waker.claim(pod())) == [KEY]
+    assert woken(lambda waker: waker.claim("MODIFIED", pod())) == [KEY]
 
 
 def test_heartbeat_of_a_node_wakes_nobody() -> None:
@@ -162,3 +162,28 @@ def test_kopf_posts_scans_and_filters_nothing_by_itself() -> None:
     assert settings.scanning.disabled
     selectors = dict(settings.watching.label_selectors.items())
     assert sorted(selectors.values()) == ["redoubt.dev/cluster", "redoubt.dev/cluster"]
+
+
+def test_a_list_after_a_forgotten_watch_wakes_only_for_what_has_changed() -> None:
+    async def scenario() -> None:
+        schedule = Schedule(settle_s=0.0)
+        waker = Waker(Workqueue(nothing, 1, schedule), lambda _: [])
+        later_s = asyncio.get_running_loop().time() + 10
+        for version, expected in (("1", [KEY]), ("1", []), ("2", [KEY])):
+            waker.pod(None, pod() | {"metadata": pod()["metadata"] | {"resourceVersion": version}})
+            assert taken(schedule, later_s) == expected
+            if expected:
+                schedule.done(KEY, later_s)
+
+    asyncio.run(scenario())
+
+
+def test_a_new_operator_looks_first_at_the_clusters_that_need_it() -> None:
+    ready = {"status": {"observedGeneration": 1, "conditions": [{"type": "Ready", "status": "True"}]}}
+
+    def events(waker: Waker) -> None:
+        waker.resource(None, cluster(name="well") | ready)
+        waker.resource(None, cluster(name="edited", generation=2) | ready)
+        waker.resource(None, cluster(name="new"))
+
+    assert [key.name for key in woken(events)] == ["edited", "new", "well"]

@@ -6,6 +6,7 @@ import asyncio
 
 import pytest
 from aiohttp import web
+from prometheus_client.openmetrics.exposition import generate_latest as open_metrics
 
 from redoubt_operator.metrics import Metrics
 from redoubt_operator.observation import Sample, Unknown
@@ -263,3 +264,46 @@ def test_outages_add_up_each_once_and_begin_at_nothing() -> None:
     for elapsed_s, ended_at_s in ((0.5, 100.0), (0.5, 100.0), (0.25, 200.0)):
         metrics.tell_outage(KEY, 0, elapsed_s, ended_at_s)
     assert f"{total} 0.75" in metrics.render().decode()
+
+
+def test_in_a_fleet_a_cluster_rests_until_its_figures_are_needed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("redoubt_operator.observe.scrapes.RESTING_SCRAPES_PER_S", 0.001)
+
+    async def scenario() -> None:
+        busy, quiet = Pod({USED: 1, LIMIT: 100}), Pod({USED: 1, LIMIT: 100})
+        await busy.start()
+        await quiet.start()
+        monitor = Monitor(Metrics(), lambda _: None, PORT)
+        running = asyncio.create_task(monitor.run())
+        targets = [Target("q", "cache-0-0", quiet.ip, 0, True)]
+        monitor.watch(Key("ns", "busy"), [Target("b", "busy-0-0", busy.ip, 0, True)], interval_s=0.01)
+        monitor.watch(KEY, targets, interval_s=0.01, may_rest=True)
+        await until(lambda: len(busy.queries) >= 5)
+        assert quiet.queries == []
+        await monitor.catch_up(KEY)
+        assert isinstance(monitor.samples(KEY)["q"], Sample)
+        monitor.watch(KEY, targets, interval_s=0.01, may_rest=True)
+        await until(lambda: len(quiet.queries) >= 4 and len(busy.queries) >= 25)
+        assert len(quiet.queries) == 4, "news, and three scrapes without any"
+        monitor.watch(KEY, targets, interval_s=0.01, may_rest=False)
+        await until(lambda: len(quiet.queries) >= 8)
+        running.cancel()
+        await busy.stop()
+        await quiet.stop()
+
+    run(scenario())
+
+
+def test_rates_of_rare_scrapes_are_those_between_the_last_two() -> None:
+    history = History()
+    for taken_at_s, evicted in ((0.0, 0.0), (100.0, 900.0), (200.0, 1000.0)):
+        history.add(taken_at_s, {"redis_evicted_keys_total": evicted})
+    history.forget_before(140.0)
+    assert history.sample().evicted_per_s == 1.0
+
+
+def test_metrics_come_in_pieces_that_end_once_and_can_be_chosen_by_name() -> None:
+    page = b"".join(Metrics().pieces(open_metrics, ["redoubt_operator_leader", "process_open_fds"]))
+    lines = [line for line in page.splitlines() if not line.startswith((b"# HELP", b"# TYPE"))]
+    assert sorted(line.split()[0] for line in lines[:-1]) == [b"process_open_fds", b"redoubt_operator_leader"]
+    assert lines[-1] == b"# EOF"

@@ -36,6 +36,7 @@ from redoubt_operator.observe.observer import Observer
 from redoubt_operator.observe.scrapes import Monitor
 from redoubt_operator.reconciler import Reconciler
 from redoubt_operator.workqueue import Key
+from tests.redoubt_operator.strained_api import RETRY_AFTER_S, StrainedApi
 
 pytestmark = pytest.mark.cluster
 
@@ -383,5 +384,37 @@ def test_quiet_operator_writes_nothing_but_its_lease_and_stays_small(
         assert versions(cluster, key) == before
         assert lease(cluster, key.namespace)["renewTime"] > renewed
         assert operator.resident_bytes < 120 * 1024 * 1024
+        assert operator.end(signal.SIGTERM) == 0
+        operator = Process(account, key.namespace, "next")
+        holder_after(cluster, key.namespace, "next", 30)
+        time.sleep(6)  # its first look, and the one after its first scrapes
+        assert versions(cluster, key) == before, "a new operator has nothing to write either"
     finally:
         assert operator.end(signal.SIGTERM) == 0
+
+
+def test_an_api_server_that_is_slow_refuses_and_forgets_watches_costs_no_change(
+    cluster: DevCluster, account: Path, key: Key, tmp_path: Path
+) -> None:
+    def kubectl(*words: str) -> str:
+        return cluster.kubectl(*words, "-n", key.namespace)
+
+    with StrainedApi(account, tmp_path / "strained") as api:
+        operator = Process(api.kubeconfig, key.namespace, "only")
+        try:
+            kubectl("wait", "--for=condition=Ready", f"rdc/{key.name}", "--timeout=110s")
+            api.drops_events = True
+            patch = {"spec": {"config": {"maxclients": "777"}}}
+            kubectl("patch", "rdc", key.name, "--type=merge", "-p", json.dumps(patch))
+            kubectl(
+                "wait", "--for=jsonpath={.status.observedGeneration}=2", f"rdc/{key.name}", "--timeout=45s"
+            )
+            kubectl("wait", "--for=condition=ConfigApplied", f"rdc/{key.name}", "--timeout=60s")
+            pods = [pod["metadata"]["name"] for pod in listed(cluster, key, "pods")]
+            limits = [client(cluster, key, pod).info("clients")["maxclients"] for pod in pods]
+            assert limits == [777] * 6
+            assert lease(cluster, key.namespace)["leaseTransitions"] == 1
+        finally:
+            assert operator.end(signal.SIGTERM) == 0
+    assert api.forgotten_watches >= 3
+    assert api.waits_after_refusal_s and min(api.waits_after_refusal_s) > RETRY_AFTER_S * 0.9

@@ -237,3 +237,24 @@ def test_keys_are_taken_by_lane_then_due_then_the_order_of_asking(asked: list[tu
     while (key := schedule.take(10.0)) is not None:
         taken.append(key)
     assert taken == sorted(wanted, key=wanted.__getitem__)  # stable: keys that are equal keep their order
+
+
+def test_news_go_before_any_amount_of_routine_but_do_not_starve_it() -> None:
+    schedule = Schedule(settle_s=0.0)
+    fleet = [Key("ns", f"c{number}") for number in range(1000)]
+    for key in fleet:
+        schedule.add_routine(key, 0.0)
+    schedule.add(fleet[700], 5.0)
+    assert [schedule.take(5.0), schedule.take(5.0)] == [fleet[700], fleet[0]]
+    schedule.add(Key("ns", "late"), 121.0)
+    assert schedule.take(121.0) == fleet[1]
+
+
+def test_the_look_of_the_next_minute_is_routine_and_that_of_the_next_second_is_not() -> None:
+    schedule = Schedule(settle_s=0.0)
+    idle, busy = Key("ns", "idle"), Key("ns", "busy")
+    for key, at_s, again_s in ((idle, 0.0, 60.0), (busy, 60.0, 1.0)):
+        schedule.add(key, at_s)
+        assert schedule.take(at_s) == key
+        schedule.done(key, at_s, again_s)
+    assert [schedule.take(62.0), schedule.take(62.0)] == [busy, idle]

@@ -21,6 +21,7 @@ from redoubt_operator.keyring import Keyring
 from redoubt_operator.links import DEADLINE_S, Address, Link, LinkError, Links, Refused, accepted
 from redoubt_operator.observation import (
     NOT_ASKED,
+    NOT_SCRAPED,
     KnownNode,
     Member,
     MemberStatus,
@@ -66,20 +67,18 @@ async def ask_all(
 
 async def ask(links: Links, address: Address, keyring: Keyring, questions: Questions) -> Member:
     """Ask one server; never raises for what the server does. The password that it uses joins the keyring."""
+    commands: list[tuple[str, ...]] = [("REDOUBT", "STATUS"), ("CLUSTER", "NODES")]
+    commands += [("ACL", "GETUSER", "default"), ("CONFIG", "GET", "masterauth", "masteruser")]
+    if questions.migrations:
+        commands.append(("CLUSTER", "GETSLOTMIGRATIONS"))
+    users_at = len(commands)
+    if questions.users:
+        commands.append(("ACL", "LIST"))
+    if questions.directives:
+        commands.append(("CONFIG", "GET", *questions.directives))
     try:
         link = await links.get(address, keyring)
-        futures = [link.send("REDOUBT", "STATUS"), link.send("CLUSTER", "NODES")]
-        futures += [
-            link.send("ACL", "GETUSER", "default"),
-            link.send("CONFIG", "GET", "masterauth", "masteruser"),
-        ]
-        if questions.migrations:
-            futures.append(link.send("CLUSTER", "GETSLOTMIGRATIONS"))
-        users_at = len(futures)
-        if questions.users:
-            futures.append(link.send("ACL", "LIST"))
-        if questions.directives:
-            futures.append(link.send("CONFIG", "GET", *questions.directives))
+        futures = link.ask_all(tuple(commands))
     except (LinkError, Refused) as error:
         unknown = Unknown(str(error), time.time())
         return Member(address.uid, unknown, unknown, unknown, _not_scraped())
@@ -159,7 +158,7 @@ def _understood(reply: Any, read: Any) -> Any:
 
 
 def _not_scraped() -> Unknown:
-    return Unknown("not scraped yet", time.time())
+    return Unknown(NOT_SCRAPED, time.time())
 
 
 def pairs_of(reply: Reply) -> dict[str, str]:

@@ -155,7 +155,7 @@ class Observer:
         key = Key(meta.namespace, meta.name)
         secret_name = _secret_name(meta.name, spec)
         # Else it may soon count which copies are gone.
-        is_at_stake = not _holds(manifest, "SlotsCovered")
+        is_at_stake = not projection.holds(manifest, "SlotsCovered")
         pods, claims, services, config_maps, budgets, (secret, record, of_users) = await asyncio.gather(
             self._list(PODS, key, projection.pod, is_live=is_at_stake),
             self._list(CLAIMS, key, projection.claim, is_live=is_at_stake),
@@ -376,7 +376,7 @@ class Observer:
     ) -> Seen[Mapping[str, frozenset[str]] | None]:
         """Ask to which pods the Services lead, while that may be what keeps the cluster from being Ready."""
         is_awaited = not isinstance(pods, Unknown) and any(pod.is_ready for pod in pods)
-        if not is_awaited or _holds(manifest, "Ready"):
+        if not is_awaited or projection.holds(manifest, "Ready"):
             return None
         namespace = manifest["metadata"]["namespace"]
 
@@ -518,12 +518,6 @@ def _external_services(meta: ClusterMeta, spec: ClusterSpec | InvalidSpec, shard
         external_service_name(meta.name),
         *(place_service_name(meta.name, shard, place) for shard in range(shards) for place in places),
     )
-
-
-def _holds(manifest: Json, condition: str) -> bool:
-    """Whether a condition of the cluster was true at the last look."""
-    conditions = (manifest.get("status") or {}).get("conditions") or ()
-    return any(one.get("type") == condition and one.get("status") == "True" for one in conditions)
 
 
 def _whole(manifest: Json) -> Json:

@@ -79,6 +79,23 @@ def cluster_meta(manifest: Manifest) -> ClusterMeta:
     )
 
 
+def holds(manifest: Manifest, condition: str) -> bool:
+    """Whether a condition of a cluster was true at the last look."""
+    conditions = (manifest.get("status") or {}).get("conditions") or ()
+    return any(one.get("type") == condition and one.get("status") == "True" for one in conditions)
+
+
+def has_new_spec(manifest: Manifest) -> bool:
+    """Whether the spec of a cluster has changed since its status was written."""
+    observed = (manifest.get("status") or {}).get("observedGeneration")
+    return bool(observed != manifest["metadata"].get("generation"))
+
+
+def is_at_rest(manifest: Manifest) -> bool:
+    """Whether a cluster was ready at the last look, with nothing left to do."""
+    return holds(manifest, "Ready") and not holds(manifest, "Reconciling") and not has_new_spec(manifest)
+
+
 def pod(manifest: Manifest) -> Pod:
     """Project a pod."""
     metadata, spec, status = manifest["metadata"], manifest.get("spec") or {}, manifest.get("status") or {}

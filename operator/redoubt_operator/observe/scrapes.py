@@ -10,6 +10,9 @@ notable has changed (`News`), and leaves it to the planner what that means for c
 nothing here raises an alarm. So a frozen server or a change of roles behind our back is noticed within
 seconds, and a quiet cluster is not looked at as a whole more often than the resync does.
 
+Beyond a thousand pods, clusters in which nothing happens take turns, so that all of them together cost a
+bounded number of scrapes. Whatever is notable brings a cluster back to its own interval.
+
 Figures stay in memory; the API server is no time series database. Series names are those
 of the community's redis_exporter, which the server follows.
 """
@@ -17,7 +20,9 @@ of the community's redis_exporter, which the server follows.
 from __future__ import annotations
 
 import asyncio
+import heapq
 import logging
+import random
 import time
 from array import array
 from collections import deque
@@ -31,7 +36,7 @@ import aiohttp
 from redoubt_operator.certificates.dialling import Encryption
 from redoubt_operator.metrics import Metrics, PodFigures
 from redoubt_operator.names import PORT_METRICS
-from redoubt_operator.observation import Sample, Seen, Unknown
+from redoubt_operator.observation import NOT_SCRAPED, Sample, Seen, Unknown
 from redoubt_operator.settings import MEMBER_DEADLINE_S
 from redoubt_operator.workqueue import Key
 
@@ -42,6 +47,13 @@ SCRAPES_KEPT: Final = 13
 # All series that we ask for are some hundred bytes; a longer answer is not from our server.
 ANSWER_BYTES_MAX: Final = 1 << 20
 SCRAPED_AT_ONCE_MAX: Final = 64
+CLUSTERS_AT_ONCE_MAX: Final = 64
+# Of all resting clusters together: a tenth of a core.
+RESTING_SCRAPES_PER_S: Final = 200
+# A cluster may rest after so many scrapes without news.
+QUIET_SCRAPES: Final = 3
+# Shorter than a server waits for the next request, and longer than the turn of a thousand clusters.
+KEPT_OPEN_S: Final = 75.0
 # What wakes the planner: the step by which the status moves, and on which the thresholds of conditions lie.
 NOTABLE_STEPS: Final = 20
 
@@ -122,6 +134,11 @@ class History:
         self._counters.append(counters)
         self._newest = values
 
+    def forget_before(self, oldest_s: float) -> None:
+        """Drop older scrapes but for the last two: rates span as long where scrapes are rare."""
+        while len(self._counters) > 2 and self._counters[0][0] < oldest_s:
+            self._counters.popleft()
+
     def sample(self) -> Sample | None:
         """Make a sample of the newest scrape with the rates of the kept ones; the lag is added by others."""
         if not self._counters:
@@ -193,28 +210,55 @@ class _Watched:
     samples: dict[str, Seen[Sample]]
     # What the planner was last woken for.
     told: dict[str, News]
+    may_rest: bool = False
+    quiet_scrapes: int = QUIET_SCRAPES
+    # By how much its next scrape has been put off.
+    rest_s: float = 0.0
 
 
 class Monitor:
-    """Scrapes all clusters that it was told of. `changed` is called when a sample changed notably."""
+    """Scrapes all clusters that it was told of. `changed` is called when a sample changed notably.
 
-    def __init__(self, metrics: Metrics, changed: Callable[[Key], None], port: int = PORT_METRICS) -> None:
+    `first_seen` takes its place for the first samples of a cluster at rest.
+    """
+
+    def __init__(
+        self,
+        metrics: Metrics,
+        changed: Callable[[Key], None],
+        port: int = PORT_METRICS,
+        first_seen: Callable[[Key], None] | None = None,
+    ) -> None:
         self._metrics = metrics
         self._changed = changed
+        self._first_seen = first_seen or changed
         self._port = port
+        self._pods = 0
         self._watched: dict[Key, _Watched] = {}
         self._woken = asyncio.Event()
         self._gate = asyncio.Semaphore(SCRAPED_AT_ONCE_MAX)
         self._session: aiohttp.ClientSession | None = None
         metrics.watch_pods(self.figures)
 
-    def watch(self, key: Key, targets: Sequence[Target], interval_s: float) -> None:
-        """Scrape these pods of a cluster from now on; called after every look with what was found."""
+    def watch(
+        self, key: Key, targets: Sequence[Target], interval_s: float, *, may_rest: bool = False
+    ) -> None:
+        """Scrape these pods of a cluster from now on; called after every look with what was found.
+
+        `may_rest`: nothing is under way that depends on its figures.
+        """
         watched = self._watched.get(key)
         if watched is None:
-            watched = _Watched((), interval_s, time.monotonic(), {}, {}, {})
+            watched = _Watched((), interval_s, time.monotonic(), {}, {}, {}, may_rest)
             self._watched[key] = watched
+            self._plan(watched, 0.0)
             self._woken.set()
+        elif watched.rest_s and not may_rest:
+            watched.due_at_s -= watched.rest_s
+            watched.rest_s = 0.0
+            self._woken.set()
+        self._pods += len(targets) - len(watched.targets)
+        watched.may_rest = may_rest
         watched.targets = tuple(targets)
         watched.interval_s = interval_s
         kept = {target.uid for target in targets}
@@ -225,7 +269,23 @@ class Monitor:
 
     def forget(self, key: Key) -> None:
         """Stop scraping a cluster that is gone."""
-        self._watched.pop(key, None)
+        if watched := self._watched.pop(key, None):
+            self._pods -= len(watched.targets)
+
+    async def catch_up(self, key: Key) -> None:
+        """Scrape a resting cluster now: something is about to be decided by its figures."""
+        watched = self._watched.get(key)
+        if watched is not None and watched.rest_s:
+            watched.may_rest = False
+            await self._scrape_cluster(key, watched)
+            self._woken.set()
+
+    def _plan(self, watched: _Watched, after_s: float) -> None:
+        """Set the time of the next scrape: after so long, or later where the cluster rests."""
+        is_resting = watched.may_rest and watched.quiet_scrapes >= QUIET_SCRAPES
+        rest_s = max(self._pods / RESTING_SCRAPES_PER_S - watched.interval_s, 0.0) if is_resting else 0.0
+        watched.rest_s = rest_s * random.uniform(0.9, 1.1)  # or those that began together would stay so
+        watched.due_at_s = time.monotonic() + after_s + watched.rest_s
 
     def samples(self, key: Key) -> Mapping[str, Seen[Sample]]:
         """Return the newest sample of each pod, by its uid."""
@@ -249,12 +309,13 @@ class Monitor:
     async def run(self) -> None:
         """Scrape whatever is due, until cancelled."""
         timeout = aiohttp.ClientTimeout(total=MEMBER_DEADLINE_S)
-        connector = aiohttp.TCPConnector(limit=SCRAPED_AT_ONCE_MAX)
+        connector = aiohttp.TCPConnector(limit=SCRAPED_AT_ONCE_MAX, keepalive_timeout=KEPT_OPEN_S)
         async with aiohttp.ClientSession(timeout=timeout, connector=connector) as self._session:
             while True:
                 now_s = time.monotonic()
-                due = [key for key, watched in self._watched.items() if watched.due_at_s <= now_s]
-                await asyncio.gather(*(self._scrape_cluster(key) for key in due))
+                due = [one for one in self._watched.items() if one[1].due_at_s <= now_s]
+                first = heapq.nsmallest(CLUSTERS_AT_ONCE_MAX, due, key=lambda one: one[1].due_at_s)
+                await asyncio.gather(*(self._scrape_cluster(*one) for one in first))
                 await self._rest()
 
     async def _rest(self) -> None:
@@ -267,9 +328,8 @@ class Monitor:
         except TimeoutError:
             pass
 
-    async def _scrape_cluster(self, key: Key) -> None:
-        watched = self._watched[key]
-        watched.due_at_s = time.monotonic() + watched.interval_s
+    async def _scrape_cluster(self, key: Key, watched: _Watched) -> None:
+        begun_s = time.monotonic()
         targets = watched.targets
         scrapes = await asyncio.gather(*(self.read(target, QUERY) for target in targets))
         samples: dict[str, Seen[Sample]] = {}
@@ -281,12 +341,17 @@ class Monitor:
                 continue
             history = watched.histories.setdefault(target.uid, History())
             history.add(time.time(), read_series(scraped))
-            samples[target.uid] = history.sample() or Unknown("not scraped yet", time.time())
+            history.forget_before(time.time() - SCRAPES_KEPT * watched.interval_s)
+            samples[target.uid] = history.sample() or Unknown(NOT_SCRAPED, time.time())
         watched.samples = _with_lags(targets, samples, watched.histories)
         news = {uid: news_of(sample, watched.histories.get(uid)) for uid, sample in samples.items()}
+        is_first = watched.may_rest and not watched.told
+        is_quiet = (is_first or news == watched.told) and all(one.is_seen for one in news.values())
+        watched.quiet_scrapes = watched.quiet_scrapes + 1 if is_quiet else 0
+        self._plan(watched, begun_s + watched.interval_s - time.monotonic())
         if news != watched.told:
             watched.told = news
-            self._changed(key)
+            (self._first_seen if is_first else self._changed)(key)
 
     async def read(self, target: Target, query: str) -> Seen[str]:
         """Read those of a pod's metrics that a query like `name[]=redis_up` names, as text."""

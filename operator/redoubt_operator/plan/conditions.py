@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from redoubt_operator.moves import PLANS_MOVES, progress
-from redoubt_operator.observation import Observation, Unknown
+from redoubt_operator.observation import NOT_SCRAPED, Observation, Unknown
 from redoubt_operator.plan.draft import Draft
 from redoubt_operator.plan.live_config import Difference
 from redoubt_operator.plan.pod_work import Phase
@@ -292,11 +292,24 @@ def _reachable(spec: ClusterSpec, view: ClusterView, draft: Draft) -> Verdict:
     return Verdict("Ready", "True", "Reachable", "the Services lead to the members")
 
 
+def _awaits_first_scrape(view: ClusterView) -> bool:
+    """Whether nobody has tried to scrape yet: a new operator leaves what the last one found as it is."""
+    reasons = {one.sample.reason if isinstance(one.sample, Unknown) else "" for one in view.servers}
+    return reasons == {NOT_SCRAPED}
+
+
+def _not_sampled(view: ClusterView, type_: str) -> Verdict:
+    before = previous(view.seen, type_)
+    if before and _awaits_first_scrape(view):
+        return Verdict(type_, before["status"], before["reason"], before["message"])
+    return Verdict(type_, "Unknown", "NotSampled", "no member's metrics have been seen")
+
+
 def _memory_healthy(spec: ClusterSpec, view: ClusterView) -> Verdict:
     type_ = "MemoryHealthy"
     samples = [(one.pod.name, one.sample) for one in view.servers if not isinstance(one.sample, Unknown)]
     if not samples:
-        return Verdict(type_, "Unknown", "NotSampled", "no member's metrics have been seen")
+        return _not_sampled(view, type_)
     shares = {pod: sample.memory_share for pod, sample in samples}
     was_high = previous(view.seen, type_).get("status") == "False"
     limit = MEMORY_RELIEVED if was_high else MEMORY_HIGH
@@ -322,7 +335,8 @@ def _evicting(view: ClusterView, now_s: float) -> Verdict:
     if evicting:
         return Verdict("Evicting", "True", "KeysEvicted", f"keys are evicted in {', '.join(evicting)}")
     before = previous(view.seen, "Evicting")
-    if before.get("status") == "True" and age_s(view.seen, "Evicting", "True", now_s) < EVICTING_CLEAR_S:
+    lasts = age_s(view.seen, "Evicting", "True", now_s) < EVICTING_CLEAR_S or _awaits_first_scrape(view)
+    if before.get("status") == "True" and lasts:
         return Verdict("Evicting", "True", str(before.get("reason")), str(before.get("message")))
     return Verdict("Evicting", "False", "NoEviction", "no key is evicted")
 
@@ -340,7 +354,7 @@ def _persistence_healthy(view: ClusterView) -> Verdict:
         (_with_write_error(one), one.sample) for one in view.servers if not isinstance(one.sample, Unknown)
     ]
     if not samples:
-        return Verdict(type_, "Unknown", "NotSampled", "no member's metrics have been seen")
+        return _not_sampled(view, type_)
     if unlogged := sorted(pod for pod, sample in samples if sample.is_log_failed):
         message = f"the append-only file cannot be written in {', '.join(unlogged)}"
         return Verdict(type_, "False", "LogFails", message)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import platform
+import time
 from pathlib import Path
 
 import pytest
@@ -39,6 +40,22 @@ def test_after_a_flush_the_process_is_about_as_small_as_at_its_start() -> None:
         connection.ask("MEMORY", "PURGE")
         assert full - start > 50 << 20
         assert resident_bytes(connection) - start < 15 << 20
+
+
+@pytest.mark.process
+def test_free_stretches_between_values_go_back_by_themselves_and_the_values_stay_whole() -> None:
+    with server_process() as server:
+        connection = Connection(server.port)
+        start = resident_bytes(connection)
+        values = [b"%04d" % number * 25_000 for number in range(800)]
+        for number, value in enumerate(values):
+            connection.ask("SET", f"key:{number}", value)
+        connection.ask("DEL", *(f"key:{number}" for number in range(800) if number % 20))
+        until_s = time.monotonic() + 30
+        while resident_bytes(connection) - start > 20 << 20:
+            assert time.monotonic() < until_s, "80 MB were there, and 4 are in use"
+            time.sleep(0.05)
+        assert connection.ask("MGET", *(f"key:{number}" for number in range(0, 800, 20))) == values[::20]
 
 
 def resident_bytes(connection: Connection) -> int:

@@ -20,6 +20,11 @@ class Process(ProcessHook):
         self.takes_ms = 0
         self.clock_ms = 0
         self.given = 0
+        self.slices = 1
+        self.resident = 0
+
+    def resident_bytes(self) -> int:
+        return self.resident
 
     def monotonic_ms(self) -> int:
         return self.clock_ms
@@ -27,7 +32,7 @@ class Process(ProcessHook):
     def give_back_some_memory(self) -> bool:
         self.given += 1
         self.clock_ms += self.takes_ms
-        return False
+        return self.given % self.slices != 0
 
 
 @pytest.fixture
@@ -100,3 +105,26 @@ def test_the_slower_it_is_the_rarer_it_is_done(harness: Harness, process: Proces
     assert process.given == 1
     harness.advance(20_000)
     assert process.given == 2
+
+
+def test_a_process_that_has_grown_beyond_its_data_tries_once_to_give_that_back(
+    harness: Harness, process: Process
+) -> None:
+    harness.advance(2 * PERIOD_MS)
+    process.resident = 40 * MEGABYTE
+    harness.advance(4 * PERIOD_MS)
+    assert process.given == 1
+
+
+def test_slices_follow_each_millisecond_and_leave_the_regular_tick_alone(
+    harness: Harness, process: Process
+) -> None:
+    process.slices = 20
+    client = harness.connect()
+    client.ask("SET", "larger", bytes(20 * MEGABYTE))
+    harness.advance(200)
+    client.ask("FLUSHALL")
+    harness.advance(1)
+    ticked_ms = harness.node.ticked_ms
+    harness.advance(19)
+    assert (process.given, harness.node.ticked_ms) == (20, ticked_ms)

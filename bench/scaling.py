@@ -1,0 +1,144 @@
+"""Whether more shards serve more: real ones on a core each, and simulated ones beyond this machine.
+
+    python -m bench.scaling [--simulated 1,2,4,16,100,334] [--rounds 5] [--write docs/benchmarks.md]
+
+Real: a cluster of 1, 2, 4, ... masters, as many as there are cores. Each shares its core with a
+redis-benchmark that sends SET to a slot of its own, and all of them run at the same time. Simulated: the
+processor time that one master takes for a SET, over as many keys at each size, and the share of its core that
+the bus takes. From both follows what all masters serve together. Run it by the interpreter of
+`.venv-compiled`.
+"""
+
+from __future__ import annotations
+
+import argparse
+import gc
+import itertools
+import logging
+import os
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from pathlib import Path
+from random import Random
+from statistics import median
+from typing import Final
+
+from bench.hot_path import take
+from bench.large_cluster import CALMING_MS, QUIET_MS, MeasuredWorld
+from bench.report import Report
+from bench.server import Server, commands, compared, measure
+from bench.workloads import KEYS, RANDOM, VALUE, Workload, encoded
+from redoubt.cluster.slots import key_slot, spread_evenly
+from redoubt.interfaces import LISTEN_CLIENT
+from redoubt.resp.replies import OK
+from tests.sim.large import LargeCluster
+
+TITLE: Final = "More shards"
+BATCH: Final = 16
+REQUESTS: Final = 400_000
+SIMULATED_BATCHES: Final = 2_000
+SIMULATED_TURNS: Final = 25
+
+
+def tag_of(slot: int) -> str:
+    """Return a hash tag of a slot."""
+    return next(f"{{{number}}}" for number in itertools.count() if key_slot(b"%d" % number) == slot)
+
+
+def start_shards(count: int, stack: ExitStack) -> list[Server]:
+    """Form a cluster of so many masters."""
+    command = [*commands(["compiled"])["compiled"], "--cluster-enabled", "yes"]
+    servers: list[Server] = []
+    for first, last in spread_evenly(count):
+        servers.append(Server("compiled", command, is_cluster=False))
+        stack.callback(servers[-1].stop)
+        servers[-1].ask("CLUSTER", "ADDSLOTSRANGE", str(first), str(last))
+        servers[-1].ask("CLUSTER", "MEET", "127.0.0.1", str(servers[0].port))
+    for server in servers:
+        server.wait_for("cluster_state:ok", "CLUSTER", "INFO")
+    return servers
+
+
+def rate_of(servers: list[Server], cores: list[int]) -> float:
+    """Return the commands a second of all servers together."""
+
+    def on_core(server: Server, core: int, tag: str) -> float:
+        os.sched_setaffinity(0, [core])  # of this thread: `measure` puts server and client on what it has
+        return measure(server, Workload(f"SET {tag}{RANDOM} {VALUE}"), BATCH, REQUESTS).rate
+
+    tags = [tag_of(first) for first, _ in spread_evenly(len(servers))]
+    with ThreadPoolExecutor(len(servers)) as pool:
+        return sum(pool.map(on_core, servers, cores, tags))
+
+
+def measure_real(rounds: int, report: Report) -> None:
+    """Measure clusters of as many shards as the machine has cores for, in turn."""
+    cores = sorted(os.sched_getaffinity(0))
+    with ExitStack() as stack:
+        clusters = [start_shards(1 << power, stack) for power in range(len(cores).bit_length())]
+        turns = [[rate_of(servers, cores) for servers in clusters] for _ in range(rounds)]
+    rates = [list(each) for each in zip(*turns, strict=True)]
+    for servers, own in zip(clusters, rates, strict=True):
+        text = f"{median(own):,.0f}, **{compared(own, rates[0]):.2f}x**"
+        report.figure(str(len(servers)), text, column="real: SET/s")
+
+
+class SimulatedMaster:
+    """The first master of a simulated cluster, and a client of it."""
+
+    def __init__(self, shards: int) -> None:
+        self.world = MeasuredWorld(1)
+        cluster = LargeCluster(self.world, shards, 0)
+        cluster.meet()
+        self.world.run(CALMING_MS)
+        self.world.measure(QUIET_MS)
+        self.bus_share = self.world.spent_ns.total() / shards / QUIET_MS / 1e6
+        node = self.world.hosts[cluster.addresses[0]].node
+        assert node is not None
+        self.node = node
+        self.link = node.accepted(LISTEN_CLIENT, "127.0.0.1:50000", "127.0.0.1:6379", self.world.now_ms)
+
+    def time_ns(self, batches: list[bytes]) -> float:
+        """Return the processor time of one command."""
+        began_ns = time.process_time_ns()
+        replies = {take(self.node, self.link, data, self.world.now_ms) for data in batches}
+        assert replies == {OK.wire * BATCH}, replies
+        return (time.process_time_ns() - began_ns) / len(batches) / BATCH
+
+
+def measure_simulated(sizes: list[int], report: Report) -> None:
+    """Measure one master of clusters of these sizes, in turn."""
+    masters = [SimulatedMaster(shards) for shards in sizes]
+    draw, tag = Random(1), tag_of(0).encode()
+    sets = (encoded([b"SET", b"%b%012d" % (tag, draw.randrange(KEYS)), b"VXK"]) for _ in itertools.count())
+    times_ns: list[list[float]] = [[] for _ in masters]
+    for _ in range(SIMULATED_TURNS):
+        batches = [b"".join(itertools.islice(sets, BATCH)) for _ in range(SIMULATED_BATCHES)]
+        for master, own in zip(masters, times_ns, strict=True):
+            own.append(master.time_ns(batches))
+    for shards, master, own in zip(sizes, masters, times_ns, strict=True):
+        left = (1 - master.bus_share) / (1 - masters[0].bus_share)
+        together = shards / sizes[0] * left / compared(own, times_ns[0])
+        report.figure(str(shards), f"{median(own):.0f} ns", column="simulated: a SET")
+        report.figure(str(shards), f"{master.bus_share:.2%} of a core", column="the bus")
+        report.figure(str(shards), f"**{together:.1f}x**", column="all together")
+
+
+def main() -> None:
+    """Measure and print."""
+    parser = argparse.ArgumentParser(description="Measure what more shards serve.")
+    parser.add_argument("--simulated", default="1,2,4,16,100,334", help="numbers of shards")
+    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--write", type=Path, help="put the figures into this file, in the place of the last")
+    options = parser.parse_args()
+    logging.getLogger("redoubt").setLevel(logging.ERROR)
+    gc.disable()
+    report = Report(TITLE, options.write)
+    measure_real(options.rounds, report)
+    measure_simulated([int(word) for word in options.simulated.split(",")], report)
+    report.close()
+
+
+if __name__ == "__main__":
+    main()
