@@ -16,10 +16,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from bench.compression import value
 from bench.peers import peers
 from bench.report import MEMORY, Report
 from bench.server import Server, commands
-from bench.workloads import Words, batches, chunks, fill
+from bench.workloads import Batch, Words, batches, chunks, fill
 
 
 class Shape:
@@ -37,6 +38,9 @@ class Shape:
             return ([b"SET", b"key:%012d" % number, b"value:%d" % number] for number in range(count))
         if self.name == "hashes of 5 fields":
             return (user(number) for number in range(count))
+        if self.name == COMPRESSED:
+            draw = random.Random(1)
+            return ([b"SET", b"key:%012d" % number, value("JSON", 1024, draw)] for number in range(count))
         if self.name in SMALL:
             return (small(SMALL[self.name], number) for number in range(count))
         if self.name == "strings with a time to live":
@@ -58,6 +62,7 @@ SMALL: Final = {
     "sorted sets of 5 members": b"ZADD",
     "lists of 5 items": b"RPUSH",
 }
+COMPRESSED: Final = "JSON texts of 1 KiB, ours with `value-compression zstd`"
 SHAPES: Final = [
     Shape("short strings", 1_000_000, 0.65),
     Shape("strings with a time to live", 1_000_000, 0.65),
@@ -68,6 +73,7 @@ SHAPES: Final = [
     Shape("members of one set", 1_000_000, 0.9),
     Shape("members of one sorted set", 1_000_000, 1.0),
     Shape("items of one list", 1_000_000, 1.0),
+    Shape(COMPRESSED, 50_000, 0.5),
 ]
 
 
@@ -106,13 +112,13 @@ def used_memory(server: Server) -> int:
     return next(int(line.split(":")[1]) for line in lines if line.startswith("used_memory:"))
 
 
-def growth(name: str, command: list[str], shape: Shape, count: int) -> tuple[int, int]:
+def growth(name: str, command: list[str], filling: list[Batch]) -> tuple[int, int]:
     """Fill a fresh server; return by how much its resident memory and its used_memory have grown."""
     server = Server(name, command, is_cluster=False)
     try:
         fill(server.port, [])
         before, said_before = resident_bytes(server), used_memory(server)
-        fill(server.port, batches(shape.commands(count)))
+        fill(server.port, filling)
         return resident_bytes(server) - before, used_memory(server) - said_before
     finally:
         server.stop()
@@ -128,12 +134,12 @@ def main() -> None:
     report = Report(MEMORY, options.write)
     for shape in SHAPES:
         count = int(shape.count * options.share)
+        filling = batches(shape.commands(count))
         lightest = 0
         ours = options.only.split(",")
-        for name, command in sorted(
-            (peers(("redis-8.0", "valkey-8.1")) | commands(ours)).items(), key=lambda item: item[0] in ours
-        ):
-            real, said = growth(name, command, shape, count)
+        for name, command in sorted((peers() | commands(ours)).items(), key=lambda item: item[0] in ours):
+            directives = ["--value-compression", "zstd"] if shape.name == COMPRESSED and name in ours else []
+            real, said = growth(name, [*command, *directives], filling)
             report.say(
                 f"{count:,} {shape.name}, {name}: {real / 1e6:.1f} MB, by its own word {said / 1e6:.1f}"
             )

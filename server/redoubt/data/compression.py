@@ -129,7 +129,8 @@ class Zstd(Codec):
         self._unpack: Callable[..., bytes] = zstandard.ZstdDecompressor().decompress
 
     def pack(self, text: bytes) -> bytes:
-        return self._pack(text)
+        # A copy: what the library returns says that it is short, and keeps the room of the worst case.
+        return memoryview(self._pack(text)).tobytes()
 
     def unpack(self, packed: bytes, length: int) -> bytes:
         return self._unpack(packed)

@@ -8,6 +8,7 @@ import json
 import os
 import subprocess
 import sys
+import tracemalloc
 from random import Random
 
 import pytest
@@ -187,3 +188,15 @@ def test_a_missing_package_is_named() -> None:
     said = subprocess.run([sys.executable, "-c", code], env=place, capture_output=True, text=True, check=True)
     assert said.stdout.startswith(" value-compression zstd needs a package that is not installed")
     assert said.stdout.endswith(" 1\n")  # LZ4 goes on
+
+
+@pytest.mark.parametrize("name", ALGORITHMS)
+def test_the_allocator_gives_no_more_for_a_compressed_string_than_is_counted(name: str) -> None:
+    compression = made(name)
+    tracemalloc.start()
+    try:
+        kept = [compression.stored(PAGE) for _ in range(200)]
+        allocated, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert allocated == pytest.approx(sum(map(size_of, kept)), rel=0.25)
