@@ -38,7 +38,7 @@ from redoubt.command_table.declare import (
 )
 from redoubt.command_table.gates import GATE_NO_TOUCH, GATE_PAUSED, GATE_TRACKING, MONITORED
 from redoubt.command_time import CommandTime
-from redoubt.data.prefetch import WORTH_KEYS_MIN, prefetch_commands
+from redoubt.data.look_ahead import look_ahead
 from redoubt.hooks import Dispatcher, UsageMeter
 from redoubt.interfaces import Link
 from redoubt.reports.slow_commands import NEVER_US, SlowCommands
@@ -192,8 +192,8 @@ class ClientDispatcher(Dispatcher):
         self.stretch_at = self.until_sample
         try:
             while True:
-                if parser.read_ahead() > 1 and ctx.db.key_count >= WORTH_KEYS_MIN:
-                    prefetch_commands(ctx.db.tables, parser.ahead)
+                if parser.read_ahead() > 1:
+                    look_ahead(ctx.db, parser.ahead, parser.ahead_count)
                 argv = parser.next()
                 if argv is None:
                     break

@@ -298,7 +298,7 @@ class Node(LifecycleHook):
 
     def is_between_ticks(self, now_ms: int) -> bool:
         """Say whether only the upkeep wants this tick: all else would cost too much each millisecond."""
-        return self.upkeep.is_behind() and now_ms < self._due_ms()
+        return self.upkeep.is_behind() and now_ms < self._due_ms() == self.ticked_ms + TICK_MS
 
     def _due_ms(self) -> int:
         state = self.state

@@ -77,7 +77,8 @@ class StrainedApi:
             self._refused_s[asked] = time.monotonic()
             refusal = {"kind": "Status", "code": 429, "reason": "TooManyRequests"}
             return web.json_response(refusal, status=429, headers={"Retry-After": str(RETRY_AFTER_S)})
-        headers = {"Authorization": f"Bearer {self._login.token}", "Content-Type": request.content_type}
+        kind = request.headers.get("Content-Type", "application/json")
+        headers = {"Authorization": f"Bearer {self._login.token}", "Content-Type": kind}
         url = self._login.server + request.path_qs
         async with self._session.request(
             request.method, url, data=body or None, headers=headers, ssl=self._login.tls

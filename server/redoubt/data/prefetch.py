@@ -5,7 +5,7 @@ known only after the wait before it. Several keys can take each of these steps t
 Nothing is changed and nothing is answered, so a word that turns out to be no key costs a little time only.
 
 This form runs interpreted and does nothing; the compiled server has `prefetch.pyx` in its place. `tables` is
-one table, or one for each slot. Called by the dispatcher for a pipeline, and by commands with many keys.
+one table, or one for each slot. Called by `look_ahead.py` for a pipeline, and by commands with many keys.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ WORTH_KEYS_MIN: Final = 4096
 KEYS_MAX: Final = 32
 
 
-def prefetch_commands(tables: Sequence[Table | None], commands: list[list[bytes]]) -> None:
-    """Fetch the first argument of each command, which is its key as a rule."""
+def prefetch_commands(tables: Sequence[Table | None], commands: list[list[bytes]], word: int) -> None:
+    """Fetch one word of each command that has it; -1: the last."""
 
 
 def prefetch_keys(tables: Sequence[Table | None], words: list[bytes], first: int, step: int) -> None:

@@ -117,13 +117,13 @@ cdef int _fetch_objects(Lookups *lookups) except -1:
     return 0
 
 
-def prefetch_commands(list tables not None, list commands not None):
+def prefetch_commands(list tables not None, list commands not None, Py_ssize_t word):
     cdef Lookups lookups
     cdef list argv
     lookups.count = 0
     for argv in commands:
-        if len(argv) > 1:
-            _add(&lookups, argv[1])
+        if len(argv) > max(word, 0):
+            _add(&lookups, argv[len(argv) - 1 if word < 0 else word])
     _fetch_all(tables, &lookups)
 
 

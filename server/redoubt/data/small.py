@@ -11,7 +11,7 @@ never do anything, since all structures are objects here; the compiled server ha
 `tests/redoubt/data/test_small_changes.py` holds what that does against the structures themselves.
 
 Those that change something return what the command wants to know, and by how many bytes the value has grown.
-Those that push and pop return the value instead where it is an object of its own: a queue is looked up once.
+Those that push, pop and add return the value instead where it is an object of its own: it is looked up once.
 Called by `redoubt.data.small_changes`, which does what else belongs to a change.
 """
 
@@ -44,9 +44,9 @@ def put_field(values: Entries[Any], key: bytes, name: bytes, value: bytes) -> Do
     return None
 
 
-def add_member(values: Entries[Any], key: bytes, member: bytes) -> Done | None:
+def add_member(values: Entries[Any], key: bytes, member: bytes) -> Any:
     """Add a member to a set; return whether it is new."""
-    return None
+    return values.get(key)
 
 
 def put_score(values: Entries[Any], key: bytes, score: bytes, member: bytes) -> Done | None:

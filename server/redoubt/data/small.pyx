@@ -138,7 +138,8 @@ def add_member(values, bytes key not None, bytes member not None):
     cdef const uint8_t *pack = small_of(values, key, c"s", &place)
     cdef const uint8_t *past
     if pack == NULL:
-        return _add_integer(values, key, member)
+        found = object_at(values, place)
+        return _add_integer(values, key, member) if found is None and place >= 0 else found
     if PyBytes_GET_SIZE(member) > TEXT_MAX:
         return None
     size = encode(PyBytes_AS_STRING(member), PyBytes_GET_SIZE(member), entry)

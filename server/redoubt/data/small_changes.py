@@ -3,7 +3,7 @@
 The commands ask here first. What `redoubt.data.small` does at the structure's place in its bucket is settled
 here as `Keyspace.end_change` settles the others. Whatever else it may be (a large structure, another type,
 none at all), the answer is NOT_SMALL or None, nothing has changed, and the command goes its long way. One
-element at an end of a list or sorted set is a small change at any size, and is done here, too.
+element at an end of a list or sorted set, or one more in a set, is a small change at any size, and done here.
 
 Called by the counters, and by the commands on lists, hashes, sets and sorted sets for one element at a time.
 """
@@ -18,6 +18,7 @@ from redoubt.data.limits import Limits
 from redoubt.data.list import TextList
 from redoubt.data.memory import SHORT_MAX
 from redoubt.data.outcome import SAME
+from redoubt.data.set import PRESENT, MemberSet
 from redoubt.data.sorted_set import SortedSet
 from redoubt.data.structure import Structure
 from redoubt.data.table import NO_NUMBERS, Bucket
@@ -98,11 +99,19 @@ def put_field(db: Keyspace, key: bytes, name: bytes, value: bytes, now_ms: int) 
 def add_member(db: Keyspace, key: bytes, member: bytes, now_ms: int) -> int:
     """Add a member to a set; return 1 if it is new, 0 if not, or NOT_SMALL."""
     bucket = _bucket_of(db, key, now_ms, True)
-    done = None if bucket is None else _add_member(bucket.values, key, member)
-    if bucket is None or done is None:
+    if bucket is None:
         return NOT_SMALL
-    _settle(db, bucket, key, done[1], done[0] != 0)
-    return done[0]
+    found: object = _add_member(bucket.values, key, member)
+    if isinstance(found, MemberSet) and found.table is not None:
+        size_before = found.size_bytes()
+        is_new = found.table.put(member, PRESENT)
+        _settle(db, bucket, key, found.size_bytes() - size_before, is_new)
+        return int(is_new)
+    if not isinstance(found, tuple):
+        return NOT_SMALL
+    added: int = found[0]
+    _settle(db, bucket, key, found[1], added != 0)
+    return added
 
 
 def put_score(db: Keyspace, key: bytes, score: bytes, member: bytes, now_ms: int) -> int:

@@ -6,7 +6,7 @@ Instead of the first, the free stretches are borrowed by `malloc`, the largest f
 uses, so its pages can be dropped at leisure; at the end everything is freed again.
 
 `RunningProcess` owns it, `redoubt.upkeep.idle_memory` says when. Python's own arenas go back by themselves,
-and so does the memory of other C libraries. Sources: mallopt(3), malloc_trim(3), madvise(2).
+and so does the memory of other C libraries. Sources: mallopt(3), malloc_trim(3), madvise(2), proc(5).
 """
 
 from __future__ import annotations
@@ -26,6 +26,8 @@ BORROWED_BYTES: Final = [64 << 20, 8 << 20, 1 << 20, 128 << 10, 32 << 10, 12 << 
 # One large page, which need not be split then.
 DROPPED_BYTES_MAX: Final = 2 << 20
 SLICE_NS: Final = 200_000
+# start_brk, among the fields of /proc/self/stat behind the name of the process.
+HEAP_START_FIELD: Final = 44
 
 
 class FreePages:
@@ -35,7 +37,8 @@ class FreePages:
         self._system = ctypes.CDLL(None)
         self.is_possible = hasattr(self._system, "malloc_trim")
         self._steps: Iterator[None] | None = None
-        if self.is_possible:
+        self._heap_start = _heap_start() if self.is_possible else 0
+        if self._heap_start:
             self._system.malloc.restype = self._system.sbrk.restype = ctypes.c_size_t
             self._system.malloc.argtypes = self._system.sbrk.argtypes = [ctypes.c_size_t]
             self._system.free.argtypes = [ctypes.c_size_t]
@@ -52,7 +55,8 @@ class FreePages:
 
     def give_some(self) -> bool:
         """Begin to give back, or go on with it; say whether more is left to do."""
-        if not self.is_possible:
+        if not self._heap_start:
+            self.give_all()
             return False
         steps = self._steps = self._steps or self._borrow_and_drop()
         until_ns = time.perf_counter_ns() + SLICE_NS
@@ -69,7 +73,7 @@ class FreePages:
         for size in BORROWED_BYTES:
             while True:
                 address: int = system.malloc(size)
-                if not address or address + size > heap_end:  # new memory: no free stretch is so large
+                if not self._heap_start <= address <= heap_end - size:  # new memory: no such stretch is free
                     system.free(address)
                     break
                 borrowed.append(address)
@@ -88,3 +92,12 @@ class FreePages:
             self._system.madvise(first, size, mmap.MADV_DONTNEED)
             first += size
             yield
+
+
+def _heap_start() -> int:
+    """Return where the heap begins; 0 where the system does not say, and glibc is left to its own ways."""
+    try:
+        with open("/proc/self/stat", "rb") as file:
+            return int(file.read().rpartition(b")")[2].split()[HEAP_START_FIELD])
+    except (OSError, IndexError):
+        return 0

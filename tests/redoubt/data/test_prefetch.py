@@ -34,7 +34,9 @@ def test_keys_of_every_kind_and_words_that_are_none_stay_as_they_were(is_cluster
     words = [b"", b"absent", *stored]
     for first in range(0, len(words) + 20, 20):
         prefetch_keys(keyspace.tables, words, first, 2)
-        prefetch_commands(keyspace.tables, [[], [b"PING"], *([b"GET", word] for word in words[first:])])
+        for place in (1, 2, -1):
+            commands = [[], [b"PING"], *([b"GET", word] for word in words[first:])]
+            prefetch_commands(keyspace.tables, commands, place)
     assert {key: keyspace.get(key) for key in keyspace.all_keys()} == stored
 
 

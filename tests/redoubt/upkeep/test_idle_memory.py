@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 
+from redoubt.data.keyspace import Keyspace
 from redoubt.data.table import Bucket
 from redoubt.hooks import ProcessHook
 from redoubt.upkeep.idle_memory import PERIOD_MS
@@ -128,3 +131,18 @@ def test_slices_follow_each_millisecond_and_leave_the_regular_tick_alone(
     ticked_ms = harness.node.ticked_ms
     harness.advance(19)
     assert (process.given, harness.node.ticked_ms) == (20, ticked_ms)
+
+
+def test_slices_keep_no_other_part_from_the_ticks_that_it_asks_for(
+    harness: Harness, process: Process
+) -> None:
+    process.slices = 1000
+    client = harness.connect()
+    client.ask("SET", "larger", bytes(20 * MEGABYTE))
+    harness.advance(200)
+    client.ask("FLUSHALL")
+    harness.advance(1)
+    discard = harness.node.state.replication.discard
+    discard.add([Keyspace(0, Random(1), False)])
+    harness.advance(2)
+    assert discard.is_empty() and harness.node.upkeep.is_behind()

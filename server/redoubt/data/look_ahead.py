@@ -1,0 +1,32 @@
+"""What a pipeline is about to look up: its keys, or elements of the one large structure that it works on.
+
+It is a guess from the first command and the last, made before any of them is checked; a wrong one costs a
+little time. Called by the dispatcher, and carried out by `redoubt.data.prefetch`.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from redoubt.data.hash import Hash
+from redoubt.data.keyspace import Keyspace
+from redoubt.data.prefetch import WORTH_KEYS_MIN, prefetch_commands
+from redoubt.data.set import MemberSet
+from redoubt.data.sorted_set import SortedSet
+
+# Where a command has its key and its element, as a rule; a member stands behind its score.
+KEY_WORD: Final = 1
+ELEMENT_WORD: Final = 2
+LAST_WORD: Final = -1
+
+
+def look_ahead(db: Keyspace, commands: list[list[bytes]], count: int) -> None:
+    """Have fetched what the first `count` commands will probably need."""
+    first, last = commands[0], commands[count - 1]
+    if len(first) > ELEMENT_WORD and len(last) > ELEMENT_WORD and first[KEY_WORD] == last[KEY_WORD]:
+        value = db.get(first[KEY_WORD])
+        table = value.table if isinstance(value, (Hash, MemberSet, SortedSet)) else None
+        if table is not None and table.key_count >= WORTH_KEYS_MIN:
+            prefetch_commands([table], commands, LAST_WORD if isinstance(value, SortedSet) else ELEMENT_WORD)
+    elif db.key_count >= WORTH_KEYS_MIN:
+        prefetch_commands(db.tables, commands, KEY_WORD)
