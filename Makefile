@@ -15,7 +15,7 @@ FAST := not process and not differential and not cluster and not slow
 # Images of Python set it for containers. Here each of many short processes would compile the same sources:
 # a server starts in 0.2 s of processor time instead of 0.6, and the tests are imported in 5 s instead of 14.
 unexport PYTHONDONTWRITEBYTECODE
-.PHONY: help install compiled demo test proof check format mutants soak chaos bench bench-server bench-operator image release-check clean
+.PHONY: help install compiled demo test proof check format mutants soak chaos bench bench-server bench-operator bench-scale image release-check clean
 
 help: ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -64,7 +64,7 @@ soak: $(VENV)/.installed ## 10,000 power failures, and half an hour under everyt
 chaos: $(VENV)/.installed ## break everything that can break for MINUTES=60, and judge what clients were promised
 	@$(BIN)/python -u -m bench.chaos --minutes $(or $(MINUTES),60) $(if $(SEED),--seed $(SEED))
 
-bench: bench-server bench-operator ## all figures: the server beside redis-server, the operator's times
+bench: bench-server bench-operator bench-scale ## all figures: the server beside redis-server, the operator's times
 
 bench-server: $(VENV)/.installed $(COMPILED)/.installed
 	@$(BIN)/python -u -m bench.server --only compiled --write docs/benchmarks.md
@@ -82,6 +82,12 @@ bench-server: $(VENV)/.installed $(COMPILED)/.installed
 bench-operator: $(VENV)/.installed $(COMPILED)/.installed
 	@$(BIN)/python -u -m bench.operator_times
 	@$(BIN)/python -u -m bench.slot_moves
+
+bench-scale: $(VENV)/.installed $(COMPILED)/.installed ## a thousand nodes simulated, a thousand clusters played
+	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.large_cluster --shards 100 --write docs/benchmarks.md
+	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.large_cluster --write docs/benchmarks.md
+	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.scaling --write docs/benchmarks.md
+	@$(BIN)/python -u -m bench.fleet --write docs/benchmarks.md
 
 release-check: $(VENV)/.installed ## build everything that a release consists of, into dist/, and upload nothing
 	@tools/release

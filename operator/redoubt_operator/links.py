@@ -88,6 +88,7 @@ class Link(asyncio.Protocol):
                 future = self._waiting.popleft()
                 if not future.done():
                     future.set_result(reply)
+            self._decoder.feed(b"")  # which drops what has been read: thousands of links wait for a minute
         except ProtocolError as error:
             self._fail(LinkError(f"not understood: {error.text.decode(errors='replace')}"))
             self.close()

@@ -79,7 +79,7 @@ def main() -> None:
 
 
 def _make_room_for_a_fleet() -> None:
-    """Each member takes two connections, and containers may begin with a soft limit of 1,024 files."""
+    """A member takes up to two connections, and containers may begin with a soft limit of 1,024 files."""
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     with suppress(ValueError, OSError):  # "unlimited" is more than some systems grant
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from redoubt_operator.act.execute import Executor, Failure
-from redoubt_operator.actions import Action, Plan, RaiseLease, RecordEvent, SetConfig, SetUser
+from redoubt_operator.actions import Plan, RaiseLease, RecordEvent, SetConfig, SetUser
 from redoubt_operator.kube import CLUSTERS, ApiError, Json, Kube
 from redoubt_operator.links import Links
 from redoubt_operator.metrics import Metrics
@@ -52,7 +52,8 @@ class _Cluster:
     uids: frozenset[str] = frozenset()
     shards: Mapping[str, int | None] = field(default_factory=dict)  # of the pods, by uid
     nodes: frozenset[str] = frozenset()
-    actions: Sequence[Action] = ()
+    # A digest of the last ones: those that create a cluster hold 100 KB of manifests.
+    actions: int = 0
     rounds_alike: int = 0
     # What servers refused to take over, by pod and names: at most one for each combination that was sent.
     refusals: dict[tuple[str, tuple[str, ...]], ConfigRefusal] = field(default_factory=dict)
@@ -245,9 +246,10 @@ class Reconciler:
         again_after_s = wanted.again_after_s
         # Nothing follows from these two, and a new operator has the second for every cluster.
         acted = [action for action in wanted.actions if not isinstance(action, (RecordEvent, RaiseLease))]
-        is_alike = has_failed or (bool(acted) and acted == list(cluster.actions))
+        digest = hash(repr(acted))
+        is_alike = has_failed or (bool(acted) and digest == cluster.actions)
         cluster.rounds_alike = cluster.rounds_alike + 1 if is_alike else 0
-        cluster.actions = acted
+        cluster.actions = digest
         if acted or has_failed:
             pause_s = LOOK_AFTER_ACTING_S * 2.0 ** min(cluster.rounds_alike, 8)
             again_after_s = min(again_after_s, pause_s, LOOK_AFTER_ACTING_MAX_S)

@@ -12,6 +12,7 @@ is neither a key nor a value of users in any of this.
 from __future__ import annotations
 
 import asyncio
+import json
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
@@ -35,7 +36,8 @@ class _Cluster:
     """One cluster; `changed` is set, and replaced by another, whenever anything here becomes new."""
 
     timeline: Timeline
-    status: Mapping[str, Any] = field(default_factory=dict)
+    status: str = "{}"  # as JSON, in a fifth of the memory
+    headline: Mapping[str, Any] = field(default_factory=dict)
     nodes: tuple[HostNode, ...] = ()
     has_old_pods: bool = False  # made by an operator whose pods lacked something
     samples: Mapping[str, Sample] = field(default_factory=dict)
@@ -61,8 +63,10 @@ class Board:
         nodes = () if isinstance(seen.nodes, Unknown) else seen.nodes
         pods = () if isinstance(seen.pods, Unknown) else seen.pods
         has_old_pods = any(pod.template < TEMPLATE for pod in pods)
-        if (status, nodes, has_old_pods) != (cluster.status, cluster.nodes, cluster.has_old_pods):
-            cluster.status, cluster.nodes, cluster.has_old_pods = status, nodes, has_old_pods
+        text = json.dumps(status, sort_keys=True)
+        if (text, nodes, has_old_pods) != (cluster.status, cluster.nodes, cluster.has_old_pods):
+            cluster.status, cluster.nodes, cluster.has_old_pods = text, nodes, has_old_pods
+            cluster.headline = _headline(status)
             cluster.wake()
 
     def done(self, key: Key, kind: News, reason: str, because: str) -> None:
@@ -111,7 +115,7 @@ class Board:
     def fleet(self) -> list[dict[str, Any]]:
         """Return a row for each cluster."""
         return [
-            {"namespace": key.namespace, "name": key.name, **_headline(cluster.status)}
+            {"namespace": key.namespace, "name": key.name, **cluster.headline}
             for key, cluster in sorted(self._clusters.items())
         ]
 
@@ -122,7 +126,7 @@ class Board:
             "namespace": key.namespace,
             "name": key.name,
             "at": self._clock(),
-            "status": cluster.status,
+            "status": json.loads(cluster.status),
             "hasOldPods": cluster.has_old_pods,
             "nodes": {one.name: _node(one) for one in cluster.nodes},
             "figures": {pod: figures(sample) for pod, sample in cluster.samples.items()},

@@ -54,6 +54,8 @@ RESTING_SCRAPES_PER_S: Final = 200
 QUIET_SCRAPES: Final = 3
 # Shorter than a server waits for the next request, and longer than the turn of a thousand clusters.
 KEPT_OPEN_S: Final = 75.0
+# With more pods only connections under TLS stay open: a plain one is cheaper to make than to keep.
+KEPT_OPEN_PODS_MAX: Final = 1000
 # What wakes the planner: the step by which the status moves, and on which the thresholds of conditions lie.
 NOTABLE_STEPS: Final = 20
 
@@ -238,6 +240,7 @@ class Monitor:
         self._woken = asyncio.Event()
         self._gate = asyncio.Semaphore(SCRAPED_AT_ONCE_MAX)
         self._session: aiohttp.ClientSession | None = None
+        self._closing_session: aiohttp.ClientSession | None = None
         metrics.watch_pods(self.figures)
 
     def watch(
@@ -310,7 +313,11 @@ class Monitor:
         """Scrape whatever is due, until cancelled."""
         timeout = aiohttp.ClientTimeout(total=MEMBER_DEADLINE_S)
         connector = aiohttp.TCPConnector(limit=SCRAPED_AT_ONCE_MAX, keepalive_timeout=KEPT_OPEN_S)
-        async with aiohttp.ClientSession(timeout=timeout, connector=connector) as self._session:
+        closing = aiohttp.TCPConnector(limit=SCRAPED_AT_ONCE_MAX, force_close=True)
+        async with (
+            aiohttp.ClientSession(timeout=timeout, connector=connector) as self._session,
+            aiohttp.ClientSession(timeout=timeout, connector=closing) as self._closing_session,
+        ):
             while True:
                 now_s = time.monotonic()
                 due = [one for one in self._watched.items() if one[1].due_at_s <= now_s]
@@ -355,7 +362,9 @@ class Monitor:
 
     async def read(self, target: Target, query: str) -> Seen[str]:
         """Read those of a pod's metrics that a query like `name[]=redis_up` names, as text."""
-        encryption, session = target.encryption, self._session
+        encryption = target.encryption
+        is_kept = encryption is not None or self._pods <= KEPT_OPEN_PODS_MAX
+        session = self._session if is_kept else self._closing_session
         if session is None:
             return Unknown("nothing is scraped yet", time.time())
         if target.has_certificate and encryption is None:
