@@ -38,7 +38,7 @@ from redoubt_operator.observe.projection import holds
 TITLE: Final = "A fleet of clusters"
 NAMESPACES: Final = Resource("v1", "Namespace", "namespaces")
 IDLE_S: Final = 60.0
-CHANGES: Final = 100
+CHANGES: Final = 200
 CLUSTERS_EACH: Final = 500
 """One process plays so many."""
 FILES_EACH: Final = 30

@@ -278,7 +278,7 @@ def play(kubeconfig: str, share: Share, ordered_s: MutableSequence[float]) -> No
         kube = (await connect(kubeconfig, None)).kube
         await Fleet(kube, share, ordered_s).run()
 
-    gc.set_threshold(GC_YOUNG_OBJECTS)
+    gc.set_threshold(GC_YOUNG_OBJECTS, 10, 1_000_000)  # a full collection would stop 3,000 servers at once
     uvloop.run(run())
 
 

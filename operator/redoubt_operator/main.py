@@ -157,7 +157,9 @@ class Leadership:
         metrics.watch_queue(lambda: self._queue.depth, lambda: self._queue.working)
         self._links = Links(self._link_ended)
         self._waiting: set[asyncio.Task[None]] = set()
-        self._monitor = Monitor(metrics, self._queue.add, first_seen=self._queue.add_routine)
+        self._monitor = Monitor(
+            metrics, self._queue.add, first_seen=self._queue.add_routine, waiting=lambda: self._queue.depth
+        )
         self._board = site.board
         site.close_up = CloseUp(self._monitor, self._links)
         self._secret_watch = SecretWatch(kube, self._queue.add)
@@ -212,6 +214,8 @@ class Leadership:
             task.add_done_callback(_ended)
         try:
             if await _first(self._wait_for_crd(), stop):
+                # All first looks stand in the line before any of them leads to a second one.
+                await _first(self._find_missed(), stop)
                 await self._watch(ready, stopped)
             await self._election.release()
         finally:
@@ -306,12 +310,13 @@ class Leadership:
 
     async def _find_missed(self) -> None:
         try:
-            for namespace in self.namespaces.served:
-                async for key in self._clusters_in(namespace):
-                    if key not in self._queue:
-                        self._queue.add_routine(key)
+            keys = [key for namespace in self.namespaces.served async for key in self._clusters_in(namespace)]
         except ApiError as error:
             log.warning("resync failed", extra={"error": str(error)})
+            return
+        for key in keys:
+            if key not in self._queue:
+                self._queue.add_routine(key)
 
     async def _clusters_in(self, namespace: str) -> AsyncIterator[Key]:
         limit = ("limit", str(handlers.PAGE_OBJECTS))

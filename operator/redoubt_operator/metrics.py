@@ -22,6 +22,7 @@ from redoubt_operator.workqueue import Key
 
 RECONCILE_BUCKETS: Final = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0)
 REQUEST_BUCKETS: Final = (0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0)
+SERIES_AT_ONCE: Final = 250  # some 4 ms of rendering
 SHARD_LABELS: Final = ("namespace", "cluster", "shard")
 
 
@@ -178,10 +179,16 @@ class Metrics:
         return b"".join(self.pieces(generate_latest))
 
     def pieces(self, encode: Callable[[Any], bytes], names: Collection[str] = ()) -> Iterator[bytes]:
-        """Render the series of these names, or all, family by family: a fleet's take a second together."""
+        """Render the series of these names, or all, some at a time: a fleet's take a second together."""
         ending = encode(_Families([]))  # OpenMetrics has one
         for family in (self.registry.restricted_registry(names) if names else self.registry).collect():
-            yield encode(_Families([family])).removesuffix(ending)
+            samples, family.samples = family.samples, []
+            head = encode(_Families([family])).removesuffix(ending)
+            # Other kinds have series beside their own, with a head of theirs.
+            step = SERIES_AT_ONCE if family.type == "gauge" else len(samples) + 1
+            for first in range(0, len(samples) or 1, step):
+                family.samples = samples[first : first + step]
+                yield encode(_Families([family])).removesuffix(ending).removeprefix(head if first else b"")
         yield ending
 
 

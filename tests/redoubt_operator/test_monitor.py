@@ -307,3 +307,14 @@ def test_metrics_come_in_pieces_that_end_once_and_can_be_chosen_by_name() -> Non
     lines = [line for line in page.splitlines() if not line.startswith((b"# HELP", b"# TYPE"))]
     assert sorted(line.split()[0] for line in lines[:-1]) == [b"process_open_fds", b"redoubt_operator_leader"]
     assert lines[-1] == b"# EOF"
+
+
+def test_the_pieces_of_a_fleets_metrics_are_the_page_that_the_library_writes() -> None:
+    metrics = Metrics()
+    for number in range(200):
+        metrics.tell_shards(Key("ns", f"c{number}"), {0: True, 1: True, 2: False})
+
+    def steady(page: bytes) -> list[bytes]:
+        return [line for line in page.splitlines() if not line.startswith(b"process_")]
+
+    assert steady(b"".join(metrics.pieces(open_metrics))) == steady(open_metrics(metrics.registry))

@@ -50,6 +50,8 @@ SCRAPED_AT_ONCE_MAX: Final = 64
 CLUSTERS_AT_ONCE_MAX: Final = 64
 # Of all resting clusters together: a tenth of a core.
 RESTING_SCRAPES_PER_S: Final = 200
+# About what a look takes.
+LOOK_S: Final = 0.03
 # A cluster may rest after so many scrapes without news.
 QUIET_SCRAPES: Final = 3
 # Shorter than a server waits for the next request, and longer than the turn of a thousand clusters.
@@ -221,7 +223,8 @@ class _Watched:
 class Monitor:
     """Scrapes all clusters that it was told of. `changed` is called when a sample changed notably.
 
-    `first_seen` takes its place for the first samples of a cluster at rest.
+    `first_seen` takes its place for the first samples of a cluster at rest; these are not taken before the
+    clusters that are `waiting` for a look have had it.
     """
 
     def __init__(
@@ -230,10 +233,12 @@ class Monitor:
         changed: Callable[[Key], None],
         port: int = PORT_METRICS,
         first_seen: Callable[[Key], None] | None = None,
+        waiting: Callable[[], int] = lambda: 0,
     ) -> None:
         self._metrics = metrics
         self._changed = changed
         self._first_seen = first_seen or changed
+        self._waiting = waiting
         self._port = port
         self._pods = 0
         self._watched: dict[Key, _Watched] = {}
@@ -254,7 +259,7 @@ class Monitor:
         if watched is None:
             watched = _Watched((), interval_s, time.monotonic(), {}, {}, {}, may_rest)
             self._watched[key] = watched
-            self._plan(watched, 0.0)
+            self._plan(watched, 0.0, self._waiting() * LOOK_S)
             self._woken.set()
         elif watched.rest_s and not may_rest:
             watched.due_at_s -= watched.rest_s
@@ -283,10 +288,12 @@ class Monitor:
             await self._scrape_cluster(key, watched)
             self._woken.set()
 
-    def _plan(self, watched: _Watched, after_s: float) -> None:
+    def _plan(self, watched: _Watched, after_s: float, rest_s_min: float = 0.0) -> None:
         """Set the time of the next scrape: after so long, or later where the cluster rests."""
         is_resting = watched.may_rest and watched.quiet_scrapes >= QUIET_SCRAPES
-        rest_s = max(self._pods / RESTING_SCRAPES_PER_S - watched.interval_s, 0.0) if is_resting else 0.0
+        rest_s = (
+            max(self._pods / RESTING_SCRAPES_PER_S - watched.interval_s, rest_s_min) if is_resting else 0.0
+        )
         watched.rest_s = rest_s * random.uniform(0.9, 1.1)  # or those that began together would stay so
         watched.due_at_s = time.monotonic() + after_s + watched.rest_s
 
