@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from redoubt_operator.actions import ApplyObject, CreatePod, Handover, SetConfig
+from redoubt_operator.actions import ApplyObject, CreatePod, ForceFailover, Handover, SetConfig
 from redoubt_operator.observation import ConfigRefusal, Sample
 from redoubt_operator.plan.topology import steer
 from redoubt_operator.resource.spec import InvalidSpec, read_spec
@@ -115,6 +115,15 @@ def test_the_services_go_to_the_successor_of_a_killed_master() -> None:
     assert world.master(0).pod.name == "demo-0-1"
     world.converge()
     assert leads_to(world, "demo") == member(1)
+
+
+def test_no_service_leads_to_a_candidate_that_may_lose_to_its_sibling() -> None:
+    world = running(REPLICATED | {"replicasPerShard": 2}, elects=False)
+    world.kill("demo-0-0", down_for=5)
+    assert len(kinds(world.reconcile(), ForceFailover)) == 1
+    assert leads_to(world, "demo") == leads_to(world, "demo-primary") == member(0)
+    world.converge()
+    assert leads_to(world, "demo") == leads_to(world, "demo-primary") == member(1)
 
 
 def test_while_nobody_serves_the_service_stays_with_who_did() -> None:

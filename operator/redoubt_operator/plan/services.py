@@ -7,8 +7,8 @@ are in external.py.
 
 A Service finds its master by the labels that name one pod, not by its role: a change of masters is then one
 write, and at no moment are there two or none. It is written together with the order that brings the new
-master, a handover or an election, since nodes follow their Services some 0.1 s later. Should the order fail,
-the next look turns the Service back.
+master, a handover or an election without a rival, since nodes follow their Services some 0.1 s later. Should
+the order fail, the next look turns the Service back.
 
 Called by plan after everything that may order a change of masters. Rule: Kubernetes documentation, "Service".
 """
@@ -113,11 +113,20 @@ def _primary(view: ClusterView, draft: Draft, found: Mapping[str, Manifest]) -> 
 
 
 def _successor(view: ClusterView, draft: Draft) -> Server | None:
-    """Who becomes the master of the first shard by what this plan orders."""
+    """Who becomes the master of the first shard by what this plan orders.
+
+    Nobody where that is an election which a sibling may win: a client that was led to the loser would stay
+    there, and be refused every write.
+    """
+    replicas = [
+        one for one in view.shards[ONLY_SHARD].servers if one.status and one.status.role is Role.REPLICA
+    ]
     for action in draft.actions:
         match action:
             case Handover(to_node_id=node_id, shard=shard) if shard == ONLY_SHARD:
                 return next((one for one in view.servers if one.node_id == node_id), None)
+            case ForceFailover(shard=shard) if shard == ONLY_SHARD and len(replicas) > 1:
+                return None
             case AssignMaster(target=chosen, shard=shard) | ForceFailover(target=chosen, shard=shard) if (
                 shard == ONLY_SHARD
             ):
