@@ -178,6 +178,7 @@ class Node(LifecycleHook):
         self.clients = Clients(state)
         self.ticked_ms = now_ms
         self.caught_up_ms = now_ms
+        self.was_behind = False  # the upkeep, after the last whole tick
         self.shutdown: Shutdown | None = None
 
     def start(self, nodes_conf: bytes, now_ms: int) -> None:
@@ -277,6 +278,7 @@ class Node(LifecycleHook):
         state.replication.tick(now_ms)
         self.clients.tick(now_ms)
         self.upkeep.tick(now_ms)
+        self.was_behind = self.upkeep.is_behind()
         state.persistence.tick(now_ms)
         self.log.tick(now_ms)
         statistics = state.statistics
@@ -298,7 +300,8 @@ class Node(LifecycleHook):
 
     def is_between_ticks(self, now_ms: int) -> bool:
         """Say whether only the upkeep wants this tick: all else would cost too much each millisecond."""
-        return self.upkeep.is_behind() and now_ms < self._due_ms() == self.ticked_ms + TICK_MS
+        is_catching_up = self.was_behind and self.upkeep.is_behind()
+        return is_catching_up and now_ms < self._due_ms() == self.ticked_ms + TICK_MS
 
     def _due_ms(self) -> int:
         state = self.state

@@ -129,6 +129,7 @@ class Cluster(ClusterHook):
         if self.role.may_listen():
             self.open_bus()
         self.roles.align()
+        self._bar_failover()  # a FAIL message may come before the first tick
         self.file.mark(is_urgent=True)
         self.settle(now_ms)
 

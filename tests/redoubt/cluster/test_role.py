@@ -256,3 +256,11 @@ def test_a_new_member_gets_clients_when_it_knows_an_owner_of_every_slot() -> Non
     topology = made.cluster.topology
     topology.set_owners(topology.unowned(), topology.nodes[THIRD])
     assert readiness.reasons(state, state.start_ms) == []
+
+
+def test_a_restarted_replica_stands_for_no_election_even_before_its_first_tick() -> None:
+    made = Stage(REPLICA, "--await-role", "yes")
+    verdict = made.peers[THIRD].message(messages.FAIL)
+    verdict.about = COPY
+    made.peers[THIRD].say(verdict)
+    assert made.cluster.election.refusal == "its copy is not complete"

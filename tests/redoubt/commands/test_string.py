@@ -130,4 +130,4 @@ def test_lowering_maxmemory_is_worked_off_by_the_ticks() -> None:
     recorded.harness.advance(1000)
     left = recorded.ask("DBSIZE")
     assert isinstance(left, int)
-    assert left < 1000
+    assert 0 < left * 100 < recorded.harness.node.upkeep.evictor.counted_bytes() <= 200 * 1024

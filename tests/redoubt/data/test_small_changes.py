@@ -219,15 +219,15 @@ def test_a_change_is_seen_by_whoever_must_know() -> None:
     model.push(b"first", True, LIMITS)
     db = keyspace(model)
     db.set_expire(KEY, 1000)
-    assert small_changes.push(db, KEY, b"second", True, 1000) == 2
-    assert small_changes.push(db, KEY, b"third", True, 1001) == NOT_SMALL
+    assert small_changes.push(db, KEY, b"second", True, LIMITS, 1000) == 2
+    assert small_changes.push(db, KEY, b"third", True, LIMITS, 1001) == NOT_SMALL
     assert db.get(KEY) is None
 
     for access in (ACCESS_RECENT, ACCESS_FREQUENT):
         db.set(KEY, model)
         db.set(b"last", b"x")
         db.remember_accesses(access)
-        small_changes.push(db, KEY, b"second", True, 0)
+        small_changes.push(db, KEY, b"second", True, LIMITS, 0)
         bucket = db.bucket_of(KEY)
         assert bucket is not None
         assert list(bucket.values)[-1] == KEY if access == ACCESS_RECENT else KEY in bucket.frequencies
