@@ -46,6 +46,8 @@ FILES_EACH: Final = 30
 WAIT_S_MAX: Final = 1800.0
 SPEC: Final = {"shards": 3, "replicasPerShard": 1, "podTemplate": {"schedulerName": SCHEDULER}}
 SCRAPE_S: Final = 30.0  # as Prometheus does it
+MEMBERS: Final = 6
+ACTIONS: Final = "redoubt_operator_actions_total"
 REQUESTS: Final = "redoubt_operator_api_requests_total"
 
 
@@ -197,8 +199,9 @@ async def replace_operator(
     while time.monotonic() - began_s < WAIT_S_MAX:
         await asyncio.sleep(1)
         for one in operators:
-            # Each cluster that has been looked at has this series.
-            if (await one.read("?name[]=redoubt_operator_shard_serving")).count('shard="0"') == clusters:
+            # Its first look at a cluster ends with telling each member that it leads.
+            told = await one.total(ACTIONS, lambda line: '"RaiseLease",result="done"' in line)
+            if told >= clusters * MEMBERS:
                 text = f"{time.monotonic() - began_s:.0f} s, {(await one.spent())[0]:.0f} writes"
                 report.figure("the operator killed: until the next one has looked at all", text)
                 return

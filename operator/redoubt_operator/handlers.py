@@ -151,6 +151,14 @@ def registry(waker: Waker, kube: Kube, *, watch_nodes: bool) -> kopf.OperatorReg
     return handlers
 
 
+class NoDifferences(kopf.AnnotationsDiffBaseStorage):
+    """Spares kopf its copies of each event's object, two thirds of what an event costs: nobody compares."""
+
+    def build(self, *, body: kopf.Body, extra_fields: Any = None) -> kopf.BodyEssence:
+        """Return what of an object is compared."""
+        return {}
+
+
 def kopf_settings() -> kopf.OperatorSettings:
     """Make kopf's settings: nothing is posted or scanned, and the watches are filtered by the API server."""
     chosen = kopf.OperatorSettings()
@@ -159,6 +167,7 @@ def kopf_settings() -> kopf.OperatorSettings:
     chosen.scanning.disabled = True
     chosen.peering.standalone = True
     chosen.queueing.idle_timeout = KOPF_WORKER_IDLE_S
+    chosen.persistence.diffbase_storage = NoDifferences()
     chosen.watching.chunk_size = PAGE_OBJECTS
     for plural in ("pods", "persistentvolumeclaims"):
         chosen.watching.label_selectors["", "v1", plural] = LABEL_CLUSTER

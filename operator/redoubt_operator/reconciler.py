@@ -161,11 +161,11 @@ class Reconciler:
                 api_refusals=cluster.api_refusals,
             ),
         )
-        self._take_note(key, cluster, look.seen, spec, projection.is_at_rest(manifest))
         seen_s = time.perf_counter()
         wanted = plan(spec, look.seen, now_s)
         planned_s = time.perf_counter()
         status = wanted.status or look.seen.status
+        self._take_note(key, cluster, look.seen, spec, projection.is_at_rest(manifest | {"status": status}))
         if status.get("phase") in (HIBERNATING, HIBERNATED):
             cluster.outages = Outages()  # nobody misses a master that people have stopped
         self._metrics.tell_shards(key, shards_served(status))

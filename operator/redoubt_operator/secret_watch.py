@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
 from redoubt_operator.kube import SECRETS, ApiError, Kube
@@ -20,10 +20,10 @@ from redoubt_operator.workqueue import Key
 log = logging.getLogger(__name__)
 
 PERIOD_S: Final = 3.0
-# With more clusters than this times the period each is asked less often: it is a small part of what an API
-# server grants to one client.
+# With many clusters each is asked less often: this is a small part of what an API server grants to a client.
 READS_PER_S_MAX: Final = 50.0
 READS_AT_ONCE_MAX: Final = 8
+CLUSTERS_AT_ONCE: Final = 25
 
 
 class SecretWatch:
@@ -45,12 +45,16 @@ class SecretWatch:
     async def run(self) -> None:
         """Read all of them at intervals, until cancelled."""
         while True:
-            reads = sum(len(versions) for versions in self._seen.values())
-            await asyncio.sleep(max(PERIOD_S, reads / READS_PER_S_MAX))
-            await self.compare()
+            await asyncio.sleep(PERIOD_S)
+            keys = list(self._seen)
+            for first in range(0, len(keys), CLUSTERS_AT_ONCE):
+                some = keys[first : first + CLUSTERS_AT_ONCE]
+                if first:  # a fleet's reads come evenly, and keep no change waiting
+                    await asyncio.sleep(sum(len(self._seen.get(key, ())) for key in some) / READS_PER_S_MAX)
+                await self.compare(some)
 
-    async def compare(self) -> None:
-        """Read each Secret once, and wake the clusters for which one has changed."""
+    async def compare(self, keys: Iterable[Key] | None = None) -> None:
+        """Read each Secret of these clusters, or of all, and wake those for which one has changed."""
         gate = asyncio.Semaphore(READS_AT_ONCE_MAX)
 
         async def has_changed(key: Key, name: str, version: str) -> bool:
@@ -68,4 +72,5 @@ class SecretWatch:
             if any(found) and self._seen.get(key) is versions:
                 self._changed(key)
 
-        await asyncio.gather(*(check(*one) for one in list(self._seen.items())))
+        chosen = self._seen if keys is None else keys
+        await asyncio.gather(*(check(key, self._seen[key]) for key in chosen if key in self._seen))
