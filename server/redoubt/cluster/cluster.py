@@ -129,7 +129,7 @@ class Cluster(ClusterHook):
         if self.role.may_listen():
             self.open_bus()
         self.roles.align()
-        self._bar_failover()  # a FAIL message may come before the first tick
+        self.election.bar = self._failover_bar()  # a FAIL message may come before the first tick
         self.file.mark(is_urgent=True)
         self.settle(now_ms)
 
@@ -256,13 +256,17 @@ class Cluster(ClusterHook):
             if node.ping_sent_ms:
                 node.ping_sent_ms = now_ms
 
+    def _failover_bar(self) -> str:
+        """Return why this replica may not succeed its master by itself, or nothing if it may."""
+        if self.is_terminating:
+            return "this node is about to exit"
+        if self.state.config.await_role and not self.state.replication.is_synced:
+            return "its copy is not complete"
+        return ""
+
     def _bar_failover(self) -> None:
         """Say on the bus and to the election whether this replica may succeed its master by itself."""
-        bar = ""
-        if self.is_terminating:
-            bar = "this node is about to exit"
-        elif self.state.config.await_role and not self.state.replication.is_synced:
-            bar = "its copy is not complete"
+        bar = self._failover_bar()
         if not self.state.replication.is_synced:
             self._was_synced = False
         self.election.bar = bar
