@@ -38,6 +38,9 @@ KEYS_MAX: Final = 100_000
 ROUTINE_FROM_S: Final = 30.0
 # Routine that has waited so much longer than the news goes first: news that never end must not starve it.
 ROUTINE_HANDICAP_S: Final = 120.0
+# Looks share one processor, so each one beside the news slows them down. While news are at work, routine
+# begins only if less of it is.
+ROUTINE_BESIDE_NEWS_MAX: Final = 2
 
 
 class Key(NamedTuple):
@@ -81,6 +84,7 @@ class Schedule:
         self._lanes: list[SortedList[tuple[float, int, Key]]] = [SortedList() for _ in Lane]
         # Keys at work, with what was asked for them meanwhile.
         self._working: dict[Key, _Due | None] = {}
+        self._working_routine: set[Key] = set()
         self._failures: dict[Key, int] = {}
 
     def __len__(self) -> int:
@@ -137,15 +141,28 @@ class Schedule:
 
     def take(self, now_s: float) -> Key | None:
         """Take the next due key: by lane, then by due time, then in the order of asking."""
-        fast, ordinary, routine = self._lanes
-        is_starved = bool(routine and ordinary) and routine[0][0] + ROUTINE_HANDICAP_S < ordinary[0][0]
-        for lane in (fast, routine, ordinary) if is_starved else self._lanes:
-            if lane and lane[0][0] <= now_s:
-                key: Key = lane[0][2]
+        for lane in self._open_lanes(now_s):
+            waiting = self._lanes[lane]
+            if waiting and waiting[0][0] <= now_s:
+                key: Key = waiting[0][2]
                 self._withdraw(key)
                 self._working[key] = None
+                if lane is Lane.ROUTINE:
+                    self._working_routine.add(key)
                 return key
         return None
+
+    def _open_lanes(self, now_s: float) -> tuple[Lane, ...]:
+        """Return the lanes from which a key may be taken, in their order."""
+        _, ordinary, routine = self._lanes
+        news_s = min(ordinary[0][0], now_s) if ordinary else now_s
+        if routine and routine[0][0] + ROUTINE_HANDICAP_S < news_s:
+            return Lane.FAST, Lane.ROUTINE, Lane.ORDINARY
+        return self._lanes_with_room()
+
+    def _lanes_with_room(self) -> tuple[Lane, ...]:
+        is_crowded = ROUTINE_BESIDE_NEWS_MAX <= len(self._working_routine) < len(self._working)
+        return (Lane.FAST, Lane.ORDINARY) if is_crowded else tuple(Lane)
 
     def done(self, key: Key, now_s: float, again_after_s: float | None = None) -> None:
         """Give a key back after success. What was asked meanwhile is due; else it rests until asked."""
@@ -173,12 +190,14 @@ class Schedule:
 
     def _give_back(self, key: Key) -> None:
         asked = self._working.pop(key)
+        self._working_routine.discard(key)
         if asked is not None:
             self._enter(key, asked)
 
     def next_due_s(self) -> float | None:
-        """When `take` will next have something, if nobody adds anything before."""
-        return min((lane[0][0] for lane in self._lanes if lane), default=None)
+        """When `take` will next have something, if nobody adds or gives back anything before."""
+        lanes = (self._lanes[lane] for lane in self._lanes_with_room())
+        return min((waiting[0][0] for waiting in lanes if waiting), default=None)
 
 
 # Reconciles one key; returns after how many seconds it wants to be called again, or None for when asked.

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from redoubt_operator.workqueue import BACKOFF_MAX_S, Key, Schedule, Workqueue
+from redoubt_operator.workqueue import BACKOFF_MAX_S, ROUTINE_HANDICAP_S, Key, Schedule, Workqueue
 
 A = Key("ns", "a")
 B = Key("ns", "b")
@@ -258,3 +258,16 @@ def test_the_look_of_the_next_minute_is_routine_and_that_of_the_next_second_is_n
         assert schedule.take(at_s) == key
         schedule.done(key, at_s, again_s)
     assert [schedule.take(62.0), schedule.take(62.0)] == [busy, idle]
+
+
+def test_beside_news_only_two_routine_looks_are_at_work_until_they_starve() -> None:
+    schedule = Schedule(settle_s=0)
+    routine = [Key("ns", f"quiet-{number}") for number in range(5)]
+    for key in routine:
+        schedule.add_routine(key, 0)
+    schedule.add(A, 1)
+    assert [schedule.take(1) for _ in range(4)] == [A, *routine[:2], None]
+    assert schedule.next_due_s() is None
+    assert schedule.take(ROUTINE_HANDICAP_S + 1) == routine[2]
+    schedule.done(A, 2)
+    assert [schedule.take(2), schedule.take(2)] == routine[3:]

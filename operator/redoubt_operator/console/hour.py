@@ -48,13 +48,16 @@ class _Track:
 
     def __init__(self, step: int) -> None:
         self.step = step  # of the newest point
+        self.sample: Sample | None = None
         self.values = array("f", [math.nan]) * (len(SERIES) * POINTS)
 
     def put(self, step: int, sample: Sample) -> None:
         """Keep a point; the steps that were missed since the last one stay empty."""
+        if step == self.step and sample is self.sample:
+            return
         for missed in range(max(self.step, step - POINTS) + 1, step):
             self._write(missed, dict.fromkeys(SERIES))
-        self.step = step
+        self.step, self.sample = step, sample
         self._write(step, figures(sample))
 
     def _write(self, step: int, values: Mapping[str, float | None]) -> None:
@@ -81,7 +84,9 @@ class Hour:
         """Keep the newest scrape of each member, and drop who has not been seen for an hour."""
         step = int(now_s // STEP_S)
         for pod, sample in samples.items():
-            self._tracks.setdefault(pod, _Track(step)).put(step, sample)
+            if pod not in self._tracks:
+                self._tracks[pod] = _Track(step)
+            self._tracks[pod].put(step, sample)
         for pod in [pod for pod, track in self._tracks.items() if track.step <= step - POINTS]:
             del self._tracks[pod]
 
