@@ -73,6 +73,17 @@ def waits(server: Server, made: list[Batch], deletion: Words) -> str:
     return f"{disturbed} ({undisturbed} before), {(resident_bytes(server) - before) / 1e6:.0f} MB stay"
 
 
+def cases(keys: int, elements: int) -> Iterator[tuple[str, list[Batch], Words]]:
+    """Name each deletion, with what fills the server for it."""
+    database = batches(strings(keys))
+    yield f"FLUSHALL of {keys:,} strings", database, [b"FLUSHALL"]
+    yield f"FLUSHALL ASYNC of {keys:,} strings", database, [b"FLUSHALL", b"ASYNC"]
+    deletion = [b"DEL", b"large"]
+    for command, name in ((b"SADD", "set"), (b"HSET", "hash"), (b"ZADD", "sorted set"), (b"RPUSH", "list")):
+        yield f"DEL of a {name} of {elements:,}", batches(iter(large(command, elements))), deletion
+    yield "DEL of a string of 256 MiB", batches(iter([[b"SET", b"large", b"x" * (256 << 20)]])), deletion
+
+
 def main() -> None:
     """Run the comparison."""
     parser = argparse.ArgumentParser(description="Measure how long others wait while much is deleted.")
@@ -82,15 +93,7 @@ def main() -> None:
     parser.add_argument("--write", type=Path, help="put the figures into this file, in the place of the last")
     options = parser.parse_args()
     report = Report(ONE_SERVER, options.write)
-    cases: dict[str, tuple[bytes, Words]] = {
-        f"FLUSHALL of {options.keys:,} strings": (b"", [b"FLUSHALL"]),
-        f"FLUSHALL ASYNC of {options.keys:,} strings": (b"", [b"FLUSHALL", b"ASYNC"]),
-    }
-    for command, name in ((b"SADD", "set"), (b"HSET", "hash"), (b"ZADD", "sorted set"), (b"RPUSH", "list")):
-        cases[f"DEL of a {name} of {options.elements:,}"] = (command, [b"DEL", b"large"])
-    database = batches(strings(options.keys))
-    for case, (command, deletion) in cases.items():
-        made = batches(iter(large(command, options.elements))) if command else database
+    for case, made, deletion in cases(options.keys, options.elements):
         for name, start in commands(options.only.split(",")).items():
             server = Server(name, start, is_cluster=False)
             try:

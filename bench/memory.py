@@ -1,11 +1,10 @@
 """Memory beside Redis and Valkey: how much each process grows by the same million elements.
 
-    python -m bench.memory [--share 1.0] [--only compiled] [--write docs/benchmarks.md]
+    python -m bench.memory [--share 1.0] [--shape NAME] [--only compiled] [--write docs/benchmarks.md]
 
 Every shape gets servers of its own, fresh and empty. The ratio is to the lightest of the others: redis-server
-as installed, Redis 8.0 and Valkey 8.1 as `tests.judges` fetches them. What counts is by how much the resident
-memory of the process grows, as a container sees it, not what a server says of itself; that stands beside it.
-`--share` makes the shapes smaller.
+as installed, and those of `bench.peers`. What counts is by how much the resident memory of the process grows,
+as a container sees it, not what a server says of itself; that stands beside it. `--share` scales the shapes.
 """
 
 from __future__ import annotations
@@ -26,15 +25,16 @@ from bench.workloads import Batch, Words, batches, chunks, fill
 class Shape:
     """Some data of one kind."""
 
-    def __init__(self, name: str, count: int, goal: float) -> None:
+    def __init__(self, name: str, count: int, goal: float, is_cluster: bool = False) -> None:
         self.name = name
         self.count = count
         # How much of the lightest peer's growth ours may be.
         self.goal = goal
+        self.is_cluster = is_cluster
 
     def commands(self, count: int) -> Iterator[Words]:
         """Return the commands that make `count` of it."""
-        if self.name == "short strings":
+        if self.name.startswith("short strings"):
             return ([b"SET", b"key:%012d" % number, b"value:%d" % number] for number in range(count))
         if self.name == "hashes of 5 fields":
             return (user(number) for number in range(count))
@@ -74,6 +74,7 @@ SHAPES: Final = [
     Shape("members of one sorted set", 1_000_000, 1.0),
     Shape("items of one list", 1_000_000, 1.0),
     Shape(COMPRESSED, 50_000, 0.5),
+    *(Shape(f"short strings in a cluster, {keys} a slot", keys << 14, 0.65, True) for keys in (5, 15, 60)),
 ]
 
 
@@ -112,14 +113,13 @@ def used_memory(server: Server) -> int:
     return next(int(line.split(":")[1]) for line in lines if line.startswith("used_memory:"))
 
 
-def growth(name: str, command: list[str], filling: list[Batch]) -> tuple[int, int]:
-    """Fill a fresh server; return by how much its resident memory and its used_memory have grown."""
-    server = Server(name, command, is_cluster=False)
+def growth(server: Server, filling: list[Batch]) -> tuple[int, int, float]:
+    """Fill a fresh server and end it; return the growth of resident memory, used_memory, processor time."""
     try:
         fill(server.port, [])
-        before, said_before = resident_bytes(server), used_memory(server)
+        before, said_before, before_us = resident_bytes(server), used_memory(server), server.cpu_us()
         fill(server.port, filling)
-        return resident_bytes(server) - before, used_memory(server) - said_before
+        return resident_bytes(server) - before, used_memory(server) - said_before, server.cpu_us() - before_us
     finally:
         server.stop()
 
@@ -128,20 +128,22 @@ def main() -> None:
     """Run the comparison."""
     parser = argparse.ArgumentParser(description="Compare the server's memory with that of Redis and Valkey.")
     parser.add_argument("--share", type=float, default=1.0, help="part of the full counts")
+    parser.add_argument("--shape", choices=[one.name for one in SHAPES], help="this one alone")
     parser.add_argument("--only", default="compiled", help="interpreted, compiled; redis-server always runs")
     parser.add_argument("--write", type=Path, help="put the figures into this file, in the place of the last")
     options = parser.parse_args()
     report = Report(MEMORY, options.write)
-    for shape in SHAPES:
+    for shape in (one for one in SHAPES if options.shape in (None, one.name)):
         count = int(shape.count * options.share)
         filling = batches(shape.commands(count))
         lightest = 0
         ours = options.only.split(",")
         for name, command in sorted((peers() | commands(ours)).items(), key=lambda item: item[0] in ours):
             directives = ["--value-compression", "zstd"] if shape.name == COMPRESSED and name in ours else []
-            real, said = growth(name, [*command, *directives], filling)
+            real, said, cpu_us = growth(Server(name, [*command, *directives], shape.is_cluster), filling)
             report.say(
-                f"{count:,} {shape.name}, {name}: {real / 1e6:.1f} MB, by its own word {said / 1e6:.1f}"
+                f"{count:,} {shape.name}, {name}: {real / 1e6:.1f} MB, by its own word {said / 1e6:.1f}; "
+                f"{cpu_us / count:.2f} us to store each"
             )
             beside = f", **{real / lightest:.2f}x** (goal {shape.goal}x)" if name in ours else ""
             lightest = min(lightest or real, real)

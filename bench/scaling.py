@@ -38,7 +38,7 @@ TITLE: Final = "More shards"
 BATCH: Final = 16
 REQUESTS: Final = 400_000
 SIMULATED_BATCHES: Final = 2_000
-SIMULATED_TURNS: Final = 25
+SIMULATED_TURNS: Final = 50
 
 
 def tag_of(slot: int) -> str:
@@ -114,9 +114,10 @@ def measure_simulated(sizes: list[int], report: Report) -> None:
     sets = (encoded([b"SET", b"%b%012d" % (tag, draw.randrange(KEYS)), b"VXK"]) for _ in itertools.count())
     times_ns: list[list[float]] = [[] for _ in masters]
     for _ in range(SIMULATED_TURNS):
-        batches = [b"".join(itertools.islice(sets, BATCH)) for _ in range(SIMULATED_BATCHES)]
-        for master, own in zip(masters, times_ns, strict=True):
-            own.append(master.time_ns(batches))
+        # Each gets commands that were just made, in changing order: the caches must favour nobody.
+        for at in draw.sample(range(len(masters)), len(masters)):
+            batches = [b"".join(itertools.islice(sets, BATCH)) for _ in range(SIMULATED_BATCHES)]
+            times_ns[at].append(masters[at].time_ns(batches))
     for shards, master, own in zip(sizes, masters, times_ns, strict=True):
         left = (1 - master.bus_share) / (1 - masters[0].bus_share)
         together = shards / sizes[0] * left / compared(own, times_ns[0])

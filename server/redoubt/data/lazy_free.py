@@ -14,11 +14,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.data.hash import Hash
+from redoubt.data.pages import drop_pages
 from redoubt.data.set import MemberSet
 from redoubt.data.sorted_set import SortedSet
 from redoubt.data.structure import Structure
 from redoubt.data.table import Bucket, Table
-from redoubt.data.text import Value
+from redoubt.data.text import CompressedText, GrowableText, Value
 
 if TYPE_CHECKING:
     from redoubt.data.elements import Elements
@@ -33,6 +34,9 @@ BUCKETS_AT_ONCE: Final = 64
 BYTES_FREED_AT_ONCE: Final = 1 << 20
 # The directories of flushed tables let go of their buckets so much faster than these are freed.
 DIRECTORY_LEAD: Final = 8
+# A string of this size is a mapping of its own (`redoubt.runtime.free_pages`), and loses so much at a time.
+LONG_STRING_BYTES: Final = 8 << 20
+STRING_BYTES_AT_ONCE: Final = 1 << 20
 
 
 class Discarded:
@@ -43,13 +47,16 @@ class Discarded:
         # Flushed tables, and large values that are still to shed their other pieces.
         self.tables: list[Table | None] = []
         self.values: list[Structure] = []
+        # Long strings, and how much of the last one is gone.
+        self.strings: list[bytes | bytearray] = []
+        self.dropped_bytes = 0
         self.pending_objects = 0
         # Counted since the start or CONFIG RESETSTAT.
         self.released_objects = 0
 
     def is_empty(self) -> bool:
         """Say whether everything is free."""
-        return not self.buckets and not self.tables and not self.values
+        return not self.buckets and not self.tables and not self.values and not self.strings
 
     def flushed(self, tables: list[Table | None], buckets: list[Bucket], key_count: int) -> None:
         """Take the lists of a database over as they are: even to copy one takes milliseconds."""
@@ -61,9 +68,15 @@ class Discarded:
 
     def free_values(self, buckets: list[Bucket], is_lazy: bool) -> None:
         """Take the large values out of buckets that are about to be freed."""
+        if not is_lazy:
+            self._free_strings()
         for bucket in buckets:
             for value in bucket.values.objects():
-                self.free(value, is_lazy)
+                string = long_string(value)
+                if string is None:
+                    self.free(value, is_lazy)
+                else:
+                    self.strings.insert(0, string)
 
     def free(self, value: Value, is_lazy: bool = False) -> None:
         """Free a value that no key holds any more: a large one little by little.
@@ -78,10 +91,20 @@ class Discarded:
                 del parts[-VALUE_BUCKETS_AT_ONCE:]
             if parts:
                 self.flushed([], parts, 1)
+        elif (string := long_string(value)) is not None:
+            self._free_strings()
+            self.strings.append(string)
+
+    def _free_strings(self) -> None:
+        """Free those at once that still wait: commands make long strings faster than slices free them."""
+        self.strings.clear()
+        self.dropped_bytes = 0
 
     def release(self, bucket_limit: int, is_whole: bool = False) -> None:
         """Free some buckets. is_whole: their tables and large values may still be needed, and stay so."""
         self._release_tables(bucket_limit * DIRECTORY_LEAD, is_whole)
+        if self.strings:
+            self._release_string()
         if self.values and not self.values[-1].shed(bucket_limit):
             self.values.pop()
         released = self.buckets[-bucket_limit:]
@@ -93,6 +116,13 @@ class Discarded:
         if not is_whole:
             self.free_values(released, is_lazy=True)
 
+    def _release_string(self) -> None:
+        if drop_pages(self.strings, self.dropped_bytes, STRING_BYTES_AT_ONCE):
+            self.dropped_bytes += STRING_BYTES_AT_ONCE
+        else:
+            self.strings.pop()
+            self.dropped_bytes = 0
+
     def _release_tables(self, limit: int, is_whole: bool) -> None:
         while self.tables and limit > 0:
             table = self.tables[-1]
@@ -102,6 +132,17 @@ class Discarded:
             else:
                 self.tables.pop()
             limit -= size
+
+
+def long_string(value: Value) -> bytes | bytearray | None:
+    """Return the bytes that a value consists of, if they are too many to be freed at once."""
+    if isinstance(value, bytes):
+        return value if len(value) >= LONG_STRING_BYTES else None
+    if isinstance(value, GrowableText):
+        return value.buffer if len(value.buffer) >= LONG_STRING_BYTES else None
+    if isinstance(value, CompressedText):
+        return long_string(value.packed)
+    return None
 
 
 def parts_of(value: Value) -> list[Bucket]:

@@ -17,11 +17,13 @@ import time
 from collections.abc import Iterator
 from typing import Final
 
+from redoubt.data.lazy_free import LONG_STRING_BYTES
+
 M_TRIM_THRESHOLD: Final = -1
 M_MMAP_THRESHOLD: Final = -3
 # A block of this size is a mapping of its own. glibc adapts the size only while it trims by itself, and its
 # first one, 128 KiB, would have each large reply wait for new pages.
-MAPPED_BYTES_MIN: Final = 8 << 20
+MAPPED_BYTES_MIN: Final = LONG_STRING_BYTES
 BORROWED_BYTES: Final = [64 << 20, 8 << 20, 1 << 20, 128 << 10, 32 << 10, 12 << 10]
 # One large page, which need not be split then.
 DROPPED_BYTES_MAX: Final = 2 << 20

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from redoubt.data.entries import IS_PACKED
+from redoubt.data.lazy_free import LONG_STRING_BYTES, STRING_BYTES_AT_ONCE
 from tests.redoubt.harness import Client, Harness
 
 
@@ -161,3 +163,45 @@ def test_a_snapshot_that_began_before_a_flush_holds_every_key_of_a_large_table()
     harness.advance(5000)
     assert lazily(client) == (0, 12_000)
     assert Harness(files=harness.files).connect().ask("DBSIZE") == 12_000
+
+
+def with_long_strings(*keys: str) -> tuple[Harness, Client]:
+    harness = Harness()
+    client = harness.connect()
+    for key in keys:
+        client.ask("SET", key, b"x" * LONG_STRING_BYTES)
+    return harness, client
+
+
+@pytest.mark.skipif(not IS_PACKED, reason="interpreted, no pages are dropped")
+@pytest.mark.parametrize("change", [("PING",), ("APPEND", "long", "x")])
+@pytest.mark.parametrize("deletion", [("DEL", "long"), ("SET", "long", "short"), ("FLUSHALL",)])
+def test_a_long_string_loses_its_pages_some_at_a_time(change, deletion) -> None:
+    harness, client = with_long_strings("long")
+    client.ask(*change)
+    client.ask(*deletion)
+    keyspace = harness.node.state.keyspaces[0]
+    for slices in (1, 2):
+        keyspace.release(1)
+        zeros = keyspace.discarded.strings[0].count(0)
+        assert zeros == slices * STRING_BYTES_AT_ONCE
+    harness.advance(200)
+    assert keyspace.discarded.is_empty()
+
+
+def test_a_long_string_stays_whole_for_another_key_and_for_a_snapshot() -> None:
+    harness, client = with_long_strings("long", "growable")
+    client.ask("SETRANGE", "growable", 0, "x")
+    client.ask("COPY", "long", "copy")
+    as_a_snapshot_holds_it = harness.node.state.keyspaces[0].get(b"growable")
+    for key in ("long", "growable"):
+        client.ask("DEL", key)
+        harness.advance(200)
+    assert client.ask("GET", "copy").count(b"x") == LONG_STRING_BYTES
+    assert as_a_snapshot_holds_it.content().count(b"x") == LONG_STRING_BYTES
+
+
+def test_deleted_long_strings_do_not_pile_up() -> None:
+    harness, client = with_long_strings("a", "b", "c")
+    client.ask("DEL", "a", "b", "c")
+    assert len(harness.node.state.keyspaces[0].discarded.strings) == 1

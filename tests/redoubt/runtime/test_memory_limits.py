@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import platform
+import subprocess
 import time
 from pathlib import Path
 
 import pytest
 
 from redoubt.runtime.process import RunningProcess, container_limit_bytes
-from tests.redoubt.harness import Connection, server_process
+from redoubt_operator.resource.directives import maxmemory_for
+from redoubt_operator.resource.spec import read_spec
+from tests.redoubt.harness import Connection, server_process, until
 
 
 @pytest.mark.parametrize(
@@ -56,6 +59,32 @@ def test_free_stretches_between_values_go_back_by_themselves_and_the_values_stay
             assert time.monotonic() < until_s, "80 MB were there, and 4 are in use"
             time.sleep(0.05)
         assert connection.ask("MGET", *(f"key:{number}" for number in range(0, 800, 20))) == values[::20]
+
+
+@pytest.mark.process
+@pytest.mark.parametrize(
+    "write",
+    [
+        "SET key:__rand_int__ value:__rand_int__",
+        "SET key:__rand_int__ value:__rand_int__ EX 86400",
+        "HSET user:__rand_int__ name user-__rand_int__ mail __rand_int__@example.org plan free",
+    ],
+)
+def test_a_full_member_that_saves_stays_within_the_limit_that_its_maxmemory_was_made_for(write: str) -> None:
+    limit = 128 << 20
+    directives = f"--maxmemory {maxmemory_for(read_spec({}), limit)} --maxmemory-policy allkeys-lru"
+    with server_process(*directives.split(), "--cluster-enabled", "yes") as server:
+        connection = Connection(server.port)
+        connection.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+        until(lambda: b"cluster_state:ok" in connection.ask("CLUSTER", "INFO"))
+        writing = f"redis-benchmark -p {server.port} -c 4 -P 100 -n 200000 -r 1000000000 {write}".split()
+        while b"evicted_keys:0\r" in connection.ask("INFO", "stats"):
+            subprocess.run(writing, capture_output=True, check=True)
+        connection.ask("BGSAVE")
+        subprocess.run(writing, capture_output=True, check=True)
+        until(lambda: b"rdb_bgsave_in_progress:0" in connection.ask("INFO", "persistence"))
+        peak_kib = Path(f"/proc/{server.process.pid}/status").read_text().split("VmHWM:")[1].split()[0]
+        assert limit * 0.6 < int(peak_kib) << 10 < limit * 0.9
 
 
 def resident_bytes(connection: Connection) -> int:
