@@ -13,6 +13,7 @@ do is decided in `redoubt.scripting.api`.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 import lupa.lua51 as lupa
@@ -80,7 +81,7 @@ class Interpreter:
         self.memory_max = memory_max
         self.is_limit_raised = False
         arguments = Arguments(self.fail_at_caller)
-        self.random = Random48(arguments)
+        random = Random48(arguments)
         self.runtime: Any = lupa.LuaRuntime(
             encoding=None, attribute_filter=refuse_attribute, register_eval=False, register_builtins=False,
             unpack_returned_tuples=True, max_memory=memory_max,
@@ -89,7 +90,7 @@ class Interpreter:
         structs = lua_struct.StructFunctions(arguments)
         host = table_from({
             b"take_error": self.take_error, b"tick": tick,
-            b"random": self.random.random, b"randomseed": self.random.seed,
+            b"random": random.random, b"randomseed": random.seed,
             b"bit": table_from(BitFunctions(arguments).table()),
             b"struct": table_from({
                 b"pack": structs.pack, b"unpack": structs.unpack, b"size": structs.size,
@@ -123,10 +124,18 @@ class Interpreter:
         Only this breaks the cycle: the collector does not look at what has lived for long. The caller forgets
         the functions that it has compiled.
         """
+        self._forget_exceptions()
         self.runtime = self.table_from = self.pending = None
         self._run = self._run_with = self._call = self._more = self._compile = self._load_library = None
         self._status = self._error = self._double = self._big_number = self._verbatim = self._map = None
         self._where = None
+
+    def _forget_exceptions(self) -> None:
+        """Their frames hold the state. lupa keeps the last one, so one without frames takes its place."""
+        self.limit_memory(0)
+        with suppress(TypeError, lupa.LuaError):
+            self.runtime.execute(b"(...)()", next)
+        self.runtime.gccollect()
 
     # Errors of functions that scripts call.
 

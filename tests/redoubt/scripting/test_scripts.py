@@ -228,7 +228,7 @@ def test_a_flush_frees_the_lua_state_without_the_collector():
     """What has lived for long is never collected: forty seconds of flushes left fifty states behind."""
 
     def states() -> int:
-        return sum(type(one).__name__ == "LuaRuntime" for one in gc.get_objects())
+        return sum(type(one).__name__ in ("LuaRuntime", "Interpreter") for one in gc.get_objects())
 
     client = Harness().connect()
     gc.collect()
@@ -240,6 +240,7 @@ def test_a_flush_frees_the_lua_state_without_the_collector():
             code = "#!lua name=a\nredis.register_function('f', function() return 1 end)"
             client.ask("FUNCTION", "LOAD", code)
             client.ask("FCALL", "f", 0)
+            client.ask("EVAL", "pcall(bit.tobit, 'x'); return redis.call('NO-SUCH-COMMAND')", 0)
             client.ask("SCRIPT", "FLUSH")
             client.ask("FUNCTION", "FLUSH")
         assert states() == before
