@@ -340,7 +340,7 @@ def _pop(ctx: Session, argv: list[bytes], is_lowest: bool) -> Reply:
         pair = small_changes.pop_member(ctx.db, argv[1], is_lowest, ctx.now_ms)
         if pair is not None:
             ctx.notify(EVENT_SORTED_SET, b"zpopmin" if is_lowest else b"zpopmax", argv[1])
-            return [pair[0], Double(pair[1])]
+            return [pair[0], double_text(pair[1]) if ctx.resp == 2 else Double(pair[1])]
     count = 1
     if len(argv) > 2:
         arguments = Arguments(argv, 2)

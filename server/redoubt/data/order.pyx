@@ -33,6 +33,8 @@ cdef enum:
     _ROW_MAX = 512
     ROW_BUILT = 384
     ROW_MIN = 32
+    # Among so many rows the gaps in the two at the ends count little.
+    QUEUE_ROWS_MIN = 16
 
 
 cdef struct Row:
@@ -288,6 +290,8 @@ cdef class Order:
             row.last = _scores(row)[row.count - 1]
         if row.count == 0:
             self.close_row(number)
+        elif self.row_count >= QUEUE_ROWS_MIN and number in (0, self.row_count - 1):
+            pass  # who pops goes on doing so, and the row will leave whole
         elif (
             row.count < ROW_MIN
             and number + 1 < self.row_count

@@ -25,8 +25,11 @@ cdef enum:
     # Of an object of its own, and of its pack.
     OBJECT_BYTES = 64
     PACK_BYTES = 512
-    # A compiled structure has its pack behind count, type and methods. A wrong guess only fetches in vain.
-    PACK_WORD = 3
+    # Behind count, type and methods a compiled structure has its pack, and a bucket its entries. A wrong guess
+    # only fetches in vain.
+    FIRST_WORD = 3
+    # CPython frees a small object by way of the head of its pool.
+    POOL_BYTES = 16384
 
 
 cdef struct Lookups:
@@ -55,6 +58,12 @@ cdef inline PyObject **_place_of(list buckets, size_t mask, PyObject *key) noexc
     if index >= <size_t>len(buckets):
         index &= mask >> 1
     return PySequence_Fast_ITEMS(buckets) + index
+
+
+cdef inline void *_first_attribute(PyObject *compiled) noexcept:
+    if <size_t>compiled.ob_type.tp_basicsize <= FIRST_WORD * sizeof(void *):
+        return NULL
+    return (<void **>compiled)[FIRST_WORD]
 
 
 cdef int _find_buckets(list tables, Lookups *lookups) except -1:
@@ -88,6 +97,9 @@ cdef int _fetch_all(list tables, Lookups *lookups) except -1:
     _find_buckets(tables, lookups)
     for at in range(lookups.count):
         if lookups.reached[at] != NULL:
+            fetch(_first_attribute(lookups.reached[at]), 48)
+    for at in range(lookups.count):
+        if lookups.reached[at] != NULL:
             values = (<object>lookups.reached[at]).values
             lookups.reached[at] = <PyObject *>values
     for at in range(lookups.count):
@@ -112,8 +124,9 @@ cdef int _fetch_objects(Lookups *lookups) except -1:
             continue
         if PyBytes_CheckExact(<object>value):
             fetch(value, PACK_BYTES)
-        elif <size_t>value.ob_type.tp_basicsize > PACK_WORD * sizeof(void *):
-            fetch((<void **>value)[PACK_WORD], PACK_BYTES)
+        else:
+            fetch(_first_attribute(value), PACK_BYTES)
+            fetch(<void *>(<size_t>_first_attribute(value) & ~<size_t>(POOL_BYTES - 1)), 1)
     return 0
 
 

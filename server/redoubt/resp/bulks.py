@@ -25,6 +25,11 @@ def bulk_strings(items: list[Any], bytes_max: int) -> bytes | None:
     return b"".join(pieces)
 
 
+def decimal(number: int) -> bytes:
+    """Return the digits of an integer."""
+    return b"%d" % number
+
+
 def integer_line(number: int) -> bytes:
     """Return an integer as a reply."""
     return b":%d\r\n" % number

@@ -63,6 +63,13 @@ def bulk_strings(list items not None, Py_ssize_t bytes_max):
     return made
 
 
+def decimal(number):
+    cdef char text[DIGITS_MAX + 1]
+    cdef int overflow = 0
+    cdef int length = write_integer(PyLong_AsLongLongAndOverflow(number, &overflow), text)
+    return b"%d" % number if overflow else PyBytes_FromStringAndSize(text, length)
+
+
 def integer_line(number):
     cdef char line[DIGITS_MAX + 4]
     cdef int overflow = 0

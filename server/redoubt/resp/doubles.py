@@ -6,8 +6,6 @@ Redis prints integers up to 2^52 without an exponent, and everything else by the
 digits while they stay short, an exponent without padding otherwise. Python finds the same digits (`repr`)
 and puts them down differently.
 
-Integers of up to six digits are put together from two tables: formatting takes four times as long.
-
 Called by the encoder of replies, and by the data types that keep numbers.
 Source: Redis `src/util.c` (d2string), `deps/fpconv`.
 """
@@ -17,20 +15,17 @@ from __future__ import annotations
 from math import isinf, isnan
 from typing import Final
 
+from redoubt.resp.bulks import decimal
+
 INTEGER_MAX: Final = 1 << 52
 _THOUSAND: Final = 1000
 _TEXTS: Final = [b"%d" % number for number in range(_THOUSAND)]
-# What follows behind the thousands.
-_ENDINGS: Final = [b"%03d" % number for number in range(_THOUSAND)]
+_decimal: Final = decimal  # bound once
 
 
 def integer_text(number: int) -> bytes:
     """Write an integer."""
-    if 0 <= number < _THOUSAND:
-        return _TEXTS[number]
-    if 0 < number < _THOUSAND * _THOUSAND:
-        return _TEXTS[number // _THOUSAND] + _ENDINGS[number % _THOUSAND]
-    return b"%d" % number
+    return _TEXTS[number] if 0 <= number < _THOUSAND else _decimal(number)
 
 
 def double_text(value: float) -> bytes:

@@ -31,7 +31,7 @@ ARRAY_HEADERS: Final[list[bytes]] = [b"*%d\r\n" % count for count in range(1024)
 
 # So many strings of an array become one piece, if they are not longer than this together: larger ones are not
 # copied for each client.
-BULKS_MIN: Final = 4
+BULKS_MIN: Final = 2
 BULKS_BYTES_MAX: Final = 64 * 1024
 # An error may quote what a client has sent, and readers of lines have limits. Redis sends them whole.
 ERROR_BYTES_MAX: Final = 64 * 1024
@@ -257,6 +257,7 @@ QUEUED: Final = SimpleString(b"QUEUED")
 NULL_ARRAY: Final = NullArray()
 NO_REPLY: Final = NoReply()
 _integer_line: Final = integer_line
+_bulk_strings: Final = bulk_strings
 
 
 def encode(reply: Reply, resp: int, out: list[bytes]) -> None:
@@ -303,7 +304,7 @@ def encode_bulk(data: bytes, out: list[bytes]) -> None:
 def encode_items(items: list[Any], resp: int, out: list[bytes]) -> None:
     """Append the items of an array one after the other."""
     if len(items) >= BULKS_MIN:
-        joined = bulk_strings(items, BULKS_BYTES_MAX)
+        joined = _bulk_strings(items, BULKS_BYTES_MAX)
         if joined is not None:
             out.append(joined)
             return

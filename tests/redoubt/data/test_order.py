@@ -105,3 +105,17 @@ def test_an_order_made_at_once_is_the_one_made_entry_by_entry(way: str, count: i
     assert made.pairs(0, count) == model.pairs(0, count)
     assert all(0 < length <= order_module.ROW_MAX for length in rows_of(made))
     assert made.remove(*entries[0]) is entries[0][1]
+
+
+@pytest.mark.parametrize("is_lowest", [True, False])
+def test_a_long_queue_that_is_filled_where_it_is_popped_keeps_its_order_and_its_size(is_lowest: bool) -> None:
+    entries = [(float(number), b"%d" % number) for number in range(20 * order_module.ROW_MAX)]
+    made = filled(entries)
+    size = made.size_bytes()
+    outermost = entries if is_lowest else entries[::-1]
+    for count in [*range(1, 100), 3 * order_module.ROW_MAX]:
+        assert [made.pop(is_lowest) for _ in range(count)] == swapped(outermost[:count])
+        for score, member in outermost[:count]:
+            made.add(score, member)
+    assert made.pairs(0, made.count) == swapped(entries)
+    assert made.size_bytes() < 1.1 * size
