@@ -3,7 +3,7 @@
 A lookup touches half a dozen places all over the heap. With pages of 4 KiB the processor's table of
 addresses covers a few megabytes, and most of the touches walk through memory first to learn where to look.
 Linux hands out large pages only for what is mapped in one piece, and the heap grows by a megabyte at a
-time; so what has filled up is put together here, page by page in a thread (0.7 ms each, while the loop goes
+time; so what has filled up is put together here, page by page in a thread (0.5 ms each, while the loop goes
 on), whenever the process has touched new pages. Its size would not tell: a database that is emptied and
 filled again within a second takes as much as before, in small pages.
 
@@ -19,6 +19,7 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
+import mmap
 import os
 import resource
 import time
@@ -42,8 +43,7 @@ PAGE_ENTRY_BYTES: Final = 8
 PRESENT: Final = bytes(range(128, 256))
 # How often it is asked whether the process has touched new pages.
 PERIOD_S: Final = 1.0
-# Who touches a page that is being copied waits for it, up to 4 ms on a virtual machine: so the copying gets
-# one part in so many of the time.
+# Who touches a page that is being copied waits for it: so the copying gets one part in so many of the time.
 PAUSES: Final = 50
 # The share of the heap that is touched anew until it is looked through again.
 TOUCHED_SHARE: Final = 64
@@ -61,6 +61,8 @@ class HugePages:
         self.heap_bytes = 0
         # What had been touched when the heap was last looked through.
         self.seen_bytes = 0
+        # Addresses for one large page, wherever it may begin; they hold no memory between two uses.
+        self._spare: mmap.mmap | None = None
 
     def _is_allowed(self, settings: Path) -> bool:
         """Say whether the kernel has pages of this size, and its administrator nothing against them."""
@@ -70,9 +72,9 @@ class HugePages:
         except (OSError, ValueError):
             return False
 
-    def _advise(self, address: int, length: int) -> bool:
+    def _advise(self, address: int, length: int, advice: int = MADV_COLLAPSE) -> bool:
         """Call madvise; with a length of 0 it only says whether the kernel knows this advice."""
-        arguments = (ctypes.c_void_p(address), ctypes.c_size_t(length), MADV_COLLAPSE)
+        arguments = (ctypes.c_void_p(address), ctypes.c_size_t(length), advice)
         return int(self._system.madvise(*arguments)) == 0
 
     def is_worth_a_look(self, touched_bytes: int) -> bool:
@@ -104,6 +106,23 @@ class HugePages:
         absent = HUGE_PAGE_BYTES // PAGE_BYTES - len(flags) + len(flags.translate(None, PRESENT))
         return absent <= ABSENT_PAGES_MAX
 
+    def prepare_page(self) -> bool:
+        """Touch a large page and free it, so that the kernel copies into this one next; say whether we could.
+
+        A virtual machine gets memory from its host at the first touch, which takes 2 to 4 ms for a large
+        page. Here nobody waits for that; during the copying every command would that touches the page.
+        """
+        if self._spare is None:
+            try:
+                self._spare = mmap.mmap(-1, 2 * HUGE_PAGE_BYTES, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS)
+            except OSError:
+                return False
+        start = ctypes.addressof(ctypes.c_char.from_buffer(self._spare))
+        address = start + -start % HUGE_PAGE_BYTES
+        self._advise(address, HUGE_PAGE_BYTES, mmap.MADV_HUGEPAGE)
+        ctypes.memset(address, 1, 1)  # unlike an assignment, it lets the loop's thread go on
+        return self._advise(address, HUGE_PAGE_BYTES, mmap.MADV_DONTNEED)
+
     def put_together(self, addresses: list[int]) -> float:
         """Take addresses from the end of the list and make what is full there large, until one was work.
 
@@ -112,6 +131,9 @@ class HugePages:
         Returns how many seconds that took: microseconds for what is large already. The kernel may refuse, for
         want of free memory in one piece or since the heap has gone from there: then it stays as it is.
         """
+        if not self.prepare_page():
+            addresses.clear()
+            return 0.0
         began_ns = time.perf_counter_ns()
         try:
             pages = os.open(PAGES, os.O_RDONLY | os.O_CLOEXEC)

@@ -49,6 +49,25 @@ def test_full_stretches_become_large_pages_and_empty_ones_stay_empty() -> None:
 
 
 @needs_kernel
+def test_the_page_that_is_prepared_for_the_kernel_is_touched_and_not_kept() -> None:
+    pages = HugePages()
+    before, touched = huge_bytes("self"), huge_pages.touched_bytes()
+    assert [pages.prepare_page() for _ in range(20)] == [True] * 20
+    assert huge_pages.touched_bytes() - touched >= 20 * mmap.PAGESIZE
+    assert huge_bytes("self") == before
+
+
+def test_nothing_is_put_together_where_no_page_can_be_prepared() -> None:
+    class Exhausted(HugePages):
+        def prepare_page(self) -> bool:
+            return False
+
+    addresses = [HUGE_PAGE_BYTES]
+    assert Exhausted().put_together(addresses) == 0
+    assert addresses == []
+
+
+@needs_kernel
 def test_what_was_given_back_meanwhile_is_not_filled_again() -> None:
     pages = HugePages()
     memory, address = mapped(4 * HUGE_PAGE_BYTES)
