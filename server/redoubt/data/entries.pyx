@@ -5,7 +5,7 @@
 All entries of a bucket lie in one piece of memory, the room:
 
     tags     a byte of the key's hash for each entry, in the order of use
-    starts   4 bytes each: where the entry begins
+    starts   3 bytes each: where the entry begins
     entries  head, length of the key, length of the value, [expiry time], [access counter], key, value
 
 A lookup finds candidates among the tags by `memchr` and confirms them by `memcmp`; for a random key that
@@ -22,7 +22,7 @@ cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.float cimport PyFloat_AS_DOUBLE, PyFloat_CheckExact, PyFloat_FromDouble
 from cpython.long cimport PyLong_CheckExact, PyLong_FromLongLong
-from cpython.mem cimport PyMem_Free, PyMem_Malloc
+from cpython.mem cimport PyMem_RawFree, PyMem_RawMalloc
 from cpython.object cimport PyObject, PyObject_Hash
 from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport INT64_MAX, INT64_MIN, int64_t, uint8_t, uint32_t
@@ -68,8 +68,10 @@ cdef enum:
     HEAD_BYTES = 3
     POINTER_BYTES = 8
     NEAR_MAX = 255
-    # A tag and a start.
-    PLACE_BYTES = 5
+    # A start, and a tag with it. Of 30,000 entries of the longest kind the last can still be found.
+    START_BYTES = 3
+    PLACE_BYTES = 1 + START_BYTES
+    START_MAX = 0xFFFFFF
 
 IS_PACKED = True
 SHORT_MAX = NEAR_MAX
@@ -108,6 +110,17 @@ cdef inline uint32_t _key_at(const uint8_t *entry) noexcept nogil:
 
 cdef inline uint32_t _length_of(const uint8_t *entry) noexcept nogil:
     return _key_at(entry) + entry[1] + entry[2]
+
+
+cdef inline uint32_t _read_start(const uint8_t *at) noexcept nogil:
+    # Behind the last start lie the entries, so there is always a fourth byte.
+    cdef uint32_t start
+    memcpy(&start, at, sizeof(start))
+    return start & START_MAX
+
+
+cdef inline void _write_start(uint8_t *at, uint32_t start) noexcept nogil:
+    memcpy(at, &start, START_BYTES)
 
 
 cdef inline PyObject *_reference(const uint8_t *at) noexcept nogil:
@@ -205,16 +218,16 @@ cdef class Entries:
                     Py_DECREF(<object>_reference(entry + _key_at(entry)))
                 if (entry[0] & KIND) == REFERENCE:
                     Py_DECREF(<object>_reference(entry + _key_at(entry) + entry[1]))
-        PyMem_Free(self.room)
+        PyMem_RawFree(self.room)
 
-    cdef inline uint32_t *starts(self) noexcept nogil:
-        return <uint32_t *>(self.room + self.places)
+    cdef inline uint8_t *start_of(self, uint32_t place) noexcept nogil:
+        return self.room + self.places + START_BYTES * <size_t>place
 
     cdef inline uint8_t *entries(self) noexcept nogil:
         return self.room + PLACE_BYTES * <size_t>self.places
 
     cdef inline uint8_t *entry_at(self, uint32_t place) noexcept nogil:
-        return self.entries() + self.starts()[place]
+        return self.entries() + _read_start(self.start_of(place))
 
     cdef Py_ssize_t find(self, bytes key) noexcept:
         # Return the place of a key, or -1.
@@ -247,32 +260,28 @@ cdef class Entries:
         # Move into a room for so many places and bytes of entries, or a few more, and leave the gaps behind.
         cdef uint8_t *room
         cdef uint8_t *entry
-        cdef uint32_t *starts
-        cdef size_t index_bytes
+        cdef size_t index_bytes = PLACE_BYTES * <size_t>places
         cdef uint32_t place, length, used = 0
-        places = (places + 7) & ~7
-        index_bytes = PLACE_BYTES * <size_t>places
         size = rounded(index_bytes + size) - index_bytes
-        room = <uint8_t *>PyMem_Malloc(index_bytes + size)
+        room = <uint8_t *>PyMem_RawMalloc(index_bytes + size) if size <= START_MAX else NULL
         if room == NULL:
             raise MemoryError
         if self.room != NULL:
             memmove(room, self.room, self.count)
-            starts = <uint32_t *>(room + places)
             if self.gone:
                 fetch(self.entries(), self.used)
                 for place in range(self.count):
                     entry = self.entry_at(place)
                     length = _length_of(entry)
                     memmove(room + index_bytes + used, entry, length)
-                    starts[place] = used
+                    _write_start(room + places + START_BYTES * <size_t>place, used)
                     used += length
                 self.used = used
                 self.gone = 0
             else:
-                memmove(starts, self.starts(), self.count * sizeof(uint32_t))
+                memmove(room + places, self.start_of(0), self.count * START_BYTES)
                 memmove(room + index_bytes, self.entries(), self.used)
-            PyMem_Free(self.room)
+            PyMem_RawFree(self.room)
         self.room = room
         self.places = places
         self.size = size
@@ -284,7 +293,7 @@ cdef class Entries:
         cdef uint8_t *moved
         cdef uint32_t length = _length_of(entry)
         cdef uint32_t behind = length - at
-        cdef bint is_last = self.starts()[place] + length == self.used
+        cdef bint is_last = entry + length == self.entries() + self.used
         if change <= 0:
             memmove(entry + at, entry + at - change, behind + change)
             if is_last:
@@ -303,7 +312,7 @@ cdef class Entries:
         moved = self.entries() + self.used
         memmove(moved, entry, at)
         memmove(moved + at + change, entry + at, behind)
-        self.starts()[place] = self.used
+        _write_start(self.start_of(place), self.used)
         self.used += length + change
         self.gone += length
         return 0
@@ -317,8 +326,8 @@ cdef class Entries:
         cdef uint8_t *entry
         cdef PyObject *reference = <PyObject *>key
         if self.count == self.places or self.used + length > self.size:
-            # An eighth more: a bucket that grows moves once in some inserts.
-            self.fit(self.count + 1 + (self.count >> 3), self.content() + length + (self.content() >> 5))
+            # A little more: a bucket that grows moves once in some inserts.
+            self.fit(self.count + 1 + (self.count >> 4), self.content() + length + (self.content() >> 5))
         entry = self.entries() + self.used
         entry[0] = value.kind | (FAR_KEY if is_far else 0)
         entry[1] = near_bytes
@@ -333,7 +342,7 @@ cdef class Entries:
             Py_INCREF(<object><PyObject *>value.number)
         self.references += _references_in(entry)
         self.room[self.count] = _tag_of(key)
-        self.starts()[self.count] = self.used
+        _write_start(self.start_of(self.count), self.used)
         self.used += length
         self.count += 1
         return 0
@@ -372,7 +381,6 @@ cdef class Entries:
         cdef PyObject *value = NULL
         cdef uint32_t length = _length_of(entry)
         cdef uint32_t behind = self.count - place - 1
-        cdef uint32_t *starts = self.starts()
         self.references -= _references_in(entry)
         self.numbered[0] -= (entry[0] & EXPIRES) != 0
         self.numbered[1] -= (entry[0] & COUNTED) != 0
@@ -382,7 +390,7 @@ cdef class Entries:
             value = _reference(entry + _key_at(entry) + entry[1])
         self.stretch(place, 0, -<int>length)
         memmove(self.room + place, self.room + place + 1, behind)
-        memmove(starts + place, starts + place + 1, behind * sizeof(uint32_t))
+        memmove(self.start_of(place), self.start_of(place + 1), behind * START_BYTES)
         self.count -= 1
         if self.size > 2 * self.content() + 512:
             self.fit(self.count, self.content())
@@ -395,17 +403,16 @@ cdef class Entries:
 
     cdef void move(self, uint32_t place, uint32_t target) noexcept nogil:
         # Give the entry at a place another one in the order of use.
-        cdef uint32_t *starts = self.starts()
         cdef uint8_t tag = self.room[place]
-        cdef uint32_t start = starts[place]
+        cdef uint32_t start = _read_start(self.start_of(place))
         if place < target:
             memmove(self.room + place, self.room + place + 1, target - place)
-            memmove(starts + place, starts + place + 1, (target - place) * sizeof(uint32_t))
+            memmove(self.start_of(place), self.start_of(place + 1), (target - place) * START_BYTES)
         else:
             memmove(self.room + target + 1, self.room + target, place - target)
-            memmove(starts + target + 1, starts + target, (place - target) * sizeof(uint32_t))
+            memmove(self.start_of(target + 1), self.start_of(target), (place - target) * START_BYTES)
         self.room[target] = tag
-        starts[target] = start
+        _write_start(self.start_of(target), start)
 
     cdef void copy_from(self, Entries other, uint32_t place) noexcept nogil:
         # Append an entry of another bucket, whose references go along; there is room for it.
@@ -413,7 +420,7 @@ cdef class Entries:
         cdef uint32_t length = _length_of(entry)
         memmove(self.entries() + self.used, entry, length)
         self.room[self.count] = other.room[place]
-        self.starts()[self.count] = self.used
+        _write_start(self.start_of(self.count), self.used)
         self.used += length
         self.count += 1
         self.references += _references_in(entry)
@@ -600,7 +607,7 @@ cdef PyObject *object_of(object values, bytes key) except? NULL:
 cdef int fetch_tags(object values) except -1:
     # Fetch the tags and the starts.
     cdef Entries entries = values
-    fetch(entries.room, entries.places + sizeof(uint32_t) * entries.count)
+    fetch(entries.room, entries.places + START_BYTES * entries.count)
     return 0
 
 

@@ -28,8 +28,8 @@ if TYPE_CHECKING:
 # Whether keys and short values lie packed in their bucket; asked once, since it never changes.
 PACKED: Final = bool(entries.IS_PACKED)
 SHORT_MAX: Final = int(entries.SHORT_MAX)
-# Packed, an entry has 8 bytes around its key: tag, start, head and two lengths.
-PACKED_ENTRY_BYTES: Final = 8
+# Packed, an entry has 7 bytes around its key: tag, start, head and two lengths.
+PACKED_ENTRY_BYTES: Final = 7
 PACKED_NUMBER_BYTES: Final = 8
 # The object of a compressed string, its bytes not included: header, three attributes, the collector's part.
 COMPRESSED_BYTES: Final = 64

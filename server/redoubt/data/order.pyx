@@ -14,7 +14,7 @@ gone. A member too long for a length of one byte is an object of its own, to whi
 
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from cpython.mem cimport PyMem_Free, PyMem_Malloc, PyMem_Realloc
+from cpython.mem cimport PyMem_RawFree, PyMem_RawMalloc, PyMem_RawRealloc
 from cpython.object cimport PyObject
 from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport uint8_t, uint32_t
@@ -131,8 +131,8 @@ cdef class Order:
         cdef Py_ssize_t number
         for number in range(self.row_count):
             self.release(&self.rows[number], 0, self.rows[number].count)
-            PyMem_Free(self.rows[number].room)
-        PyMem_Free(self.rows)
+            PyMem_RawFree(self.rows[number].room)
+        PyMem_RawFree(self.rows)
 
     cdef void release(self, Row *row, uint32_t first, uint32_t past):
         # Let go of the objects of some members, which are about to leave.
@@ -151,7 +151,7 @@ cdef class Order:
         cdef size_t total
         places = (places + 7) & ~7
         total = rounded(PLACE_BYTES * <size_t>places + size)
-        made.room = <uint8_t *>PyMem_Malloc(total)
+        made.room = <uint8_t *>PyMem_RawMalloc(total)
         if made.room == NULL:
             raise MemoryError
         made.count = made.used = made.gone = 0
@@ -161,7 +161,7 @@ cdef class Order:
             fetch(row.room + PLACE_BYTES * <size_t>row.places, row.used)
             _copy(&made, row, 0, row.count)
             self.room_bytes -= PLACE_BYTES * <size_t>row.places + row.size
-            PyMem_Free(row.room)
+            PyMem_RawFree(row.room)
         self.room_bytes += total
         row[0] = made
         return 0
@@ -170,7 +170,7 @@ cdef class Order:
         # Put an empty row in front of the one with this number.
         cdef Row *rows
         if self.row_count == self.row_places:
-            rows = <Row *>PyMem_Realloc(self.rows, (2 * self.row_places + 1) * sizeof(Row))
+            rows = <Row *>PyMem_RawRealloc(self.rows, (2 * self.row_places + 1) * sizeof(Row))
             if rows == NULL:
                 raise MemoryError
             self.rows = rows
@@ -183,7 +183,7 @@ cdef class Order:
     cdef void close_row(self, Py_ssize_t number) noexcept:
         # Drop a row without entries.
         self.room_bytes -= PLACE_BYTES * <size_t>self.rows[number].places + self.rows[number].size
-        PyMem_Free(self.rows[number].room)
+        PyMem_RawFree(self.rows[number].room)
         self.row_count -= 1
         memmove(self.rows + number, self.rows + number + 1, (self.row_count - number) * sizeof(Row))
 

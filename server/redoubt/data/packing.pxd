@@ -1,6 +1,9 @@
 # cython: language_level=3
 """How much memory the packed forms ask for, and how they fetch it ahead.
 
+Rooms come from `malloc` at every size. They grow through all sizes, and the pools that CPython keeps for the
+small ones would stay behind empty: half a kilobyte for each slot of a cluster.
+
 They copy by `memmove` wherever the length varies: of a `memcpy` that is known to be short gcc makes a string
 instruction, which takes longer to begin than the library takes for all of it.
 """
@@ -9,20 +12,17 @@ cdef extern from *:
     void __builtin_prefetch(const void *address) nogil
 
 cdef enum:
-    # Above this CPython asks malloc, which puts 8 bytes in front.
-    SMALL_BYTES_MAX = 512
+    # What malloc puts in front.
+    HEADER_BYTES = 8
     CACHE_LINE_BYTES = 64
 
 
 cdef inline size_t rounded(size_t size) noexcept nogil:
     # Few different sizes, a sixteenth apart, so that what one bucket or row gives back fits another.
     cdef size_t step = 16
-    cdef size_t header = 0
-    if size > SMALL_BYTES_MAX:
-        header = 8
-        while step * 32 <= size:
-            step *= 2
-    return (size + header + step - 1) // step * step - header
+    while step * 32 <= size:
+        step *= 2
+    return ((size + HEADER_BYTES + step - 1) & ~(step - 1)) - HEADER_BYTES
 
 
 cdef inline void fetch(const void *first, size_t size) noexcept nogil:

@@ -140,6 +140,16 @@ def test_what_a_bucket_is_asked_is_answered_in_the_order_of_use() -> None:
         del values[b"key:100"]
 
 
+@pytest.mark.skipif(not built.IS_PACKED, reason="a dict has no room")
+def test_a_room_takes_16_mib_of_entries_and_keeps_them_when_it_refuses_more() -> None:
+    values: Any = built.Entries()
+    with pytest.raises(MemoryError):
+        for number in range(33_000):
+            values[b"%0255d" % number] = b"%255d" % number
+    assert len(values) > 30_000
+    assert list(values.items()) == [(b"%0255d" % number, b"%255d" % number) for number in range(len(values))]
+
+
 def test_objects_live_as_long_as_their_entries() -> None:
     class Value:
         gone = 0

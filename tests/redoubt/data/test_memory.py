@@ -72,7 +72,7 @@ def test_the_usage_of_a_key_counts_key_value_expiry_and_its_share_of_the_table()
     without = usage_of(keyspace, b"k", b"x" * 100)
     keyspace.set_expire(b"k", 1_700_000_000_000)
     assert usage_of(keyspace, b"k", b"x" * 100) == without + (8 if PACKED else 88)
-    assert without == (9 + 100 if PACKED else 48 + 144) + keyspace.table_bytes()
+    assert without == (8 + 100 if PACKED else 48 + 144) + keyspace.table_bytes()
 
 
 def test_an_empty_keyspace_holds_nothing() -> None:
