@@ -5,8 +5,8 @@
 A node without a process is filled, key by key, while every step is timed on the processor's clock, so that
 what else the machine does meanwhile does not count: single inserts while the directory of keys grows, ticks
 while hundreds of thousands of keys are due at once, collections of young objects with the thresholds of the
-real process, and the slices in which the metrics page is made. The longest of each kind is printed; none may
-take 2 ms. Run it by the interpreter of `.venv-compiled`.
+real process, and the slices in which a snapshot and the metrics page are made. The longest of each kind is
+printed; none may take 2 ms. Run it by the interpreter of `.venv-compiled`.
 """
 
 from __future__ import annotations
@@ -23,10 +23,11 @@ from bench.report import ONE_SERVER, Report
 from redoubt.build import BUILD
 from redoubt.interfaces import LISTEN_CLIENT, Link
 from redoubt.node import Node
+from redoubt.persist.snapshot import begin_snapshot
 from redoubt.reports import metrics
 from redoubt.resp.replies import encode_command
 from redoubt.runtime.health import SLICE_S_MAX
-from redoubt.runtime.loop import GC_THRESHOLDS
+from redoubt.runtime.loop import GC_THRESHOLDS, clock_us
 
 PAUSE_MS_MAX: Final = 2.0
 # The time to live of the keys that are all due at once.
@@ -75,6 +76,18 @@ def growth(node: Node, link: Link, keys: int, collections: Pauses) -> Pauses:
     return inserts
 
 
+def snapshot(node: Node) -> Pauses:
+    """Write all keys as a background save or a full sync does; return how long each slice took."""
+    slices = Pauses()
+    writing = begin_snapshot(node.state)
+    while not writing.is_done:
+        slices.begin()
+        writing.write_slice(clock_us)
+        writing.take()
+        slices.end()
+    return slices
+
+
 def expiry(node: Node) -> Pauses:
     """Let half of all keys be due at once; return how long each tick took until they are gone."""
     ticks = Pauses()
@@ -116,6 +129,7 @@ def main() -> None:
     collections = Pauses()
     gc.callbacks.append(lambda phase, _: collections.begin() if phase == "start" else collections.end())
     growth(node, link, options.keys, collections).tell("processor time of an insert, table growing", report)
+    snapshot(node).tell("processor time of a slice of a snapshot", report)
     expiry(node).tell("processor time of a tick with half of the keys due at once", report)
     scrape(node).tell("processor time of a slice of the metrics page", report)
     collections.tell("processor time of a garbage collection meanwhile", report)

@@ -9,7 +9,7 @@ Begun and told by `redoubt.persist.append_log`. Source of the names: Redis `src/
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from redoubt.interfaces import FileJob, RemoveFile, WriteFile
 from redoubt.persist.aof_commands import CommandWriter
@@ -21,9 +21,6 @@ if TYPE_CHECKING:
     from redoubt.persist.append_log import AppendLog
 
 log = logging.getLogger("redoubt")
-
-# Written at one tick: about 2 ms of work.
-SLICE_BYTES: Final = 128 * 1024
 
 
 def begin_base(owner: AppendLog, is_snapshot: bool) -> Snapshot:
@@ -52,8 +49,7 @@ class Rewrite(FileJob):
     def advance(self) -> None:
         """Write the next slice, if its time has come."""
         snapshot = self.snapshot
-        if not snapshot.is_done and self.pace.is_due():
-            snapshot.advance(SLICE_BYTES)
+        if self.pace.write_slice(snapshot):
             self.size_bytes += snapshot.pending_bytes
             chunks = snapshot.take()
             write = WriteFile(self, self.path, chunks, snapshot.is_done, self.syncs_early)

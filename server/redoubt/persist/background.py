@@ -25,8 +25,6 @@ from redoubt.persist.snapshot import Snapshot, begin_snapshot, drained
 if TYPE_CHECKING:
     from redoubt.persist.dump_file import DumpFile
 
-# Written at once in a save that nobody waits for: about 2 ms of work, so clients hardly notice.
-SLICE_BYTES: Final = 128 * 1024
 # The outcome of a save whose child somebody has ended by SIGUSR1: neither done nor failed, as in Redis.
 CALLED_OFF: Final = "called off by SIGUSR1"
 
@@ -79,8 +77,7 @@ class SlicedSave(BackgroundSave):
     def advance(self) -> None:
         """Write the next slice, if its time has come."""
         snapshot = self.snapshot
-        if not snapshot.is_done and self.pace.is_due():
-            snapshot.advance(SLICE_BYTES)
+        if self.pace.write_slice(snapshot):
             chunks = snapshot.take()
             write = WriteFile(self, self.path, chunks, snapshot.is_done, self.syncs_early)
             self.dump.state.effects.append(write)

@@ -1,6 +1,6 @@
 """How soon the next slice of a long file follows the last one.
 
-A slice holds the loop for some milliseconds. While nobody asks for anything the next one follows at once;
+A slice holds the loop for a millisecond at most. While nobody asks for anything the next one follows at once;
 while clients do, they get most of the time: without that, a save of 60 MB under 5,000 commands per second
 kept them waiting for up to 0.7 s.
 
@@ -11,10 +11,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from redoubt.persist.snapshot import SLICE_BYTES, Snapshot
+
 if TYPE_CHECKING:
     from redoubt.state import ServerState
 
 IDLE_PAUSE_MS: Final = 1
+# After a whole slice. One that its time has cut short is followed so much sooner, or a file of short values
+# would take several times as long as another of its size.
 BUSY_PAUSE_MS: Final = 6
 
 
@@ -26,13 +30,15 @@ class Pace:
         self.due_ms = 0
         self._commands = state.statistics.commands_processed
 
-    def is_due(self) -> bool:
-        """Say whether it is time for the next slice, and if so, plan the one after it."""
-        now_ms = self.state.now_ms
-        if now_ms < self.due_ms:
+    def write_slice(self, snapshot: Snapshot) -> bool:
+        """Let the snapshot write a slice if it is time for one, and plan the next; say whether it was."""
+        state = self.state
+        if snapshot.is_done or state.now_ms < self.due_ms:
             return False
-        commands = self.state.statistics.commands_processed
-        is_busy = commands != self._commands
-        self._commands = commands
-        self.due_ms = now_ms + (BUSY_PAUSE_MS if is_busy else IDLE_PAUSE_MS)
+        snapshot.write_slice(state.latency.clock_us)
+        pause_ms = 0
+        if state.statistics.commands_processed != self._commands:
+            self._commands = state.statistics.commands_processed
+            pause_ms = BUSY_PAUSE_MS * min(snapshot.pending_bytes, SLICE_BYTES) // SLICE_BYTES
+        self.due_ms = state.now_ms + max(pause_ms, IDLE_PAUSE_MS)
         return True

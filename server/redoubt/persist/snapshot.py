@@ -45,6 +45,10 @@ if TYPE_CHECKING:
 
 # Written at once where everybody waits anyway.
 CHUNK_BYTES: Final = 1024 * 1024
+# Written at once while clients are served: so much, or what this time allows. The bytes would take 0.2 ms if
+# they are long values, and 5 ms if they are counters.
+SLICE_BYTES: Final = 128 * 1024
+SLICE_US: Final = 1_000
 
 
 def begin_snapshot(
@@ -112,12 +116,23 @@ class Snapshot:
     def advance(self, bytes_wanted: int) -> None:
         """Write on until `bytes_wanted` or more are pending, or the snapshot is done."""
         while not self.is_done and self.pending_bytes < bytes_wanted:
-            if not self._cursors:
-                self._writer.end()
-                self.collect()
-                self.is_done = True
-            elif not self._cursors[-1].advance():
-                self._cursors.pop()
+            self._write_next()
+
+    def write_slice(self, clock_us: Callable[[], int]) -> None:
+        """Write on for as long as clients can be kept waiting; a bucket is never left half written."""
+        until_us = clock_us() + SLICE_US
+        while not self.is_done and self.pending_bytes < SLICE_BYTES:
+            self._write_next()
+            if clock_us() >= until_us:
+                break
+
+    def _write_next(self) -> None:
+        if not self._cursors:
+            self._writer.end()
+            self.collect()
+            self.is_done = True
+        elif not self._cursors[-1].advance():
+            self._cursors.pop()
 
     def take(self) -> list[bytes]:
         """Take away the chunks that are pending, in their order."""

@@ -29,8 +29,6 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("redoubt")
 
-# Produced at one tick: about 2 ms of work.
-SLICE_BYTES: Final = 128 * 1024
 # A link with more than this unsent gets no further slice.
 UNSENT_BYTES_MAX: Final = 512 * 1024
 
@@ -72,7 +70,7 @@ class FullSync:
         if unsent > UNSENT_BYTES_MAX:
             return
         self.progressed_ms = now_ms
-        self.snapshot.advance(SLICE_BYTES)
+        self.snapshot.write_slice(self.state.latency.clock_us)
         # What a burst of writes has made appear is not joined at once: that would double it.
         data = b"".join(self.snapshot.take_some(UNSENT_BYTES_MAX))
         is_last = self.snapshot.is_done and not self.snapshot.pending_bytes

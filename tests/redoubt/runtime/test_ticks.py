@@ -89,6 +89,15 @@ def test_a_wish_for_later_leaves_the_planned_tick_alone(process: Process) -> Non
     assert process.runtime.tick_due_ms == process.node.ticked_ms + TICK_MS
 
 
+@pytest.mark.parametrize("is_unasked", [True, False])
+def test_an_overdue_tick_leaves_time_to_clients_only_if_some_ask(process: Process, is_unasked: bool) -> None:
+    process.jumped_ms = 2 * TICK_MS
+    process.runtime.plan_tick(is_unasked)
+    has_a_time = hasattr(process.runtime.tick_timer, "when")
+    assert has_a_time != is_unasked
+    assert process.until_ticked() + TICK_MS == process.runtime.tick_due_ms
+
+
 @pytest.mark.parametrize("jump_ms", [3_600_000, -3_600_000])
 def test_ticks_go_on_when_the_wall_clock_jumps(process: Process, jump_ms: int) -> None:
     before_ms = process.until_ticked()

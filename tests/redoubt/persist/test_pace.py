@@ -1,0 +1,59 @@
+"""Slices of a snapshot: bounded by bytes and by time, and how soon the next one follows."""
+
+from __future__ import annotations
+
+from itertools import count
+
+import pytest
+
+from redoubt.persist.pace import Pace
+from redoubt.persist.snapshot import SLICE_BYTES, Snapshot, begin_snapshot, drained
+from redoubt.state import ServerState
+from tests.redoubt.harness import Harness
+
+# Some 2 KiB a bucket, and 512 buckets.
+KEYS = 512 * 64
+
+
+def begun(bucket_us: int) -> tuple[ServerState, Snapshot]:
+    """Begin a snapshot of a server whose clock moves on so far with each bucket."""
+    state = Harness().node.state
+    for number in range(KEYS):
+        state.keyspaces[0].set(b"key:%012d" % number, b"value:%08d" % number)
+    state.latency.clock_us = count(0, bucket_us).__next__
+    return state, begin_snapshot(state)
+
+
+def test_a_slice_ends_with_its_bytes_where_time_is_left() -> None:
+    state, snapshot = begun(bucket_us=1)
+    snapshot.write_slice(state.latency.clock_us)
+    assert SLICE_BYTES <= snapshot.pending_bytes < SLICE_BYTES + 4096
+
+
+@pytest.mark.parametrize(("bucket_us", "buckets"), [(100, 10), (5000, 1)])
+def test_a_slice_ends_with_its_time_and_has_a_bucket_at_least(bucket_us: int, buckets: int) -> None:
+    state, snapshot = begun(bucket_us)
+    snapshot.write_slice(state.latency.clock_us)
+    written = state.keyspaces[0].buckets[:buckets]
+    assert snapshot.keys_written == sum(len(bucket.values) for bucket in written)
+
+
+def test_short_slices_make_the_same_file() -> None:
+    state, snapshot = begun(bucket_us=300)
+    chunks = []
+    while not snapshot.is_done:
+        snapshot.write_slice(state.latency.clock_us)
+        chunks += snapshot.take()
+    assert b"".join(chunks) == b"".join(drained(begin_snapshot(state)))
+
+
+@pytest.mark.parametrize(
+    ("bucket_us", "commands", "pause_ms"), [(1, 0, 1), (1, 1, 6), (40, 1, 2), (40, 0, 1), (5000, 1, 1)]
+)
+def test_clients_get_time_by_the_bytes_of_the_slice(bucket_us: int, commands: int, pause_ms: int) -> None:
+    state, snapshot = begun(bucket_us)
+    pace = Pace(state)
+    state.statistics.commands_processed += commands
+    assert pace.write_slice(snapshot)
+    assert pace.due_ms == state.now_ms + pause_ms
+    assert not pace.write_slice(snapshot)
