@@ -57,6 +57,8 @@ from redoubt.resp.replies import (
     Reply,
     encode,
     encoded,
+    encoded_integer,
+    is_integer,
 )
 from redoubt.resp.requests import RequestParser
 
@@ -181,8 +183,7 @@ class ClientDispatcher(Dispatcher):
         parser = ctx.parser
         out = ctx.out
         is_joined = not out
-        count = 0
-        out_bytes = 0
+        count = out_bytes = 0
         latest: list[bytes] = NO_CALL
         self.stretch_us = self.batch_end_us or self.clock_us()
         if self.stretch_us >= self.time.renew_at_us:
@@ -215,6 +216,8 @@ class ClientDispatcher(Dispatcher):
                     out_bytes += length
                 elif reply is OK:
                     out.append(OK.wire)
+                elif is_integer(reply):
+                    out.append(encoded_integer(reply))
                 else:
                     out_bytes += self.encode_other(ctx, reply)
                 if ctx.is_blocked or ctx.closes_after_flush or ctx.is_closed:

@@ -8,7 +8,7 @@ Source: the Redis command reference, group "string", as of 7.2.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, cast
 
 from redoubt.clients.keyspace_events import EVENT_STRING
 from redoubt.command_table.declare import ACCESS, DENYOOM, FAST, RW, STRING, UPDATE, WRITE, command
@@ -59,7 +59,7 @@ def _increment(ctx: Session, key: bytes, increment: int) -> Reply:
     counted = small_changes.increase(ctx.db, key, increment, ctx.now_ms)
     if counted is not None:
         ctx.notify(EVENT_STRING, b"incrby", key)
-        return counted
+        return cast(Reply, counted)
     value = writable_text(ctx, key)
     number = 0 if value is None else text_integer(value)
     if number is None:

@@ -17,7 +17,7 @@ from mypy_extensions import mypyc_attr
 from redoubt.data.entries import ABSENT, OBJECT
 from redoubt.data.memory import BUCKET_BYTES, PACKED, size_of, size_of_key
 from redoubt.data.random_key import RANDOM_TRIES_MAX, ROOM_OF_BUCKET
-from redoubt.data.table import Table
+from redoubt.data.table import Table, replace_in, value_in
 from redoubt.data.text import Value
 
 # The place of an entry in a bucket's dict, or its share of the spare room, at the usual fill (measured).
@@ -39,18 +39,18 @@ class Elements(Table):
 
     def get(self, name: bytes) -> Value | None:
         """Return the value of an element, or None."""
-        value: Value | None = self.bucket_of(name).values.get(name)
+        value: Value | None = value_in(self.bucket_of(name).values, name)
         return value
 
     def score(self, member: bytes) -> float | None:
         """Return the score of a member of a sorted set, or None."""
-        score: float | None = self.bucket_of(member).values.get(member)
+        score: float | None = value_in(self.bucket_of(member).values, member)
         return score
 
     def put(self, name: bytes, value: Value | float) -> bool:
         """Store an element; say whether it is new."""
         values = self.bucket_of(name).values
-        old_bytes = values.replace(name, value)
+        old_bytes = replace_in(values, name, value)
         if old_bytes != ABSENT:
             if old_bytes == OBJECT:
                 old_bytes = size_of(values[name])

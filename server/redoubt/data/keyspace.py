@@ -33,7 +33,7 @@ from redoubt.data.key_slot import SLOTS, key_slot
 from redoubt.data.lazy_free import Discarded
 from redoubt.data.memory import BUCKET_BYTES, SHORT_MAX, TABLE_BYTES, measure_buckets, size_of, size_of_key
 from redoubt.data.snapshot_cursor import bucket_items
-from redoubt.data.table import NO_NUMBERS, Bucket, Table
+from redoubt.data.table import NO_NUMBERS, Bucket, Table, replace_in, value_in
 from redoubt.data.text import Value
 
 if TYPE_CHECKING:
@@ -147,7 +147,7 @@ class Keyspace:
                 return None
             table = slot_table
         bucket = table.bucket_of(key)
-        value: Value | None = bucket.values.get(key)
+        value: Value | None = value_in(bucket.values, key)
         if value is None:
             return None
         # Asked by identity, not by length: this is the way of every command.
@@ -245,7 +245,7 @@ class Keyspace:
         values = bucket.values
         bucket.touched_ms = self.clock_ms
         value_bytes = size_of(value)
-        old_bytes = values.replace(key, value)
+        old_bytes = replace_in(values, key, value)
         if old_bytes != ABSENT:
             if old_bytes == OBJECT:
                 old = values[key]

@@ -23,10 +23,12 @@ LAST_WORD: Final = -1
 def look_ahead(db: Keyspace, commands: list[list[bytes]], count: int) -> None:
     """Have fetched what the first `count` commands will probably need."""
     first, last = commands[0], commands[count - 1]
-    if len(first) > ELEMENT_WORD and len(last) > ELEMENT_WORD and first[KEY_WORD] == last[KEY_WORD]:
+    words = min(len(first), len(last))
+    if words <= KEY_WORD or first[KEY_WORD] != last[KEY_WORD]:
+        if db.key_count >= WORTH_KEYS_MIN:
+            prefetch_commands(db.tables, commands, KEY_WORD)
+    elif words > ELEMENT_WORD:
         value = db.get(first[KEY_WORD])
         table = value.table if isinstance(value, (Hash, MemberSet, SortedSet)) else None
         if table is not None and table.key_count >= WORTH_KEYS_MIN:
             prefetch_commands([table], commands, LAST_WORD if isinstance(value, SortedSet) else ELEMENT_WORD)
-    elif db.key_count >= WORTH_KEYS_MIN:
-        prefetch_commands(db.tables, commands, KEY_WORD)

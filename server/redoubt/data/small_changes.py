@@ -10,9 +10,11 @@ Called by the counters, and by the commands on lists, hashes, sets and sorted se
 
 from __future__ import annotations
 
-from typing import Final, cast
+from collections.abc import Callable
+from typing import Any, Final, cast
 
 from redoubt.data import small
+from redoubt.data.entries import Entries
 from redoubt.data.keyspace import ACCESS_UNORDERED, LARGE_BYTES, Keyspace
 from redoubt.data.limits import Limits
 from redoubt.data.list import TextList
@@ -25,6 +27,7 @@ from redoubt.data.table import NO_NUMBERS, Bucket
 
 NOT_SMALL: Final = -1
 # Bound once: compiled code looks up what a packed module has at each call.
+_increase: Final[Callable[[Entries[Any], bytes, int], object]] = Entries.increase
 _push: Final = small.push
 _pop: Final = small.pop
 _field: Final = small.field
@@ -34,10 +37,13 @@ _put_score: Final = small.put_score
 _pop_member: Final = small.pop_member
 
 
-def increase(db: Keyspace, key: bytes, number: int, now_ms: int) -> int | None:
-    """Add to a counter and return it; None: the key holds none, or it would overflow."""
+def increase(db: Keyspace, key: bytes, number: int, now_ms: int) -> object:
+    """Add to a counter and return it; None: the key holds none, or it would overflow.
+
+    Declared as an integer, compiled code would make a new object of it wherever it is passed on.
+    """
     bucket = _bucket_of(db, key, now_ms, True)
-    total = None if bucket is None else bucket.values.increase(key, number)
+    total = None if bucket is None else _increase(bucket.values, key, number)
     if bucket is not None and total is not None:
         _settle(db, bucket, key, 0, True)
     return total

@@ -20,6 +20,7 @@ expiry, of snapshots or of sizes in bytes.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, Final
 
 from mypy_extensions import i64, mypyc_attr
@@ -41,6 +42,9 @@ STEPS_PER_COUNT: Final = 4
 # Stands for the numbers that most buckets do not have, and stays empty: one object that the processor's
 # caches keep, instead of one more a bucket that they do not.
 NO_NUMBERS: Final[Numbers] = Numbers()
+# What most commands ask of a bucket's entries. Compiled code would search for the method at each call.
+value_in: Final[Callable[[Entries[Any], bytes], Any]] = Entries.get
+replace_in: Final[Callable[[Entries[Any], bytes, Any], int]] = Entries.replace
 
 
 @mypyc_attr(acyclic=True)

@@ -12,6 +12,7 @@ from __future__ import annotations
 def read_batch(buffer: bytes, position: int, commands: list[list[bytes]], sizes: list[int]) -> int:
     """Write some commands, and the bytes that each takes, over the front of two lists; return how many.
 
-    A name that came lately is the same object again: it is made and hashed once.
+    A name that came lately is the same object again, and so is the key of the command before: they are made
+    and hashed once.
     """
     return 0

@@ -16,6 +16,7 @@ cdef enum:
     DIGITS_MAX = 4
     NAMES = 64
     NAME_LENGTH_MAX = 24
+    KEY_WORD = 1
 
 
 cdef struct Word:
@@ -64,11 +65,23 @@ cdef inline object _name(const char *text, Py_ssize_t length):
     return name
 
 
-cdef inline list _command(const Word *words, Py_ssize_t count):
+cdef inline bint _is_same(const Word *word, object text) noexcept:
+    # Keys of one application tend to begin alike, so the end is compared first.
+    cdef const char *other = PyBytes_AS_STRING(text)
+    if word.length == 0 or word.length != PyBytes_GET_SIZE(text):
+        return False
+    return word.text[word.length - 1] == other[word.length - 1] and memcmp(word.text, other, word.length) == 0
+
+
+cdef inline list _command(const Word *words, Py_ssize_t count, list before):
+    # A key that the command before has, too, is the same object: its hash and its slot are known then.
     cdef list argv = PyList_New(count)
+    cdef bint has_key_before = before is not None and len(before) > KEY_WORD
     cdef Py_ssize_t place
     for place in range(count):
-        if place:
+        if place == KEY_WORD and has_key_before and _is_same(&words[place], before[place]):
+            word = before[place]
+        elif place:
             word = PyBytes_FromStringAndSize(words[place].text, words[place].length)
         else:
             word = _name(words[0].text, words[0].length)
@@ -85,16 +98,18 @@ def read_batch(bytes buffer not None, Py_ssize_t position, list commands not Non
     cdef Py_ssize_t count = 0
     cdef Py_ssize_t found = 0
     cdef Word words[WORDS_MAX]
+    cdef list argv = None
     while found < COMMANDS_MAX and start - first < BYTES_MAX:
         at = _line(start, end, c"*", &count)
         at = _words(at, end, words, count) if at != NULL and 0 < count <= WORDS_MAX else NULL
         if at == NULL:
             break
+        argv = _command(words, count, argv)
         if found < len(commands) and found < len(sizes):
-            commands[found] = _command(words, count)
+            commands[found] = argv
             sizes[found] = at - start
         else:
-            commands.append(_command(words, count))
+            commands.append(argv)
             sizes.append(at - start)
         found += 1
         start = at

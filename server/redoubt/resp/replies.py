@@ -265,8 +265,7 @@ def encode(reply: Reply, resp: int, out: list[bytes]) -> None:
     if isinstance(reply, bytes):
         encode_bulk(reply, out)
     elif isinstance(reply, int):
-        number: int = reply
-        out.append(INTEGERS[number] if 0 <= number < HEADERS else _integer_line(number))
+        out.append(encoded_integer(reply))
     elif isinstance(reply, SimpleString):
         out.append(reply.wire)
     elif reply is None:
@@ -291,6 +290,17 @@ def encode(reply: Reply, resp: int, out: list[bytes]) -> None:
         pass
     else:
         encode_rare(reply, resp, out)
+
+
+def is_integer(reply: Reply) -> bool:
+    """Say whether a reply is an integer. After `isinstance` compiled code would make a new object of it."""
+    return isinstance(reply, int)
+
+
+def encoded_integer(reply: Any) -> bytes:
+    """Return the line of an integer; untyped, so that compiled code passes the object on as it is."""
+    number: int = reply
+    return INTEGERS[number] if 0 <= number < HEADERS else _integer_line(reply)
 
 
 def encode_bulk(data: bytes, out: list[bytes]) -> None:

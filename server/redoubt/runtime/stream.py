@@ -59,10 +59,12 @@ class Stream:
         """Take the connected transport; make the link of an incoming connection."""
         runtime = self.runtime
         self.transport = transport
-        self.descriptor = transport.get_extra_info("socket").fileno()
-        self.is_local = transport.get_extra_info("socket").family == socket.AF_UNIX
+        connected = transport.get_extra_info("socket")
+        self.descriptor = connected.fileno()
+        self.is_local = connected.family == socket.AF_UNIX
         self.transport.set_write_buffer_limits(high=0)
-        set_keepalive(transport.get_extra_info("socket"), runtime.config.tcp_keepalive)
+        if not self.is_local and runtime.config.tcp_keepalive > 0:
+            set_keepalive(self.descriptor, connected.family, runtime.config.tcp_keepalive)
         now_ms = runtime.begin_turn()
         peer = format_address(transport.get_extra_info("peername"))
         local = format_address(transport.get_extra_info("sockname"))
@@ -267,11 +269,14 @@ def format_address(address: Any) -> str:
     return f"{path}:0" if path else ""
 
 
-def set_keepalive(stream_socket: Any, interval_s: int) -> None:
+def set_keepalive(descriptor: int, family: int, interval_s: int) -> None:
     """Have the kernel probe an idle peer, so that a vanished host is noticed."""
-    if interval_s <= 0 or stream_socket.family == socket.AF_UNIX:
-        return
-    stream_socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    stream_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, interval_s)
-    stream_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, max(1, interval_s // 3))
-    stream_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
+    # What uvloop gives for a socket would make such an object for each option.
+    borrowed = socket.socket(family, socket.SOCK_STREAM, 0, descriptor)
+    try:
+        borrowed.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        borrowed.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, interval_s)
+        borrowed.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, max(1, interval_s // 3))
+        borrowed.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
+    finally:
+        borrowed.detach()

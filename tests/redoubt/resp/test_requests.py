@@ -84,6 +84,17 @@ def test_a_repeated_name_is_one_object() -> None:
     assert first[0] is second[0] is third[0] is not other[0]
 
 
+@pytest.mark.skipif(BUILD != "compiled", reason="interpreted, nothing is read ahead")
+def test_the_key_of_the_command_before_is_one_object() -> None:
+    first, second, other = parse(b"".join(encode_command([b"GET", key]) for key in (b"ab", b"ab", b"bb")))
+    assert first[1] is second[1] is not other[1]
+
+
+@given(st.lists(st.lists(st.sampled_from([b"", b"a", b"ab", b"bb", b"abb", b"aab"]), min_size=1, max_size=3)))
+def test_keys_that_repeat_or_nearly_so_are_told_apart(commands: list[list[bytes]]) -> None:
+    assert parse(b"".join(map(encode_command, commands))) == commands
+
+
 @given(
     st.lists(arguments, min_size=1, max_size=40),
     st.lists(st.tuples(st.integers(min_value=0), st.sampled_from(b"*$-019\r\n")), max_size=3),

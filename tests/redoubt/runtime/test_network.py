@@ -332,3 +332,18 @@ def test_a_fault_in_a_tick_does_not_stop_the_ticks(process: Process) -> None:
     process.node.state.persistence = Broken()
     process.turn_until(lambda: len(ticks) >= 3)
     assert process.runtime.faults == len(ticks)
+
+
+@pytest.mark.parametrize(("interval_s", "options"), [(300, [1, 300, 100, 3]), (2, [1, 2, 1, 3]), (0, [0])])
+def test_idle_clients_are_probed_as_tcp_keepalive_says(interval_s: int, options: list[int]) -> None:
+    running = Process(("tcp-keepalive", [str(interval_s)]))
+    asked = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE)]
+    asked += [(socket.IPPROTO_TCP, getattr(socket, f"TCP_KEEP{name}")) for name in ("IDLE", "INTVL", "CNT")]
+    try:
+        with socket.create_connection(("127.0.0.1", running.port)):
+            running.turn_until(lambda: running.runtime.streams)
+            [descriptor] = running.runtime.streams
+            with socket.fromfd(descriptor, socket.AF_INET, socket.SOCK_STREAM) as accepted:
+                assert [accepted.getsockopt(*option) for option in asked[: len(options)]] == options
+    finally:
+        running.end()
