@@ -78,6 +78,7 @@ bench-server: $(VENV)/.installed $(COMPILED)/.installed
 	@$(BIN)/python -u -m bench.hit_rates --write docs/benchmarks.md
 	@$(BIN)/python -u -m bench.persistence --write docs/benchmarks.md
 	@$(BIN)/python -u -m bench.snapshots --write docs/benchmarks.md
+	@$(BIN)/python -u -m bench.many_keys --write docs/benchmarks.md
 
 bench-operator: $(VENV)/.installed $(COMPILED)/.installed
 	@$(BIN)/python -u -m bench.operator_times

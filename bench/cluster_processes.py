@@ -33,7 +33,7 @@ class ProcessCluster:
         self.name = name
         # A master that has given its last slot away stays one: the next round gives it some again.
         arguments = ["--cluster-enabled", "yes", "--cluster-allow-replica-migration", "no"]
-        arguments += ["--cluster-node-timeout", "3000", "--bind", HOST]
+        arguments += ["--cluster-node-timeout", "3000"]
         self._servers = [Server(name, [*command, *arguments], False) for _ in range(SHARDS + 1)]
         addresses = [f"{HOST}:{server.port}" for server in self._servers]
         self._cli("create", *addresses[:SHARDS], "--cluster-yes")

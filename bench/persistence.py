@@ -136,7 +136,7 @@ class Process:
             shutil.copy(file, self.directory / "dump.rdb")
             (self.directory / "dump.rdb").read_bytes()  # into the page cache, for everybody alike
         self.port = free_port()
-        words = ["--port", str(self.port), "--save", "", "--dir", str(self.directory)]
+        words = ["--port", str(self.port), "--bind", "127.0.0.1", "--save", "", "--dir", str(self.directory)]
         began = time.perf_counter()
         with open(self.directory / "log", "wb") as log:
             self.process = subprocess.Popen([*command, *words], stdout=log, stderr=log)

@@ -12,8 +12,9 @@ ratios mean something elsewhere; the absolute figures belong to the machine name
 Beside the rate stands the processor time that the server took for one command: on a busy machine that is the
 steadier figure, and its reciprocal is the rate that the server's one thread can reach. redis-benchmark is the
 client: 50 connections, persistence off; what it sends stands in `bench.workloads`. Without `--batches` every
-command runs without pipelining and at 16 per batch, SET and GET at 100, too. With `--tls` redis-benchmark
-speaks TLS to all of them; who fills the keys does not. Nothing is written unless `--write` says where.
+command runs without pipelining and at 16 per batch, those on strings at 100, too. With `--tls`
+redis-benchmark speaks TLS to all of them; who fills the keys does not. `--only compiled,released` measures
+the released commit as well, built as CONTRIBUTING.md says. Nothing is written unless `--write` says where.
 """
 
 from __future__ import annotations
@@ -29,19 +30,23 @@ import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
+from math import sqrt
 from pathlib import Path
 from typing import Final
 
 from bench.peers import INSTALLED, PEERS, peers
 from bench.ports import free_port
+from bench.report import command as typed_command
 from bench.report import machine, publish, table_of
 from bench.self_signed import self_signed
 from bench.workloads import FORMS, KEYS, Batch, Workload, batches, fill
 
 ROOT: Final = Path(__file__).resolve().parent.parent
+RELEASED: Final = ROOT.parent / "redoubt-8f977e9"
 CLIENTS: Final = 50
-# A first guess of commands per second, by batch size, from which the number of requests follows.
-RATE_GUESS: Final = {1: 60_000, 16: 400_000, 100: 600_000}
+# A first guess of commands per second, by batch size, from which the number of requests follows. A slice must
+# be long beside the connecting of its clients, and beside the millisecond by which redis-benchmark counts.
+RATE_GUESS: Final = {1: 120_000, 16: 600_000, 100: 1_200_000}
 # What the ratio to the fastest peer is meant to reach: for strings, and for everything else.
 GOAL_OF_TEXTS: Final = 1.0
 GOAL: Final = 0.8
@@ -55,7 +60,7 @@ SLICES: Final = 6
 START_S_MAX: Final = 100.0
 TITLES: Final = {
     "keys": "The server beside Redis and Valkey",
-    "one": "The server beside Redis and Valkey: one large container",
+    "one": "The server beside Redis and Valkey: one key",
     "tls": "The server beside Redis and Valkey: TLS",
 }
 
@@ -69,6 +74,7 @@ class Server:
         self.directory = tempfile.mkdtemp(prefix="redoubt-bench-")
         self.reached_by = ["-p", str(self.port)]
         arguments = ["--port", str(self.port), "--save", "", "--appendonly", "no", "--dir", self.directory]
+        arguments += ["--bind", "127.0.0.1"]
         if is_cluster:
             arguments += ["--cluster-enabled", "yes"]
         if has_tls:
@@ -102,8 +108,7 @@ class Server:
 
     def cpu_us(self) -> float:
         """Return the processor time that the server has used, in microseconds."""
-        with open(f"/proc/{self.process.pid}/schedstat", encoding="ascii") as file:
-            return int(file.read().split()[0]) / 1000
+        return processor_us(self.process.pid)
 
     def stop(self) -> None:
         """End the server and remove its directory."""
@@ -111,6 +116,12 @@ class Server:
         self.process.wait()
         self.log.close()
         shutil.rmtree(self.directory)
+
+
+def processor_us(pid: int) -> float:
+    """Return the processor time that the main thread of a process has used, in microseconds."""
+    with open(f"/proc/{pid}/schedstat", encoding="ascii") as file:
+        return int(file.read().split()[0]) / 1000
 
 
 class Figure:
@@ -172,6 +183,7 @@ def commands(only: list[str]) -> dict[str, list[str]]:
         "redis-server": shutil.which("redis-server"),
         "interpreted": str(ROOT / ".venv/bin/redoubt-server"),
         "compiled": str(ROOT / ".venv-compiled/bin/redoubt-server"),
+        "released": str(RELEASED / ".venv-compiled/bin/redoubt-server"),
     }
     for name, path in candidates.items():
         if only and name != "redis-server" and name not in only:
@@ -194,7 +206,7 @@ def plan(options: argparse.Namespace) -> list[tuple[str, int]]:
     rows: list[tuple[str, int]] = []
     for test in tests:
         rows += [(test, 1), (test, 16)]
-        if test in ("set", "get"):
+        if test in TEXTS:
             rows.append((test, 100))
     return rows
 
@@ -210,7 +222,9 @@ def run(options: argparse.Namespace, programs: dict[str, list[str]]) -> Figures:
         for turn in range(options.rounds):
             for test, batch in plan(options):
                 work = FORMS[options.form][test]
-                requests = int(RATE_GUESS[batch] * options.seconds * work.share)
+                # Without pipelining most of the time is the kernel's, whatever the command.
+                share = work.share if batch > 1 else sqrt(work.share)
+                requests = int(RATE_GUESS[batch] * options.seconds * share)
                 if (test, batch) not in fillings:
                     sent = requests + SLICES * batch  # redis-benchmark sends whole batches
                     fillings[test, batch] = batches(work.filling(sent)) if work.filling else []
@@ -276,12 +290,11 @@ def table(options: argparse.Namespace, rivals: list[str], ours: list[str], figur
     """Write the whole section for the documentation: a table for each of our builds."""
     version = subprocess.run(["redis-server", "--version"], capture_output=True, text=True, check=True).stdout
     mode = "cluster mode" if options.cluster else "stand-alone"
-    arguments = f"--form {options.form} --rounds {options.rounds}{' --tls' if options.tls else ''}"
     rows = plan(options)
     sizes = sorted({batch for _, batch in rows})
     columns = ["1 per batch" if size == 1 else str(size) for size in sizes]
     lines = [
-        f"`python -m bench.server {arguments}`, {time.strftime('%Y-%m-%d')}, {mode}: {machine()}.",
+        f"`{typed_command()}`, {options.rounds} rounds, {time.strftime('%Y-%m-%d')}, {mode}: {machine()}.",
         f"Commands per second and their ratio to the fastest of {', '.join(rivals)} in the same run",
         f"(redis-server is {version.split()[2].removeprefix('v=')}); for the smallest batches the 99th",
         "percentile of the latency and the processor time per command, in brackets that peer's.",
@@ -302,11 +315,11 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=1.0, help="about how long one measurement takes")
     parser.add_argument("--tests", default="", help="commands by name, in small letters")
     parser.add_argument("--batches", default="", help="commands per batch (1, 16, 100)")
-    parser.add_argument("--form", choices=list(FORMS), default="keys", help="many small containers, or one")
+    parser.add_argument("--form", choices=list(FORMS), default="keys", help="many random keys, or one")
     kind = parser.add_mutually_exclusive_group()
     kind.add_argument("--cluster", action="store_true", help="all servers in cluster mode, all slots")
     kind.add_argument("--tls", action="store_true", help="clients speak TLS")
-    parser.add_argument("--only", default="compiled", help="interpreted, compiled or both")
+    parser.add_argument("--only", default="compiled", help="of interpreted, compiled, released")
     parser.add_argument("--peers", default=",".join(PEERS), help="with which servers they are compared")
     parser.add_argument(
         "--write", type=Path, help="put the table into this file, in the place of the last one"

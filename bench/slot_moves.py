@@ -229,7 +229,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0] if __doc__ else "")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--keys", type=int, default=200_000)
-    parser.add_argument("--only", default="", help="of redis, reshard, migrate, operator")
+    parser.add_argument("--only", default="", help="of redis, reshard, migrate, released, operator")
     parser.add_argument("--interpreted", action="store_true", help="our servers interpreted, not compiled")
     parser.add_argument("--write", type=Path, help="write the figures into this file")
     options = parser.parse_args()
@@ -255,14 +255,16 @@ def main() -> int:
 
 
 def _contenders(wanted: list[str], build: str, resources: ExitStack) -> list[Contender]:
-    found = commands([build])
-    if build not in found:
-        raise SystemExit(f"the {build} server is not installed: make install, make compiled")
+    builds = [build, "released"] if "released" in wanted else [build]
+    found = commands(builds)
+    if missing := [name for name in builds if name not in found]:
+        raise SystemExit(f"the {missing[0]} server is not installed: CONTRIBUTING.md says how")
     contenders: list[Contender] = []
     for kind, program, how, name in (
         ("redis", "redis-server", "reshard", "redis-cli reshard on redis-server"),
         ("reshard", build, "reshard", "redis-cli reshard on Redoubt"),
         ("migrate", build, "migrate", "CLUSTER MIGRATESLOTS"),
+        ("released", "released", "migrate", "CLUSTER MIGRATESLOTS, released"),
     ):
         if kind in wanted:
             cluster = ProcessCluster(name, found[program])

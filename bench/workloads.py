@@ -1,8 +1,9 @@
 """What the benchmarks send: each command with its random parts, and what must be there before it runs.
 
 A command has two forms. `keys` spreads it over 100,000 random keys, each a small container; `one` is what
-redis-benchmark's own tests do: one large container, random members. Whatever pops finds its keys filled anew
-before every measurement, with so many elements that no reply is nil: none of the keys may be gone afterwards.
+redis-benchmark's own tests do: one hot string, or one large container with random members. Whatever pops
+finds its keys filled anew before every measurement, with so many elements that no reply is nil: none of the
+keys may be gone afterwards.
 
 Called by `bench.server` and `bench.hot_path`. `__rand_int__` is redis-benchmark's: twelve digits below the
 number of keys, drawn for each occurrence.
@@ -109,6 +110,11 @@ def strings(count: int) -> Iterator[Words]:
         yield [b"SET", b"key:%012d" % number, VALUE.encode()]
 
 
+def one_string(count: int) -> Iterator[Words]:
+    """Fill one key with a string."""
+    yield [b"SET", b"mystring", VALUE.encode()]
+
+
 def long_list(count: int) -> Iterator[Words]:
     """Fill the list of LRANGE as redis-benchmark does."""
     return chunks([b"RPUSH", b"mylist"], repeat(VALUE.encode()), 1000, 1)
@@ -137,6 +143,9 @@ KEYS_FORM: Final[dict[str, Workload]] = {
     "lrange_600": Workload("LRANGE mylist 0 599", long_list, share=0.06),
 }
 ONE_FORM: Final[dict[str, Workload]] = {
+    "set": Workload(f"SET mystring {VALUE}"),
+    "get": Workload("GET mystring", one_string),
+    "incr": Workload("INCR mycounter"),
     "lpush": Workload(f"LPUSH mylist {VALUE}"),
     "rpush": Workload(f"RPUSH mylist {VALUE}"),
     "lpop": Workload("LPOP mylist", one_list, 1),

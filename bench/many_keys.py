@@ -1,0 +1,101 @@
+"""What a key costs among one million and among ten: to store, read, save, load, and copy to a replica.
+
+    python -m bench.many_keys [--keys 1000000,10000000] [--rounds 1] [--only compiled]
+                              [--write docs/benchmarks.md]
+
+Short strings come by pipelines of a hundred, and as many random ones are read in the same way: of these two
+the server's processor time counts. Then one SAVE, the start of a server on that file, and a full sync from
+REPLICAOF until the link is up, all by the clock. Within a round the servers take turns.
+"""
+
+from __future__ import annotations
+
+import argparse
+import subprocess
+import time
+from contextlib import ExitStack
+from pathlib import Path
+from statistics import median
+from typing import Final
+
+from bench.deletions import strings
+from bench.persistence import POLL_SECONDS, START_SECONDS_MAX, Process
+from bench.report import Report
+from bench.server import commands, processor_us
+from bench.workloads import CHUNK, RANDOM, Batch, batches, fill
+
+TITLE: Final = "Many keys"
+READS: Final = 1_000_000
+STEPS: Final = ("stored", "read", "saved", "loaded at the start", "copied by a full sync")
+
+
+def storing_us(server: Process, filling: list[Batch]) -> float:
+    """Fill a server; return its processor time for that."""
+    before_us = processor_us(server.process.pid)
+    fill(server.port, filling)
+    return processor_us(server.process.pid) - before_us
+
+
+def reading_us(server: Process, keys: int) -> float:
+    """Read random ones of so many keys; return the server's processor time for each."""
+    before_us = processor_us(server.process.pid)
+    words = ["-p", str(server.port), "-r", str(keys), "-n", str(READS), "-P", str(CHUNK)]
+    subprocess.run(["redis-benchmark", *words, "GET", f"key:{RANDOM}"], capture_output=True, check=True)
+    return (processor_us(server.process.pid) - before_us) / READS
+
+
+def syncing_s(master: Process, replica: Process) -> float:
+    """Let an empty server follow another one; return the time until it has all keys."""
+    master.client.config_set("repl-diskless-sync-delay", 0)
+    began_s = time.perf_counter()
+    replica.client.replicaof("127.0.0.1", master.port)
+    while replica.client.info("replication")["master_link_status"] != "up":
+        if time.perf_counter() - began_s > START_SECONDS_MAX:
+            raise SystemExit(f"no full sync within {START_SECONDS_MAX} s")
+        time.sleep(10 * POLL_SECONDS)
+    seconds = time.perf_counter() - began_s
+    assert replica.client.dbsize() == master.client.dbsize()
+    return seconds
+
+
+def measure(command: list[str], filling: list[Batch], keys: int) -> list[float]:
+    """Take one server through all STEPS; return the microseconds of each for one key."""
+    with ExitStack() as stack:
+
+        def start(file: Path | None = None) -> Process:
+            server = Process(command, file)
+            stack.callback(server.stop)
+            return server
+
+        master = start()
+        computed_us = [storing_us(master, filling) / keys, reading_us(master, keys)]
+        waited_s = [master.save_s(), start(master.directory / "dump.rdb").load_s()]
+        waited_s.append(syncing_s(master, start()))
+    return [*computed_us, *(seconds * 1e6 / keys for seconds in waited_s)]
+
+
+def main() -> None:
+    """Run the comparison."""
+    parser = argparse.ArgumentParser(description="Measure what a key costs among few and among many.")
+    parser.add_argument("--keys", default="1000000,10000000", help="sizes of the database")
+    parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--only", default="compiled", help="compiled, released; redis-server always runs")
+    parser.add_argument("--write", type=Path, help="put the figures into this file, in the place of the last")
+    options = parser.parse_args()
+    report = Report(TITLE, options.write)
+    servers = commands(options.only.split(","))
+    for keys in map(int, options.keys.split(",")):
+        filling = batches(strings(keys))
+        rounds = [
+            {name: measure(command, filling, keys) for name, command in servers.items()}
+            for _ in range(options.rounds)
+        ]
+        for place, step in enumerate(STEPS):
+            for name in servers:
+                cost_us = median(one[name][place] for one in rounds)
+                report.figure(f"one of {keys:,} keys {step}", f"{cost_us:.2f} us", column=name)
+    report.close()
+
+
+if __name__ == "__main__":
+    main()
