@@ -13,6 +13,9 @@ touches three lines of the processor's cache, where a dict of objects touches fi
 within the tags and the starts, so its entry stays where it is. New entries come last, and so does one that
 has grown; it leaves a gap, as what is removed does. Once the room is full, all move into one without gaps.
 
+What removed keys leave counts as free, like the holes of an allocator: it takes the next keys. Counted as
+overhead it would have each eviction ask for another one. It goes back when it is a quarter of what is left.
+
 A small structure lies there as its pack, behind a byte that says what it is (`redoubt.data.inline`). A long
 key, and a value that is none of all these, is an object of its own, to which the entry has a reference. None
 of these objects can refer back to a bucket, so the collector of cycles need not know the entries.
@@ -72,6 +75,8 @@ cdef enum:
     START_BYTES = 3
     PLACE_BYTES = 1 + START_BYTES
     START_MAX = 0xFFFFFF
+    # Less is not worth a move.
+    REMOVED_BYTES_MIN = 128
 
 IS_PACKED = True
 SHORT_MAX = NEAR_MAX
@@ -204,6 +209,8 @@ cdef class Entries:
     # Where the last entry ends, and how many bytes before that are gaps.
     cdef uint32_t used
     cdef uint32_t gone
+    # Bytes of entries and places that were removed since the last move, and not taken by new ones.
+    cdef uint32_t removed
     cdef uint32_t references
     # How many entries have an expiry time, and how many an access counter.
     cdef uint32_t numbered[2]
@@ -285,7 +292,12 @@ cdef class Entries:
         self.room = room
         self.places = places
         self.size = size
+        self.removed = 0
         return 0
+
+    cdef int make_room(self, uint32_t length) except -1:
+        # Move into a room for one more entry and a little more: a growing bucket moves once in some inserts.
+        return self.fit(self.count + 1 + (self.count >> 4), self.content() + length + (self.content() >> 5))
 
     cdef int stretch(self, uint32_t place, uint32_t at, int change) except -1:
         # Make the entry at a place longer, or shorter, at so many bytes from its beginning.
@@ -301,6 +313,10 @@ cdef class Entries:
             else:
                 self.gone -= change
             return 0
+        if is_last and place == self.count - 1 and self.used + change > self.size:
+            # A new key gets its numbers, as a rule; it stays the last one.
+            self.make_room(change)
+            entry = self.entry_at(place)
         if is_last and self.used + change <= self.size:
             memmove(entry + at + change, entry + at, behind)
             self.used += change
@@ -326,8 +342,8 @@ cdef class Entries:
         cdef uint8_t *entry
         cdef PyObject *reference = <PyObject *>key
         if self.count == self.places or self.used + length > self.size:
-            # A little more: a bucket that grows moves once in some inserts.
-            self.fit(self.count + 1 + (self.count >> 4), self.content() + length + (self.content() >> 5))
+            self.make_room(length)
+        self.removed -= min(self.removed, PLACE_BYTES + length)
         entry = self.entries() + self.used
         entry[0] = value.kind | (FAR_KEY if is_far else 0)
         entry[1] = near_bytes
@@ -392,7 +408,8 @@ cdef class Entries:
         memmove(self.room + place, self.room + place + 1, behind)
         memmove(self.start_of(place), self.start_of(place + 1), behind * START_BYTES)
         self.count -= 1
-        if self.size > 2 * self.content() + 512:
+        self.removed += PLACE_BYTES + length
+        if self.removed > (self.content() >> 2) + REMOVED_BYTES_MIN or self.size > 2 * self.content() + 512:
             self.fit(self.count, self.content())
         # Last, since the end of an object may run code of its own.
         if key != NULL:
@@ -429,7 +446,8 @@ cdef class Entries:
 
     cdef void forget(self) noexcept nogil:
         # Be empty, after the entries have gone elsewhere.
-        self.count = self.used = self.gone = self.references = self.numbered[0] = self.numbered[1] = 0
+        self.count = self.used = self.gone = self.removed = self.references = 0
+        self.numbered[0] = self.numbered[1] = 0
 
     def __len__(self):
         return self.count
@@ -556,7 +574,8 @@ cdef class Entries:
         other.forget()
 
     def overhead_bytes(self):
-        return self.__sizeof__() - self.content() - PLACE_BYTES * self.count
+        cdef size_t spare = self.size - self.content() + PLACE_BYTES * (self.places - self.count)
+        return object.__sizeof__(self) + spare - min(spare, self.removed)
 
     def __sizeof__(self):
         return object.__sizeof__(self) + PLACE_BYTES * self.places + self.size
@@ -692,6 +711,7 @@ cdef class Numbers:
             entry = self.values.entry_at(place)
             entry[0] |= EXPIRES << self.which
             self.values.numbered[self.which] += 1
+            self.values.removed -= min(self.values.removed, <uint32_t>(8 >> self.which))
         memmove(self.at(entry), &number, 8 >> self.which)
 
     def pop(self, bytes key not None, int64_t default):
@@ -707,6 +727,7 @@ cdef class Numbers:
         self.values.stretch(place, at, -(8 >> self.which))
         self.values.entry_at(place)[0] &= ~(EXPIRES << self.which)
         self.values.numbered[self.which] -= 1
+        self.values.removed += 8 >> self.which
         return number
 
     def __delitem__(self, bytes key not None):

@@ -150,6 +150,18 @@ def test_a_room_takes_16_mib_of_entries_and_keeps_them_when_it_refuses_more() ->
     assert list(values.items()) == [(b"%0255d" % number, b"%255d" % number) for number in range(len(values))]
 
 
+@pytest.mark.skipif(not built.IS_PACKED, reason="a dict has no room")
+def test_what_removed_keys_leave_is_no_overhead_and_goes_back_when_it_is_a_quarter() -> None:
+    values: Any = built.Entries()
+    for number in range(64):
+        values[b"key:%02d" % number] = b"v" * 100
+    overhead = values.overhead_bytes()
+    for number in range(63):
+        del values[b"key:%02d" % number]
+        assert values.overhead_bytes() <= overhead + 512
+        assert values.__sizeof__() <= values.overhead_bytes() + 113 * len(values) * 1.25 + 128
+
+
 def test_objects_live_as_long_as_their_entries() -> None:
     class Value:
         gone = 0

@@ -44,6 +44,20 @@ def fill(keyspace: Keyspace, count: int) -> None:
             keyspace.set_expire(key, NOW_MS + 1000 + number)
 
 
+@pytest.mark.parametrize("percent", [97, 90, 75])
+@pytest.mark.parametrize("policy", POLICIES)
+def test_a_lower_limit_costs_its_share_of_the_keys_and_no_more(policy: str, percent: int) -> None:
+    keyspace = filled(8000)
+    keyspace.measure()
+    evictor = evictor_of(policy, [keyspace])
+    evictor.limit_bytes = used_memory([keyspace]) * percent // 100
+    for _ in range(50):  # ticks: what the victims leave in their buckets must not ask for further ones
+        assert evictor.make_room(NOW_MS)
+        keyspace.measure()
+    # The tables stay as large as they were.
+    assert 0 < 8000 - len(keyspace) <= 1.5 * 8000 * (100 - percent) / 100
+
+
 @pytest.mark.parametrize("is_cluster", [False, True])
 @pytest.mark.parametrize("policy", POLICIES)
 def test_the_dataset_is_brought_below_the_limit(policy: str, is_cluster: bool) -> None:
