@@ -23,6 +23,7 @@ from redoubt.command_table.renaming import recorded
 from redoubt.interfaces import NO_SUCH_FILE, Exit, FileJob, ReadFile
 from redoubt.persist.aof_manifest import Manifest, ManifestEntry, read_manifest
 from redoubt.persist.aof_place import MARK, read_place
+from redoubt.persist.history_databases import NONE_LACKS, Databases
 from redoubt.persist.history_words import SPECIAL, announced_epoch
 from redoubt.persist.load import DatasetLoader
 from redoubt.persist.rdb_format import CorruptFile
@@ -316,6 +317,7 @@ class CommandFile:
         self.session.now_ms = 0  # nothing expires while the log is replayed
         self.session.is_unpropagated = True
         self._transaction: list[list[bytes]] | None = None
+        self._databases = Databases(len(state.keyspaces), 0)
 
     def is_whole(self) -> bool:
         """Say whether everything that was read made whole commands and transactions."""
@@ -363,12 +365,17 @@ class CommandFile:
         if self._transaction is not None:
             self._transaction.append(argv)
             return
+        lacking = self._databases.lacking(argv)
+        is_select = argv[0].upper() == b"SELECT"
+        if lacking != NONE_LACKS and not is_select:  # a file may begin in a database and never write to it
+            expected = f"a database below {self._databases.count} (directive databases)"
+            raise CorruptFile(self.path, self.start + self.parser.consumed_bytes(), expected, str(lacking))
         reply = self.load.state.dispatcher.execute(self.session, recorded(argv))
         if isinstance(reply, ErrorReply) and reply.text.startswith(b"ERR unknown command"):
             at = self.start + self.parser.consumed_bytes()
             raise CorruptFile(self.path, at, "a known command", repr(argv[0][:64]))
-        if argv[0].upper() == b"SELECT":
-            self.load.select(self.session.database)
+        if is_select:
+            self.load.select(self._databases.selected)
 
     def _run_special(self, argv: list[bytes]) -> bool:
         """Take what is no change of data; say whether that is done."""

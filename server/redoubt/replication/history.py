@@ -186,7 +186,8 @@ class Replication(ReplicationHook):
             self.state.cluster.full_copy_begins(self.state.now_ms)
         self.before_flush(self.state.now_ms)
         self._begin_history()
-        self.database = -1  # a copy has no selected database
+        if not self.is_replica:  # a replica hands on its master's bytes, and can put no SELECT between them
+            self.database = -1  # a copy has no selected database
 
     def _begin_history(self) -> None:
         if self.backlog is None:

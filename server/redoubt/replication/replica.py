@@ -28,6 +28,7 @@ from redoubt.clients.session import Session
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.command_table.renaming import recorded
 from redoubt.interfaces import LANE_REPLICA, Dial, Link, LinkOwner
+from redoubt.persist.history_databases import NONE_LACKS, Databases
 from redoubt.persist.history_words import SPECIAL, announced_epoch
 from redoubt.persist.rdb_format import CorruptFile
 from redoubt.replication.diverged import DivergedCopy
@@ -91,6 +92,7 @@ class MasterLink(LinkOwner):
         self._unapplied = b""
         self._applied_bytes = 0
         self._transaction: list[list[bytes]] | None = None
+        self._databases = Databases(len(self.state.keyspaces), max(self.replication.database, 0))
 
     def name(self) -> str:
         """Return how logs name the master."""
@@ -372,8 +374,9 @@ class MasterLink(LinkOwner):
         self.stage = FLOWING
         self._pause_ms = 0
         self._begin_stream()
-        session.database = max(replication.database, 0)
-        session.db = self.state.keyspaces[session.database]
+        session.database = self._databases.selected
+        if session.database < len(self.state.keyspaces):  # else nothing runs before the next SELECT
+            session.db = self.state.keyspaces[session.database]
         replication.synced(self.heard_ms)
         self.acknowledge()
         if self.state.cluster is not None:
@@ -388,9 +391,13 @@ class MasterLink(LinkOwner):
         parser = session.parser
         parser.feed(data)
         whole_bytes = self._applied_bytes
+        lacking = NONE_LACKS
         try:
             argv = parser.next()
             while argv is not None:
+                lacking = NONE_LACKS if argv[0] in SPECIAL else self._databases.lacking(argv)
+                if lacking != NONE_LACKS:
+                    break
                 self._run(session, argv)
                 if self._transaction is None:
                     whole_bytes = parser.consumed_bytes()
@@ -412,7 +419,10 @@ class MasterLink(LinkOwner):
             self._unapplied = self._unapplied[size:]
         if size and self.state.cluster is not None:
             self.state.cluster.history_applied(self.state.now_ms)
-        if self._owes_acknowledgement:
+        if lacking != NONE_LACKS:
+            count = self._databases.count
+            self.ask_anew(f"the master writes to database {lacking}, and there are only {count} here")
+        elif self._owes_acknowledgement:
             self._owes_acknowledgement = False
             self.acknowledge()
 

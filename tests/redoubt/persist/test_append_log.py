@@ -102,6 +102,24 @@ def test_garbage_ends_the_start(garbage, caplog):
     assert f"{path} at byte" in caplog.text
 
 
+@pytest.mark.parametrize("lines", [["SELECT 3", "SET key other", "FLUSHDB"], ["MOVE key 3"]])
+def test_a_write_to_a_database_that_is_not_there_ends_the_start(lines, caplog):
+    made = server()
+    client = made.connect()
+    for line in ["SET key 1", *lines]:
+        client.ask(*line.split())
+    assert restarted(made, "--databases", "2").exit_code == 1
+    assert "a database below 2 (directive databases)" in caplog.text
+
+
+def test_a_log_may_name_a_database_that_is_not_there_if_it_writes_nothing_to_it():
+    made = server()
+    made.connect().ask("SET", "key", "1")
+    later = [[b"SELECT", b"3"], [b"PING"], [b"SELECT", b"0"], [b"INCR", b"key"]]
+    made.files[f"{DIRECTORY}/appendonly.aof.1.incr.aof"] += b"".join(map(encode_command, later))
+    assert restarted(made, "--databases", "2").connect().ask("GET", "key") == b"2"
+
+
 def test_a_file_that_the_manifest_names_must_be_there(caplog):
     made = server()
     del made.files[f"{DIRECTORY}/appendonly.aof.1.base.rdb"]
