@@ -148,7 +148,8 @@ class Reconciler:
         spec = read_spec(manifest.get("spec") or {})
         begun_s = time.perf_counter()
         if projection.has_new_spec(manifest):
-            await self._monitor.catch_up(key)
+            # A key that was written to another database just before the edit keeps the topology as it is.
+            await self._monitor.catch_up(key, must_be_new=projection.has_new_topology(manifest))
         look = await self._observer.look(manifest, spec, self._lease_transitions())
         now_s = time.time()
         cluster.outages.looked(look.seen, now_s)

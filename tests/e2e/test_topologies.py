@@ -196,6 +196,7 @@ def test_the_topology_changes_there_and_back_under_a_writer(platform: Platform) 
             client.set("kept", "back")
             deployment.apply(topology="Cluster", shards=1, **wanted)
             deployment.wait_until(lambda: in_the_way(deployment) == ["DatabasesInUse"], 30, "a key is there")
+            assert deployment.status("topology") == "Replicated"
             deployment.wait_until(lambda: speak(deployment) == {"standalone"}, 60, "nothing has changed")
             client.move("kept", 0)
         deployment.wait_until(lambda: speak(deployment) == {"cluster"}, 90, "all are a cluster")

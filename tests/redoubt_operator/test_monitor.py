@@ -11,6 +11,7 @@ from prometheus_client.openmetrics.exposition import generate_latest as open_met
 from redoubt_operator.metrics import Metrics
 from redoubt_operator.observation import Sample, Unknown
 from redoubt_operator.observe import scrapes as monitor_module
+from redoubt_operator.observe.projection import has_new_topology
 from redoubt_operator.observe.scrapes import (
     COMMANDS,
     EVICTED,
@@ -133,6 +134,7 @@ def news(sample: Sample | Unknown, values: dict[str, float] | None = None) -> Ne
         (Sample(5.0, 52, 100, commands_per_s=1e6), SERVING, False),
         (Sample(5.0, 52, 100, is_save_failed=True), SERVING, True),
         (Sample(5.0, 52, 100, is_log_failed=True), SERVING, True),
+        (Sample(5.0, 52, 100, further_keys=1), SERVING, True),
         (QUIET, SERVING | {"redoubt_cluster_slots": 0.0}, True),
         (QUIET, SERVING | {"redoubt_replica_synced": 0.0}, True),
         (Unknown("no answer in time", 5.0), SERVING, True),
@@ -292,6 +294,34 @@ def test_in_a_fleet_a_cluster_rests_until_its_figures_are_needed(monkeypatch: py
         await quiet.stop()
 
     run(scenario())
+
+
+def test_a_cluster_that_does_not_rest_is_scraped_out_of_turn_only_where_figures_must_be_new() -> None:
+    async def scenario() -> None:
+        pod = Pod({USED: 1, LIMIT: 100})
+        await pod.start()
+        monitor = Monitor(Metrics(), lambda _: None, PORT)
+        running = asyncio.create_task(monitor.run())
+        monitor.watch(KEY, [Target("p", "cache-0-0", pod.ip, 0, True)], interval_s=300)
+        await until(lambda: "p" in monitor.samples(KEY))
+        await monitor.catch_up(KEY)
+        assert len(pod.queries) == 1
+        await monitor.catch_up(KEY, must_be_new=True)
+        assert len(pod.queries) == 2
+        running.cancel()
+        await pod.stop()
+
+    run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("wanted", "held", "is_new"),
+    [("Cluster", "Replicated", True), (None, "Replicated", True), ("Replicated", "Replicated", False),
+     ("Cluster", None, False)],
+)  # fmt: skip
+def test_figures_must_be_new_for_another_topology(wanted: str | None, held: str | None, is_new: bool) -> None:
+    manifest = {part: {"topology": name} for part, name in (("spec", wanted), ("status", held)) if name}
+    assert has_new_topology(manifest) is is_new
 
 
 def test_rates_of_rare_scrapes_are_those_between_the_last_two() -> None:

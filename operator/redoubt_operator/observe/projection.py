@@ -56,6 +56,7 @@ from redoubt_operator.observation import (
 )
 from redoubt_operator.resource import quantity
 from redoubt_operator.resource.placement import DEFAULT_ZONE_LABEL
+from redoubt_operator.resource.topology import Topology
 from redoubt_operator.timestamps import seconds
 
 # Cluster Autoscaler and Karpenter put these on a node before they evict its pods.
@@ -89,6 +90,14 @@ def has_new_spec(manifest: Manifest) -> bool:
     """Whether the spec of a cluster has changed since its status was written."""
     observed = (manifest.get("status") or {}).get("observedGeneration")
     return bool(observed != manifest["metadata"].get("generation"))
+
+
+def has_new_topology(manifest: Manifest) -> bool:
+    """Whether the spec of a cluster names another topology than the one that holds."""
+    wanted, held = (
+        (manifest.get(part) or {}).get("topology", Topology.CLUSTER) for part in ("spec", "status")
+    )
+    return bool(wanted != held)
 
 
 def is_at_rest(manifest: Manifest) -> bool:

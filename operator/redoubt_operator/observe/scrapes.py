@@ -187,6 +187,7 @@ class News:
     is_persistence_failing: bool = False
     serves_slots: bool = False
     is_synced: bool = False
+    has_further_keys: bool = False
 
 
 def news_of(sample: Seen[Sample], history: History | None) -> News:
@@ -200,6 +201,7 @@ def news_of(sample: Seen[Sample], history: History | None) -> News:
         is_persistence_failing=sample.is_save_failed or sample.is_log_failed,
         serves_slots=history.newest(SLOTS) not in (None, 0.0),
         is_synced=history.newest(SYNCED) not in (None, 0.0),
+        has_further_keys=sample.further_keys > 0,
     )
 
 
@@ -280,10 +282,13 @@ class Monitor:
         if watched := self._watched.pop(key, None):
             self._pods -= len(watched.targets)
 
-    async def catch_up(self, key: Key) -> None:
-        """Scrape a resting cluster now: something is about to be decided by its figures."""
+    async def catch_up(self, key: Key, *, must_be_new: bool = False) -> None:
+        """Scrape a resting cluster now: something is about to be decided by its figures.
+
+        `must_be_new`: also one that does not rest, since figures of some seconds ago will not do.
+        """
         watched = self._watched.get(key)
-        if watched is not None and watched.rest_s:
+        if watched is not None and (watched.rest_s or must_be_new):
             watched.may_rest = False
             await self._scrape_cluster(key, watched)
             self._woken.set()
