@@ -18,6 +18,7 @@ import time
 from pathlib import Path
 from typing import Final
 
+from bench.deletions import large
 from bench.hot_path import START_MS, start, take
 from bench.report import ONE_SERVER, Report
 from redoubt.build import BUILD
@@ -32,6 +33,7 @@ from redoubt.runtime.loop import GC_THRESHOLDS, clock_us
 PAUSE_MS_MAX: Final = 2.0
 # The time to live of the keys that are all due at once.
 LIFETIME_MS: Final = 50_000
+LARGE_MEMBERS: Final = 500_000
 
 
 class Pauses:
@@ -133,6 +135,10 @@ def main() -> None:
     expiry(node).tell("processor time of a tick with half of the keys due at once", report)
     scrape(node).tell("processor time of a slice of the metrics page", report)
     collections.tell("processor time of a garbage collection meanwhile", report)
+    for words in large(b"ZADD", LARGE_MEMBERS):
+        take(node, link, encode_command(words), START_MS)
+    what = f"processor time of a slice of a snapshot, with a sorted set of {LARGE_MEMBERS:,}"
+    snapshot(node).tell(what, report)
     report.close()
 
 

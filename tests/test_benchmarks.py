@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bench import compression, hit_rates, server, slot_moves
+from bench import compression, hit_rates, many_keys, server, slot_moves
 from bench.report import (
     CLUSTERS,
     FILES,
@@ -22,7 +22,7 @@ from bench.report import (
 )
 
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "benchmarks.md"
-TABLES = [CLUSTERS, MOVES, slot_moves.TITLE, ONE_SERVER, FILES, MEMORY]
+TABLES = [CLUSTERS, MOVES, slot_moves.TITLE, ONE_SERVER, FILES, many_keys.TITLE, MEMORY]
 
 
 @pytest.fixture
@@ -35,7 +35,7 @@ def section(page: Path, title: str) -> str:
 
 
 def test_every_topic_has_its_section() -> None:
-    titles = [*TABLES, server.TITLES["keys"], compression.TITLE, hit_rates.TITLE]
+    titles = [*TABLES, *server.TITLES.values(), compression.TITLE, hit_rates.TITLE]
     assert [title for title in titles if f"## {title}\n" not in PAGE.read_text()] == []
 
 
