@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
+import select
 import socket
 
 import uvloop
@@ -72,7 +73,7 @@ def test_a_crowd_is_taken_over_a_few_at_a_time() -> None:
         clients = [socket.create_connection(listener.getsockname(), timeout=30) for _ in range(35)]
         acceptor = Acceptor(loop, listener, crowd.make, loop.create_task, None, config)
         loop.call_soon(crowd.turn)
-        while sum(crowd.counts) < 35:
+        while len(select.select(clients, [], [], 0)[0]) < 35:  # a greeting leaves a turn after `make`
             loop.run_until_complete(asyncio.sleep(0.01))
         assert [count for count in crowd.counts if count] == [10, 10, 10, 5]
         assert [client.recv(5) for client in clients] == [b"hello"] * 35
