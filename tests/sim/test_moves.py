@@ -13,9 +13,11 @@ from typing import Final
 import pytest
 
 from redoubt.cluster.slots import mask_of_ranges
+from redoubt.data.set import MemberSet
 from redoubt.resp.replies import ErrorReply
 from tests.sim.moving import RANGE, TERMINAL, Moving
 from tests.sim.seeds import sampled
+from tests.sim.workload import keys_in
 
 SEEDS: Final = range(int(os.environ.get("SIM_SEEDS", "1")))
 GAP_MS_MAX: Final = 60
@@ -205,3 +207,22 @@ def test_a_new_shard_gets_slots_and_gives_all_of_them_back(seed: int, replicas: 
     assert stage.cluster(stage.members[new][0]).topology.myself.slots == 0
     assert [hand.errors for hand in stage.hands] == [[], [], []]
     end(stage)
+
+
+@pytest.mark.parametrize("is_broken", [False, True], ids=["sound", "broken at the replica"])
+def test_the_replica_of_a_target_gets_a_value_that_comes_in_parts(is_broken: bool) -> None:
+    stage = Moving(1, 2, 1)
+    (key,) = keys_in(*RANGE, 1)
+    stage.must(stage.head_of(0), "SADD", key, *[f"member {number}" for number in range(5000)])
+    replica = stage.cluster(stage.replicas_of(1)[0])
+    full_syncs = stage.cluster(stage.head_of(1)).state.statistics.sync_full
+    stage.move()
+    if is_broken:
+        stage.world.run_until(lambda: bool(replica.migrations.imports), 1000, "the replica follows")
+        (arriving,) = replica.migrations.imports.values()
+        arriving.drop("Broken batch of keys", replica.state.now_ms)
+    stage.wait_moved()
+    stage.world.run(3000)
+    members = replica.state.keyspaces[0].get(key.encode())
+    assert isinstance(members, MemberSet) and members.count() == 5000
+    assert stage.cluster(stage.head_of(1)).state.statistics.sync_full == full_syncs + is_broken

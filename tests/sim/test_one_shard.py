@@ -34,6 +34,7 @@ def lost(shards: Shards, writers: list[PlainWriter]) -> list[str]:
     for writer in writers:
         writer.is_stopped = True
     shards.wait_healthy()
+    shards.world.run(20)  # the last write may be on its way to a replica
     missing = []
     for address in shards.members[0]:
         for writer in writers:

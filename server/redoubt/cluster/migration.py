@@ -263,7 +263,7 @@ class Migrations:
     def heard_commit(self, grant: SlotGrant, now_ms: int) -> bool:
         """As a replica: our master is granted the slots. False: we do not have their keys."""
         arriving = self.imports.get(grant.name)
-        if arriving is None:
+        if arriving is None or arriving.job.is_finished:
             return grant.name in self.topology.takings
         arriving.install(grant.epoch)
         arriving.succeed(now_ms)

@@ -18,6 +18,7 @@ from redoubt.cluster.commands import cluster_of, keyspace_by_slot
 from redoubt.cluster.migration import IMPORTS_MAX
 from redoubt.cluster.migration_import import OUT_OF_MEMORY, BrokenImport, Import
 from redoubt.cluster.migration_job import CATCHING_UP, mask_of_words
+from redoubt.cluster.migration_stream import PARTS
 from redoubt.cluster.slot_grants import SlotGrant
 from redoubt.cluster.slots import SlotRange, mask_of_ranges
 from redoubt.cluster.topology import ClusterNode
@@ -251,8 +252,15 @@ def _heard_from_source(
             return
         _hand_on(ctx, argv)
         arriving.acknowledge()
+    elif word == b"CAPA" and PARTS in argv[3:]:
+        arriving.take_parts()
     elif word == b"SNAPSHOT-EOF":
-        arriving.job.enter(CATCHING_UP, now_ms)
+        try:
+            arriving.require_whole()
+        except BrokenImport as broken:
+            arriving.fail(str(broken), now_ms)
+        else:
+            arriving.job.enter(CATCHING_UP, now_ms)
     elif word == b"PAUSED" and len(argv) == 4:
         arriving.prepare(integer(argv[3]), now_ms)
     elif word == b"RESUMED":
@@ -285,12 +293,12 @@ def _heard_from_master(cluster: Cluster, word: bytes, argv: list[bytes], now_ms:
     name = argv[3].decode("latin-1")
     if word in (b"KEYS", b"STREAM"):
         arriving = migrations.imports.get(name)
-        if arriving is not None:
+        if arriving is not None and not arriving.job.is_finished:
             try:
                 _apply(arriving, word, argv[4])
             except BrokenImport as broken:
                 arriving.drop(str(broken), now_ms)
-    elif word == b"ABANDON":
+    elif word == b"ABANDON" and PARTS not in argv[5:]:
         migrations.heard_end(name, argv[4].decode("latin-1"), now_ms)
     elif word == b"SETTLED":
         migrations.heard_settled(name, argv[4] == b"success", now_ms)

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.cluster import migration_job as job_state
 from redoubt.cluster.migration_job import MigrationJob, range_words
-from redoubt.cluster.migration_stream import SlotStream
+from redoubt.cluster.migration_stream import PARTS, SlotStream
 from redoubt.cluster.ports import replication_port
 from redoubt.cluster.routing import HELD, HELD_WRITES
 from redoubt.cluster.slot_grants import SlotGrant
@@ -117,6 +117,7 @@ class Export(LinkOwner):
             self._awaits_auth = True
         words = [b"ESTABLISH", b"SOURCE", self.job.source_id.encode(), b"NAME", self.job.name.encode()]
         self._say(*words, b"SLOTSRANGE", *range_words(self.job.mask))
+        self._say(b"CAPA", PARTS)  # a target that does not know the word is silent
         self.job.enter(job_state.ESTABLISHING, now_ms)
 
     def failed(self, link: Link, is_refused: bool, now_ms: int) -> None:
@@ -184,6 +185,8 @@ class Export(LinkOwner):
         if word == b"ACK" and rest:
             self.acked_bytes = int(rest[0])
             self._measure()
+        elif word == b"CAPA" and PARTS in rest and self.stream is not None:
+            self.stream.send_parts()
         elif word == b"READY" and rest:
             if self.job.state == job_state.PAUSED and int(rest[0]) == self.pauses and self._intent_offset < 0:
                 self._intend(now_ms)

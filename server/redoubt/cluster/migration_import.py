@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.clients.session import Session
 from redoubt.cluster import migration_job as job_state
 from redoubt.cluster.migration_job import MigrationJob, range_words
-from redoubt.cluster.migration_stream import read_commands, read_entries
+from redoubt.cluster.migration_stream import PARTS, EntryReader, read_commands
 from redoubt.cluster.slot_grants import SlotGrant
 from redoubt.cluster.slots import slots_of
 from redoubt.command_table.declare import TABLE, Row, find
@@ -79,6 +79,10 @@ class Import:
         self._applier = Session(self.state, 0, RequestParser(), "slot import", "", is_master_link=True)
         self._applier.db = self.hidden
         self._applier.now_ms = 0
+        self._entries = EntryReader(self.state.limits)
+        # Whether batches may end within a value, and whether our replicas have heard that one did.
+        self._takes_parts = session is None
+        self._has_told_of_parts = False
         self.received_bytes = 0
         self.keys = 0
         # The attempt to switch that waits for READY, and what our replicas must have before; 0: none.
@@ -105,9 +109,15 @@ class Import:
         """Store a batch of the snapshot. Raises BrokenImport."""
         hidden = self.hidden
         try:
-            items = read_entries(batch, self.state.limits)
-        except (CorruptFile, Underrun) as error:
+            items = self._entries.read(batch)
+        except CorruptFile as error:
             raise BrokenImport(f"Broken batch of keys: {error}") from error
+        if not self._takes_parts:
+            self.require_whole()
+        elif self._entries.is_within_entry and not self._has_told_of_parts:
+            # A replica that knows no parts overlooks the last word, and asks for a full copy in the end.
+            self._has_told_of_parts = True
+            self._tell_replicas(b"ABANDON", [b"Values come in parts", PARTS])
         for key, value, expires_ms in items:
             hidden.store(key, value)
             note_fields(hidden, key, value)
@@ -116,8 +126,19 @@ class Import:
         self.keys += len(items)
         self.received_bytes += len(batch)
 
+    def take_parts(self) -> None:
+        """Let the source know that its batches may end within a value."""
+        self._takes_parts = True
+        self.say(b"CAPA", PARTS)
+
+    def require_whole(self) -> None:
+        """Raise BrokenImport if a value has not come to its end."""
+        if self._entries.is_within_entry:
+            raise BrokenImport("Broken batch of keys: it ends within an entry")
+
     def take_changes(self, batch: bytes) -> None:
         """Run a batch of changes. Raises BrokenImport."""
+        self.require_whole()
         try:
             commands = read_commands(batch)
         except (ProtocolError, Underrun) as error:
@@ -344,6 +365,7 @@ class Import:
     def drop(self, message: str, now_ms: int, how: str = job_state.FAILED) -> None:
         """Forget what has arrived; its memory is given back little by little."""
         self._leave_memory()
+        self._entries.give_up()
         self.hidden.flush(at_once=0)
         self.cluster.migrations.dropped.append(self.hidden)
         self.job.finish(how, message, now_ms)

@@ -9,7 +9,10 @@ Within one batch the keys go before the changes. That is right because a bucket 
 first change (`redoubt.data.snapshot_cursor`): no change in a batch precedes the snapshot of its bucket, and
 a flush, after which nothing of the snapshot may be sent any more, ends the snapshot.
 
-Driven by `migration_export`; the target reads by `read_entries` and `read_commands`. No links, no decisions.
+To a target that takes parts a large value is written in steps (`redoubt.persist.entry_queue`), and a batch of
+keys may end within it. The changes wait until no key that was handed out is left to be written.
+
+Driven by `migration_export`; the target reads by `EntryReader` and `read_commands`. No links, no decisions.
 """
 
 from __future__ import annotations
@@ -24,10 +27,10 @@ from redoubt.data.snapshot_cursor import SnapshotCursor
 from redoubt.data.table import Bucket, Table
 from redoubt.data.text import Value
 from redoubt.hooks import ChangeListener
-from redoubt.persist.rdb_format import OP_EXPIRE_MS
-from redoubt.persist.rdb_source import RdbSource, Underrun
-from redoubt.persist.rdb_types import READERS
-from redoubt.persist.rdb_write import RdbWriter
+from redoubt.persist.entry_queue import EntryQueue, Handed
+from redoubt.persist.rdb_read import RdbReader, RdbSink
+from redoubt.persist.rdb_source import Underrun
+from redoubt.persist.rdb_write import NO_DATABASE, RdbWriter
 from redoubt.resp.replies import encode_command
 from redoubt.resp.requests import RequestParser
 
@@ -36,6 +39,11 @@ if TYPE_CHECKING:
 
 # One batch of keys: large enough that its command costs nothing, small enough to be applied within 2 ms.
 BATCH_BYTES: Final = 64 * 1024
+# Of a slice whose steps make few bytes: those of the walk, and those within large values.
+STEPS_MAX: Final = 128
+VALUE_STEPS_MAX: Final = 4
+# What a node says that takes batches which end within a value.
+PARTS: Final = b"PARTS"
 FLUSHES: Final = (b"FLUSHALL", b"FLUSHDB")
 
 
@@ -54,19 +62,29 @@ class SlotCursor(SnapshotCursor):
         self.pending_bytes = 0
         self.keys_written = 0
         self._is_moving = is_moving
-        self._writer = RdbWriter(is_compressed=False, is_checksummed=False)
+        self.queue = EntryQueue(RdbWriter(is_compressed=False, is_checksummed=False), tells_use=False)
+        self.queue.is_whole = True
         self._written: list[bytes] = []
         self._written_bytes = 0
 
-    def take(self, items: list[tuple[bytes, Value, int]], bucket: Bucket) -> None:
+    def take(self, bucket: Bucket) -> None:
         """Write one bucket; a bucket of another slot is of no interest."""
-        if not items or not self._is_moving[self.keyspace.slot_of(items[0][0])]:
+        values = bucket.values
+        if len(values) and self._is_moving[self.keyspace.slot_of(values.key_at(0))]:
+            self.keys_written += len(values)
+            # Not put off: all changes would wait for it.
+            self._collect(self.queue.write(Handed(NO_DATABASE, self.keyspace, bucket), not self.is_walking))
+
+    def write_next(self) -> None:
+        """Do a step of what waits, or else of the walk."""
+        if self.queue.is_empty():
+            self.advance()
+        else:
+            self._collect(self.queue.step())
+
+    def _collect(self, data: bytes) -> None:
+        if not data:
             return
-        writer = self._writer
-        for key, value, expires_ms in items:
-            writer.entry(key, value, expires_ms)
-        self.keys_written += len(items)
-        data = writer.take()
         self._written.append(data)
         self._written_bytes += len(data)
         self.pending_bytes += len(data)
@@ -139,19 +157,29 @@ class SlotStream(ChangeListener):
         cursor = self.cursor
         keys_end = cursor.keys_written + keys_max
         bytes_end = cursor.pending_bytes + bytes_max
-        while cursor.keys_written < keys_end and cursor.pending_bytes < bytes_end:
-            if not cursor.advance():
+        left = STEPS_MAX
+        while left > 0:
+            is_waiting = not cursor.queue.is_empty()
+            left -= STEPS_MAX // VALUE_STEPS_MAX if is_waiting else 1
+            cursor.write_next()
+            if cursor.keys_written >= keys_end or cursor.pending_bytes >= bytes_end or self.is_snapshot_done:
                 return
+            if is_waiting and cursor.queue.is_empty() and self.changes_bytes:
+                return  # the moment at which they may be sent
+
+    def send_parts(self) -> None:
+        """Write large values in steps from now on: the target takes batches that end within one."""
+        self.cursor.queue.is_whole = False
 
     @property
     def is_snapshot_done(self) -> bool:
         """Say whether the walk is over; what it wrote may still have to be sent."""
-        return self.cursor.is_finished
+        return self.cursor.is_finished and self.cursor.queue.is_empty()
 
     @property
     def pending_bytes(self) -> int:
-        """Count what has been written and not been taken away."""
-        return self.cursor.pending_bytes + self.changes_bytes
+        """Count what has been written and not been taken away, and what is held for later."""
+        return self.cursor.pending_bytes + self.cursor.queue.held_bytes + self.changes_bytes
 
     def take_keys(self) -> list[bytes]:
         """Take away the batches of keys."""
@@ -164,6 +192,8 @@ class SlotStream(ChangeListener):
 
     def take_changes(self) -> list[bytes]:
         """Take away the batches of changes, which belong after the keys taken away before."""
+        if not self.cursor.queue.is_empty():
+            return []
         self._close_changes()
         batches = self._change_batches
         self._change_batches = []
@@ -173,30 +203,43 @@ class SlotStream(ChangeListener):
     def end(self) -> None:
         """Release the keyspace."""
         self.cursor.finish()
+        self.cursor.queue.give_up()
 
 
-def read_entries(batch: bytes, limits: Limits | None = None) -> list[tuple[bytes, Value, int]]:
-    """Read a batch of keys: (key, value, expiry in absolute ms or 0). Raises CorruptFile, Underrun.
+class EntryReader(RdbSink):
+    """Reads batches of keys, one after the other."""
 
-    limits: what values look like here; those of Redis's defaults if None.
-    """
-    source = RdbSource("a slot migration", limits=limits)
-    source.feed(batch)
-    source.gather()
-    size = len(batch)
-    items: list[tuple[bytes, Value, int]] = []
-    while source.offset() < size:
-        code = source.byte()
-        expires_ms = 0
-        if code == OP_EXPIRE_MS:
-            expires_ms = source.time_ms()
-            code = source.byte()
-        reader = READERS.get(code)
+    def __init__(self, limits: Limits | None = None) -> None:
+        """limits: what values look like here; those of Redis's defaults if None."""
+        self._items: list[tuple[bytes, Value, int]] = []
+        self._reader: RdbReader | None = None
+        self._limits = limits
+
+    @property
+    def is_within_entry(self) -> bool:
+        """Say whether the last batch has ended before its last entry did."""
+        return self._reader is not None
+
+    def read(self, batch: bytes) -> list[tuple[bytes, Value, int]]:
+        """Return the entries that end in a batch: key, value, expiry in ms or 0. Raises CorruptFile."""
+        reader = self._reader
         if reader is None:
-            raise source.corrupt("a value of a known type", f"the byte {code}")
-        key = source.text()
-        items.append((key, reader.begin().read(source), expires_ms))
-    return items
+            reader = RdbReader("a slot migration", self, limits=self._limits)
+            reader.begin_without_header()
+        self._reader = None
+        reader.take(batch)
+        if not reader.is_between_entries():
+            self._reader = reader
+        items, self._items = self._items, []
+        return items
+
+    def entry(self, database: int, key: bytes, value: Value, expires_ms: int) -> None:
+        """Take one key from the reader."""
+        self._items.append((key, value, expires_ms))
+
+    def give_up(self) -> None:
+        """Let go of an entry that will not be completed."""
+        self._reader = None
 
 
 def read_commands(batch: bytes) -> list[list[bytes]]:

@@ -89,12 +89,13 @@ def pfadd(ctx: Session, argv: list[bytes]) -> Reply:
     text = _checked(value)
     growable = _growable(ctx, key, value, text)
     size_before = ctx.db.begin_change(key, growable)
+    buffer = growable.writable()
     changed = 0
     try:
         for element in argv[2:]:
-            changed += hll.add(growable.buffer, element, limit)
+            changed += hll.add(buffer, element, limit)
     except hll.InvalidHyperLogLog:
-        growable.buffer[:] = text  # what was added before the fault was found is not kept
+        buffer[:] = text  # what was added before the fault was found is not kept
         raise CommandError(_CORRUPT) from None
     if changed:
         ctx.db.end_change(growable, size_before)
@@ -119,7 +120,7 @@ def pfcount(ctx: Session, argv: list[bytes]) -> Reply:
         cardinality = hll.estimate(_registers(text))
         growable = _growable(ctx, key, value, text)
         size_before = ctx.db.begin_change(key, growable)
-        hll.store_cardinality(growable.buffer, cardinality)
+        hll.store_cardinality(growable.writable(), cardinality)
         ctx.db.end_change(growable, size_before)
         ctx.state.dispatcher.elements_changed += 1
     return _reply(cardinality)

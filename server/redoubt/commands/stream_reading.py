@@ -26,7 +26,6 @@ from redoubt.commands.timeouts import deadline_of_ms
 from redoubt.data.stream import Stream
 from redoubt.data.stream_group import Consumer, Group
 from redoubt.data.stream_id import ID_MAX, text_of
-from redoubt.data.text import INTEGER_MAX
 from redoubt.resp.replies import NO_REPLY, NULL_ARRAY, CommandError, ErrorReply, MapReply, Reply
 
 if TYPE_CHECKING:
@@ -204,8 +203,7 @@ class StreamRead:
             if not entries:
                 found.append([text_of(entry_id), NULL_ARRAY])
                 continue
-            pending.delivered_ms = ctx.state.now_ms
-            pending.deliveries = min(pending.deliveries + 1, INTEGER_MAX)
+            group.assign(entry_id, consumer, ctx.state.now_ms, pending.deliveries + 1)
             found.append([text_of(entry_id), entries[0].items])
         if found:
             ctx.db.end_quietly(stream, size_before, True)

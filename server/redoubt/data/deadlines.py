@@ -1,9 +1,7 @@
 """Due times by name, and which name is due next.
 
-A dict has the due time of each name, a heap has them in order. Nothing is taken out of the heap when a due
-time changes or goes: an entry that the dict does not confirm is skipped when it comes up. So that a name
-whose time is put off again and again does not fill memory, the heap is built anew as soon as half of it is
-stale, which costs a constant for each change in the long run.
+They are a sorted set with times for scores: a pack while they are few, and without a pause at any size. A
+double holds every millisecond of the next 285,000 years.
 
 A hash has one for its fields with a time to live, a keyspace one for the hashes that have such fields. It
 knows no clock; times are absolute milliseconds above 0.
@@ -11,16 +9,19 @@ knows no clock; times are absolute milliseconds above 0.
 
 from __future__ import annotations
 
-from heapq import heapify, heappop, heappush
-from typing import Final
+from typing import Final, cast
 
 from mypy_extensions import mypyc_attr
 
-# Up to so many stale entries nothing is built anew.
-STALE_MAX: Final = 16
-# A name's places in dict and heap, the pair in the heap, its number (measured); the name itself is shared.
-DEADLINE_BYTES: Final = 200
-DEADLINES_BYTES: Final = 200
+from redoubt.data.limits import Limits
+from redoubt.data.memory import size_of_bytes
+from redoubt.data.sorted_set import Bound, SortedSet
+from redoubt.data.structure import STRUCTURE_BYTES
+
+_LIMITS: Final = Limits()
+# Each reading of a field searches the pack.
+_LIMITS.zset_members = 32
+_NO_TIME: Final = Bound(0.0, b"", True)
 
 
 @mypyc_attr(acyclic=True)
@@ -28,84 +29,60 @@ class Deadlines:
     """Names and their due times; see the module's docstring."""
 
     def __init__(self) -> None:
-        self.due_ms: dict[bytes, int] = {}
-        self._heap: list[tuple[int, bytes]] = []
+        self.names = SortedSet()
+        # The earliest due time, or 0 if there is no name.
+        self.next_ms = 0
 
     def __len__(self) -> int:
-        return len(self.due_ms)
+        return self.names.count()
 
     def get(self, name: bytes) -> int:
         """Return the due time of a name, or 0."""
-        return self.due_ms.get(name, 0)
+        score = self.names.find_score(name)
+        return 0 if score is None else int(score)
 
     def set(self, name: bytes, due_ms: int) -> None:
         """Let a name be due at this time, whatever it was before."""
-        if self.due_ms.get(name, 0) == due_ms:
-            return
-        self.due_ms[name] = due_ms
-        heappush(self._heap, (due_ms, name))
-        self._tidy()
+        self.names.put(name, float(due_ms), _LIMITS)
+        self._find_next()
 
     def remove(self, name: bytes) -> bool:
         """Forget a name; say whether it was there."""
-        if self.due_ms.pop(name, 0) == 0:
+        if not self.next_ms or not self.names.remove(name):
             return False
-        self._tidy()
+        self._find_next()
         return True
 
-    def next_ms(self) -> int:
-        """Return the earliest due time, or 0 if there is no name."""
-        heap = self._heap
-        while heap:
-            due_ms, name = heap[0]
-            if self.due_ms.get(name, 0) == due_ms:
-                return due_ms
-            heappop(heap)
-        return 0
+    def _find_next(self) -> None:
+        self.next_ms = int(self.names.at(0)[1]) if self.names.count() else 0
 
     def due(self, now_ms: int, limit: int) -> list[bytes]:
         """Return up to `limit` names whose time lies before `now_ms`, earliest first; they stay."""
-        found: list[bytes] = []
-        taken: list[tuple[int, bytes]] = []
-        while len(found) < limit:
-            due_ms = self.next_ms()
-            if due_ms == 0 or due_ms >= now_ms:
-                break
-            entry = heappop(self._heap)
-            # The same name and time may stand there twice, if the time went away and came back.
-            if not taken or taken[-1] != entry:
-                taken.append(entry)
-                found.append(entry[1])
-        for entry in taken:
-            heappush(self._heap, entry)
-        return found
+        if not 0 < self.next_ms < now_ms:
+            return []
+        first = self.names.slice(0, min(limit, self.names.count()))
+        return [name for name, score in first if score < now_ms]
 
     def count_due(self, now_ms: int) -> int:
         """Count the names whose time lies before `now_ms`; O(1) if there is none."""
-        next_ms = self.next_ms()
-        if next_ms == 0 or next_ms >= now_ms:
+        if not 0 < self.next_ms < now_ms:
             return 0
-        count = 0
-        for due_ms in self.due_ms.values():
-            if due_ms < now_ms:
-                count += 1
-        return count
+        return self.names.ranks_by_score(_NO_TIME, Bound(float(now_ms), b"", False))[1]
+
+    def items(self) -> list[tuple[bytes, int]]:
+        """Return all names with their due times."""
+        return [(name, int(score)) for name, score in self.names.slice(0, self.names.count())]
 
     def copy(self) -> Deadlines:
         """Return a twin that changes independently."""
         twin = Deadlines()
-        twin.due_ms = dict(self.due_ms)
-        twin._rebuild()
+        twin.names = cast(SortedSet, self.names.copy())
+        twin.next_ms = self.next_ms
         return twin
 
     def size_bytes(self) -> int:
-        """Return what all of it occupies beside the names, which belong to others."""
-        return DEADLINES_BYTES + DEADLINE_BYTES * len(self.due_ms)
-
-    def _tidy(self) -> None:
-        if len(self._heap) > 2 * len(self.due_ms) + STALE_MAX:
-            self._rebuild()
-
-    def _rebuild(self) -> None:
-        self._heap = [(due_ms, name) for name, due_ms in self.due_ms.items()]
-        heapify(self._heap)
+        """Return what all of it occupies."""
+        names = self.names
+        if names.table is None:
+            return 2 * STRUCTURE_BYTES + size_of_bytes(names.packed)
+        return STRUCTURE_BYTES + names.size_bytes()

@@ -4,21 +4,25 @@ It is the structure that holds the keys of a database (`redoubt.data.table`), fo
 never resizes a million entries, SCAN has a cursor with Redis's guarantee, and a random element costs O(1).
 What is added here: the growing and shrinking itself, and the bytes of the elements as a sum.
 
-Owned by one structure (`hash`, `set`, `sorted_set`). It knows no commands and no snapshots.
+Owned by one structure (`hash`, `set`, `sorted_set`). Who has frozen it (`redoubt.data.frozen`) is told of a
+bucket before that changes. It knows no commands.
 """
 
 from __future__ import annotations
 
 from random import Random
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from mypy_extensions import mypyc_attr
 
 from redoubt.data.entries import ABSENT, OBJECT
 from redoubt.data.memory import BUCKET_BYTES, PACKED, size_of, size_of_key
 from redoubt.data.random_key import RANDOM_TRIES_MAX, ROOM_OF_BUCKET
-from redoubt.data.table import Table, replace_in, value_in
+from redoubt.data.table import RESERVED_AT_ONCE, Table, index_of, replace_in, value_in
 from redoubt.data.text import Value
+
+if TYPE_CHECKING:
+    from redoubt.data.frozen import FrozenTable
 
 # The place of an entry in a bucket's dict, or its share of the spare room, at the usual fill (measured).
 ENTRY_BYTES: Final = 6 if PACKED else 46
@@ -36,6 +40,7 @@ class Elements(Table):
         # Without values one and the same small integer stands behind every name, and counts nothing.
         self.has_values = has_values
         self.element_bytes = 0
+        self.frozen: list[FrozenTable] | None = None
 
     def get(self, name: bytes) -> Value | None:
         """Return the value of an element, or None."""
@@ -49,6 +54,7 @@ class Elements(Table):
 
     def put(self, name: bytes, value: Value | float) -> bool:
         """Store an element; say whether it is new."""
+        self.before_change(name)
         values = self.bucket_of(name).values
         old_bytes = replace_in(values, name, value)
         if old_bytes != ABSENT:
@@ -63,18 +69,34 @@ class Elements(Table):
         self.key_count += 1
         if self.wants_split():
             self.split()
+            for frozen in self.frozen or []:
+                frozen.divided(self.origin_of_last())
         return True
 
     def remove(self, name: bytes) -> bool:
         """Remove an element; say whether it was there."""
+        self.before_change(name)
         value = self.bucket_of(name).values.pop(name, None)
         if value is None:
             return False
         self.element_bytes -= self._size_of(name, value)
         self.key_count -= 1
         if self.wants_merge():
+            for frozen in self.frozen or []:
+                frozen.merging(self.origin_of_last())
             self.merge()
         return True
+
+    def expect(self, count: int) -> None:
+        """Get ready, a little at each call, for so many more elements of a value that is being loaded."""
+        if self.key_count % RESERVED_AT_ONCE == 0:
+            self.reserve(self.key_count + count)
+
+    def before_change(self, name: bytes) -> None:
+        """Announce that an element changes, or what its owner keeps beside it."""
+        if self.frozen is not None:
+            for frozen in self.frozen:
+                frozen.keep(index_of(name, self.mask, len(self.buckets)))
 
     def names(self) -> list[bytes]:
         """Return the names of all elements, in no order."""

@@ -95,6 +95,12 @@ class Entries(dict[bytes, V], Generic[V]):
         """Return the key at a place in the order of use; 0 is the one used longest ago."""
         return next(islice(self, place, None))
 
+    def twin(self) -> Entries[V]:
+        """Return entries with the same keys and values; their numbers are complete after `absorb`."""
+        made: Entries[V] = Entries()
+        made.update(self)
+        return made
+
     def objects(self) -> list[V]:
         """Return the values that are objects of their own, and some that are not."""
         return [value for value in self.values() if not isinstance(value, (bytes, int, float))]

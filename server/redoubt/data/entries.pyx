@@ -530,6 +530,20 @@ cdef class Entries:
             raise IndexError(place)
         return _key_of(self.entry_at(place))
 
+    def twin(self):
+        cdef Entries made = Entries()
+        cdef uint32_t place
+        cdef uint8_t *entry
+        made.fit(self.count, self.content())
+        for place in range(self.count):
+            made.copy_from(self, place)
+            entry = self.entry_at(place)
+            if entry[0] & FAR_KEY:
+                Py_INCREF(<object>_reference(entry + _key_at(entry)))
+            if (entry[0] & KIND) == REFERENCE:
+                Py_INCREF(<object>_reference(entry + _key_at(entry) + entry[1]))
+        return made
+
     def objects(self):
         cdef uint32_t place
         cdef list found = []

@@ -110,8 +110,7 @@ class Hash(Structure):
 
     def remove(self, field: bytes) -> bool:
         """Remove a field; say whether it was there."""
-        if self.deadlines is not None:
-            self.deadlines.remove(field)
+        self.persist(field)
         if self.table is not None:
             return self.table.remove(field)
         packed = self.packed
@@ -132,12 +131,6 @@ class Hash(Structure):
             table.put(words[place], words[place + 1])
         self.table = table
         self.packed = EMPTY
-
-    def expect(self, count: int) -> None:
-        """Become a table that so many fields, which are about to come, will find ready."""
-        self.unpack()
-        assert self.table is not None
-        self.table.reserve(count)
 
     def pairs(self, now_ms: int = 0) -> list[tuple[bytes, bytes]]:
         """Return all fields with their values."""
@@ -184,7 +177,7 @@ class Hash(Structure):
 
     def is_hidden(self, field: bytes, now_ms: int) -> bool:
         """Say whether the time of a field has passed."""
-        return self.deadlines is not None and 0 < self.deadlines.get(field) < now_ms
+        return 0 < self.next_due_ms() < now_ms and 0 < self.due_ms(field) < now_ms
 
     def hidden_count(self, now_ms: int) -> int:
         """Count the fields whose time has passed; O(1) if there is none."""
@@ -200,17 +193,23 @@ class Hash(Structure):
 
     def next_due_ms(self) -> int:
         """Return when the first field expires, or 0 if none does."""
-        return 0 if self.deadlines is None else self.deadlines.next_ms()
+        return 0 if self.deadlines is None else self.deadlines.next_ms
 
     def set_due(self, field: bytes, due_ms: int) -> None:
         """Let a field expire at an absolute time; there must be such a field."""
         if self.deadlines is None:
             self.deadlines = Deadlines()
+        if self.table is not None:
+            self.table.before_change(field)
         self.deadlines.set(field, due_ms)
 
     def persist(self, field: bytes) -> bool:
         """Let a field live until it is deleted; say whether it had a time."""
-        return self.deadlines is not None and self.deadlines.remove(field)
+        if self.deadlines is None:
+            return False
+        if self.table is not None:
+            self.table.before_change(field)
+        return self.deadlines.remove(field)
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[tuple[bytes, bytes]]]:
         """Return the next cursor (0 at the end) and some pairs; a packed hash comes whole."""

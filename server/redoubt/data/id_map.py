@@ -2,7 +2,8 @@
 
 Ids are nearly always added at the end and taken away near the start, and they must be found, walked from
 any place, and cost little: a group may have a million of them. So it is a row of chunks, each two short
-lists side by side, found by bisection; 16 bytes for an id beside the id and its value.
+lists side by side, found by bisection; 16 bytes for an id beside the id and its value. A copy shares the
+chunks, until one side changes them.
 
 Owned by consumer groups and their consumers (`redoubt.data.stream_group`). No chunk is empty.
 """
@@ -10,14 +11,20 @@ Owned by consumer groups and their consumers (`redoubt.data.stream_group`). No c
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Iterator
 from typing import Final
+
+from mypy_extensions import mypyc_attr
+
+from redoubt.data.collector import untracked
 
 # Inserting into a chunk moves so many places at most; twice as many chunks would double what finding costs.
 CHUNK_IDS_MAX: Final = 512
 
 
+@mypyc_attr(acyclic=True)
 class Pending:
-    """An entry that was delivered to a consumer and not acknowledged."""
+    """An entry that was delivered to a consumer and not acknowledged. It never changes: copies share it."""
 
     def __init__(self, owner: bytes, delivered_ms: int, deliveries: int) -> None:
         self.owner = owner  # the consumer's name
@@ -30,10 +37,31 @@ class IdMap:
 
     def __init__(self) -> None:
         self.total = 0
-        self._ids: list[list[int]] = []
-        self._values: list[list[Pending]] = []
+        self._ids: list[list[int]] = untracked([])
+        self._values: list[list[Pending]] = untracked([])
         # The last id of each chunk.
-        self._lasts: list[int] = []
+        self._lasts: list[int] = untracked([])
+        # Whether a copy may have the same chunk.
+        self._is_shared: list[bool] = []
+
+    def copy(self) -> IdMap:
+        """Return a map that changes independently of this one."""
+        self._is_shared = [True] * len(self._ids)
+        twin = IdMap()
+        twin.total = self.total
+        twin._ids.extend(self._ids)
+        twin._values.extend(self._values)
+        twin._lasts.extend(self._lasts)
+        twin._is_shared = list(self._is_shared)
+        return twin
+
+    def _own(self, place: int) -> list[int]:
+        """Make a chunk one that may be changed; return its ids."""
+        if self._is_shared[place]:
+            self._is_shared[place] = False
+            self._ids[place] = untracked(list(self._ids[place]))
+            self._values[place] = untracked(list(self._values[place]))
+        return self._ids[place]
 
     def shed(self) -> bool:
         """Free a chunk of a map that nobody will read again; say whether there was one."""
@@ -53,19 +81,24 @@ class IdMap:
         return self._values[place][at] if ids[at] == entry_id else None
 
     def put(self, entry_id: int, pending: Pending) -> None:
-        """Add an id, which must not be there yet."""
+        """Let this be what is pending under an id, new or not."""
         place = bisect_left(self._lasts, entry_id)
-        self.total += 1
         if place == len(self._lasts):
             if place == 0 or len(self._ids[place - 1]) >= CHUNK_IDS_MAX:
-                self._ids.append([entry_id])
-                self._values.append([pending])
+                self._ids.append(untracked([entry_id]))
+                self._values.append(untracked([pending]))
                 self._lasts.append(entry_id)
+                self._is_shared.append(False)
+                self.total += 1
                 return
             place -= 1
             self._lasts[place] = entry_id
-        ids = self._ids[place]
+        ids = self._own(place)
         at = bisect_left(ids, entry_id)
+        if at < len(ids) and ids[at] == entry_id:
+            self._values[place][at] = pending
+            return
+        self.total += 1
         ids.insert(at, entry_id)
         self._values[place].insert(at, pending)
         if len(ids) > CHUNK_IDS_MAX:
@@ -81,12 +114,14 @@ class IdMap:
         if ids[at] != entry_id:
             return None
         self.total -= 1
+        ids = self._own(place)
         pending = self._values[place].pop(at)
         del ids[at]
         if not ids:
             del self._ids[place]
             del self._values[place]
             del self._lasts[place]
+            del self._is_shared[place]
         elif at == len(ids):
             self._lasts[place] = ids[-1]
         return pending
@@ -113,10 +148,15 @@ class IdMap:
             place += 1
         return found
 
+    def chunks(self) -> Iterator[tuple[list[int], list[Pending]]]:
+        """Return all ids and what is pending under them, some at a time; to be read only."""
+        return zip(self._ids, self._values, strict=True)
+
     def _halve(self, place: int) -> None:
         middle = len(self._ids[place]) // 2
-        self._ids.insert(place + 1, self._ids[place][middle:])
-        self._values.insert(place + 1, self._values[place][middle:])
+        self._ids.insert(place + 1, untracked(self._ids[place][middle:]))
+        self._values.insert(place + 1, untracked(self._values[place][middle:]))
         del self._ids[place][middle:]
         del self._values[place][middle:]
         self._lasts.insert(place, self._ids[place][-1])
+        self._is_shared.insert(place, False)

@@ -24,6 +24,7 @@ from random import Random
 from typing import TYPE_CHECKING, Final
 
 from redoubt.data import entries
+from redoubt.data.collector import untracked
 from redoubt.data.compression import Compression
 from redoubt.data.deadlines import Deadlines
 from redoubt.data.entries import ABSENT, OBJECT
@@ -32,7 +33,6 @@ from redoubt.data.inline import inlined, revived
 from redoubt.data.key_slot import SLOTS, key_slot
 from redoubt.data.lazy_free import Discarded
 from redoubt.data.memory import BUCKET_BYTES, SHORT_MAX, TABLE_BYTES, measure_buckets, size_of, size_of_key
-from redoubt.data.snapshot_cursor import bucket_items
 from redoubt.data.table import NO_NUMBERS, Bucket, Table, replace_in, value_in
 from redoubt.data.text import Value
 
@@ -105,17 +105,16 @@ class Keyspace:
         # Slots that hold keys, in cluster mode.
         self.slot_table_count = 0
         # Every bucket of every table, in no order that matters: what random choices are drawn from.
-        self.buckets: list[Bucket] = []
+        self.buckets: list[Bucket] = untracked([])
         # Outside cluster mode this is the one table; in cluster mode it stays empty.
         self._single = Table(self.snapshot_number)
-        self.enlist(self._single.buckets[0])
+        if not self.is_cluster:
+            self.enlist(self._single.buckets[0])
         # The key that changes in place and its table, between `begin_change` and `end_change`.
         self.changing_key = b""
         self.changing = self._single
-        self.tables = [self._single]
-        if self.is_cluster:
-            self.tables = [None] * SLOTS
-            self.buckets = []
+        self.tables = [None] * SLOTS if self.is_cluster else [self._single]
+        untracked(self.tables)
 
     def __len__(self) -> int:
         return self.key_count
@@ -261,7 +260,7 @@ class Keyspace:
                     self.tell_large()
             if self.access == ACCESS_RECENT and not self.is_untouched:
                 values.touch(key)
-            if self.field_deadlines.due_ms:
+            if self.field_deadlines.next_ms:
                 self.field_deadlines.remove(key)
         else:
             key_bytes = size_of_key(key)
@@ -356,7 +355,7 @@ class Keyspace:
         table.content_bytes -= value_bytes + key_bytes
         if value_bytes > LARGE_BYTES:
             self.tell_large()
-        if self.field_deadlines.due_ms:
+        if self.field_deadlines.next_ms:
             self.field_deadlines.remove(key)
         self.key_count -= 1
         table.key_count -= 1
@@ -390,8 +389,8 @@ class Keyspace:
         self.changes += 1
 
     def reserve(self, key_count: int) -> None:
-        """Give an empty database the buckets that so many keys will have; the small tables of slots grow."""
-        if self.key_count == 0 and not self.is_cluster:
+        """Make some of the buckets that so many keys will have; the small tables of slots just grow."""
+        if not self.is_cluster:
             self._single.reserve(key_count)
             for bucket in self._single.buckets[len(self.buckets) :]:
                 self.enlist(bucket)
@@ -424,7 +423,9 @@ class Keyspace:
         if at_once is not None and len(self.buckets) > at_once:
             self.discarded.flushed(self.tables, self.buckets, self.key_count)
         elif at_once is not None and not self.snapshots:
-            self.discarded.free_values(self.buckets, is_lazy=False)
+            self.discarded.free_values(self.buckets)
+        if at_once is not None:
+            self.discarded.free_deadlines(self.field_deadlines)
         self.changes += 1
         self.start_empty()
 
@@ -517,8 +518,7 @@ class Keyspace:
         self.slot_table_count -= 1
 
     def _split(self, table: Table) -> None:
-        # No snapshot needs to be told: both halves are owed, or not, as the whole was, and the new one
-        # lies behind every cursor's place.
+        # No snapshot is told: both halves are owed as the whole was, and the new one lies behind all cursors.
         self.enlist(table.split())
 
     def _merge(self, table: Table) -> None:
@@ -591,8 +591,7 @@ class Keyspace:
         """Hand a bucket to every snapshot that lacks it; called before its first change."""
         newest = self.snapshot_number if table.detached_at < 0 else table.detached_at
         self.tell_large()
-        items = bucket_items(bucket)
         for cursor in self.snapshots:
             if bucket.saved_by < cursor.number <= newest:
-                cursor.take(items, bucket)
+                cursor.take(bucket)
         bucket.saved_by = newest

@@ -6,14 +6,21 @@ A bucket of a database holds keys, and each counts as an object that is freed. T
 never listed in a database (`Bucket.place`) and count nothing; a bucket with one key lies below them, and
 counts for the value once they are gone.
 
+A value that a snapshot still reads stays whole until that is done (`redoubt.data.frozen`).
+
 Each keyspace has one `Discarded`, for whatever it removes or replaces. Source: Redis `src/lazyfree.c`.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
+from redoubt.data.collector import untracked
+from redoubt.data.deadlines import Deadlines
+from redoubt.data.frozen import Frozen, watchers_of
 from redoubt.data.hash import Hash
+from redoubt.data.memory import size_of
 from redoubt.data.pages import drop_pages
 from redoubt.data.set import MemberSet
 from redoubt.data.sorted_set import SortedSet
@@ -23,6 +30,7 @@ from redoubt.data.text import CompressedText, GrowableText, Value
 
 if TYPE_CHECKING:
     from redoubt.data.elements import Elements
+    from redoubt.data.keyspace import Keyspace
 
 # Redis: LAZYFREE_THRESHOLD. Less is freed at once.
 ELEMENTS_FREED_AT_ONCE: Final = 64
@@ -37,16 +45,22 @@ DIRECTORY_LEAD: Final = 8
 # A string of this size is a mapping of its own (`redoubt.runtime.free_pages`), and loses so much at a time.
 LONG_STRING_BYTES: Final = 8 << 20
 STRING_BYTES_AT_ONCE: Final = 1 << 20
+# Buckets that one tick gives back: at most so many portions of so many, and none after this time.
+BUCKETS_RELEASED: Final = 16
+RELEASES: Final = 32
+RELEASE_US_MAX: Final = 250
 
 
 class Discarded:
     """What was dropped and is not free yet."""
 
     def __init__(self) -> None:
-        self.buckets: list[Bucket] = []
+        self.buckets: list[Bucket] = untracked([])
         # Flushed tables, and large values that are still to shed their other pieces.
-        self.tables: list[Table | None] = []
+        self.tables: list[Table | None] = untracked([])
         self.values: list[Structure] = []
+        # Those of a small database that were too many to be freed at once.
+        self.later: list[Structure] = []
         # Long strings, and how much of the last one is gone.
         self.strings: list[bytes | bytearray] = []
         self.dropped_bytes = 0
@@ -56,7 +70,7 @@ class Discarded:
 
     def is_empty(self) -> bool:
         """Say whether everything is free."""
-        return not self.buckets and not self.tables and not self.values and not self.strings
+        return not (self.buckets or self.tables or self.values or self.later or self.strings)
 
     def flushed(self, tables: list[Table | None], buckets: list[Bucket], key_count: int) -> None:
         """Take the lists of a database over as they are: even to copy one takes milliseconds."""
@@ -66,24 +80,44 @@ class Discarded:
         self.tables.extend(tables)
         self.pending_objects += key_count
 
-    def free_values(self, buckets: list[Bucket], is_lazy: bool) -> None:
-        """Take the large values out of buckets that are about to be freed."""
-        if not is_lazy:
-            self._free_strings()
+    def free_values(self, buckets: list[Bucket]) -> None:
+        """Take the large values out of a few buckets that are about to be freed."""
+        self._free_strings()
+        freed_bytes = 0
         for bucket in buckets:
             for value in bucket.values.objects():
-                string = long_string(value)
-                if string is None:
-                    self.free(value, is_lazy)
+                if freed_bytes > BYTES_FREED_AT_ONCE and isinstance(value, Structure):
+                    self.later.append(value)
                 else:
-                    self.strings.insert(0, string)
+                    freed_bytes += size_of(value)
+                    self._free_in_turn(value, is_lazy=False)
+
+    def free_frozen(self, frozen: Frozen) -> None:
+        """Close a frozen value, and free what was kept only for its sake."""
+        frozen.close()
+        if frozen.is_abandoned or not frozen.is_watching:
+            self._free_in_turn(frozen.value, is_lazy=True)
+
+    def _free_in_turn(self, value: Value, is_lazy: bool) -> None:
+        string = long_string(value)
+        if string is None or watchers_of(value):
+            self.free(value, is_lazy)
+        else:
+            self.strings.insert(0, string)
 
     def free(self, value: Value, is_lazy: bool = False) -> None:
         """Free a value that no key holds any more: a large one little by little.
 
         is_lazy: nothing of a large one goes at once.
         """
-        if isinstance(value, Structure):
+        if isinstance(value, bytes) and len(value) < LONG_STRING_BYTES:
+            return
+        if watchers := watchers_of(value):
+            for frozen in watchers:
+                frozen.abandon()
+        elif isinstance(value, Structure):
+            if isinstance(value, Hash) and value.deadlines is not None:
+                self.free_deadlines(value.deadlines)
             if value.size_bytes() > BYTES_FREED_AT_ONCE:
                 self.values.append(value)
             parts = parts_of(value)
@@ -95,6 +129,12 @@ class Discarded:
             self._free_strings()
             self.strings.append(string)
 
+    def free_deadlines(self, deadlines: Deadlines) -> None:
+        """Free the due times of a hash or a database, which count as no object."""
+        if deadlines.names.count() > ELEMENTS_FREED_AT_ONCE:
+            self.values.append(deadlines.names)
+            self.flushed([], parts_of(deadlines.names)[1:], 0)
+
     def _free_strings(self) -> None:
         """Free those at once that still wait: commands make long strings faster than slices free them."""
         self.strings.clear()
@@ -105,16 +145,22 @@ class Discarded:
         self._release_tables(bucket_limit * DIRECTORY_LEAD, is_whole)
         if self.strings:
             self._release_string()
+        for _ in range(min(bucket_limit, len(self.later))):
+            self.free(self.later.pop(), is_lazy=True)
         if self.values and not self.values[-1].shed(bucket_limit):
             self.values.pop()
-        released = self.buckets[-bucket_limit:]
-        del self.buckets[-bucket_limit:]
-        # The buckets of a single value hold no keys.
-        objects = sum([len(bucket.values) for bucket in released if bucket.place >= 0])
-        self.pending_objects -= objects
-        self.released_objects += objects
-        if not is_whole:
-            self.free_values(released, is_lazy=True)
+        freed_bytes = 0
+        for _ in range(min(bucket_limit, len(self.buckets))):
+            bucket = self.buckets.pop()
+            if bucket.place >= 0:  # the buckets of a single value hold no keys
+                self.pending_objects -= len(bucket.values)
+                self.released_objects += len(bucket.values)
+            for value in bucket.values.objects():
+                freed_bytes += size_of(value)
+                if not is_whole:
+                    self._free_in_turn(value, is_lazy=True)
+            if freed_bytes > BYTES_FREED_AT_ONCE:
+                break
 
     def _release_string(self) -> None:
         if drop_pages(self.strings, self.dropped_bytes, STRING_BYTES_AT_ONCE):
@@ -132,6 +178,19 @@ class Discarded:
             else:
                 self.tables.pop()
             limit -= size
+
+
+def release_slice(keyspaces: list[Keyspace], clock_us: Callable[[], int]) -> bool:
+    """Give back some memory of what these databases have dropped; say whether more is left."""
+    begun_us = clock_us()
+    releases = 0
+    for keyspace in keyspaces:
+        while not keyspace.discarded.is_empty():
+            if releases == RELEASES or clock_us() - begun_us > RELEASE_US_MAX:
+                return True
+            keyspace.release(BUCKETS_RELEASED)
+            releases += 1
+    return False
 
 
 def long_string(value: Value) -> bytes | bytearray | None:

@@ -22,6 +22,7 @@ from typing import Final
 from mypy_extensions import mypyc_attr
 
 from redoubt.data import listpack, packs
+from redoubt.data.collector import untracked
 from redoubt.data.limits import Limits
 from redoubt.data.list_chunk import compressed, is_compressed, plain
 from redoubt.data.memory import size_of_bytes
@@ -75,8 +76,8 @@ class TextList(Structure):
 
     def copy(self) -> Structure:
         twin = TextList()
-        twin.chunks = list(self.chunks)
-        twin.counts = list(self.counts)
+        twin.chunks = untracked(list(self.chunks))
+        twin.counts = untracked(list(self.counts))
         twin.total = self.total
         twin.bytes_of_chunks = self.bytes_of_chunks
         twin.depth = self.depth
@@ -285,6 +286,9 @@ class TextList(Structure):
     def _insert(self, place: int, chunk: bytes, count: int, depth: int) -> None:
         self.chunks.insert(place, chunk)
         self.counts.insert(place, count)
+        if len(self.chunks) == 2:
+            untracked(self.chunks)
+            untracked(self.counts)
         self.bytes_of_chunks += size_of_bytes(chunk)
         self.depth = depth
         if depth:

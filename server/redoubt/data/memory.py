@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.data import entries
 from redoubt.data.allocation import FLOAT_BYTES, INTEGER_BYTES, size_of_length
-from redoubt.data.deadlines import DEADLINE_BYTES
 from redoubt.data.text import CompressedText, Value
 
 if TYPE_CHECKING:
@@ -96,7 +95,8 @@ def parts_of(keyspaces: list[Keyspace]) -> MemoryParts:
     for keyspace in keyspaces:
         parts.keys += keyspace.key_bytes + keyspace.table_bytes()
         parts.expiries += keyspace.expiring_count * EXPIRY_BYTES
-        parts.expiries += len(keyspace.field_deadlines) * DEADLINE_BYTES
+        if keyspace.field_deadlines.next_ms:
+            parts.expiries += keyspace.field_deadlines.size_bytes()
         parts.values += keyspace.value_bytes
         if keyspace.arriving:
             hidden = parts_of(keyspace.arriving)
@@ -113,7 +113,8 @@ def used_memory(keyspaces: list[Keyspace]) -> int:
         if keyspace.key_count:
             used += keyspace.key_bytes + keyspace.value_bytes + keyspace.table_bytes()
             used += keyspace.expiring_count * EXPIRY_BYTES
-            used += len(keyspace.field_deadlines) * DEADLINE_BYTES
+            if keyspace.field_deadlines.next_ms:
+                used += keyspace.field_deadlines.size_bytes()
         if keyspace.arriving:
             used += used_memory(keyspace.arriving)
     return used

@@ -15,7 +15,6 @@ write them. The idea of rows instead of a tree: Grant Jenks, "Sorted Containers"
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Final
 
 # A row that grows beyond this is divided.
@@ -102,9 +101,9 @@ class Order:
         del self.members[-rows:]
         return len(self.scores) > 0
 
-    def rows_from_end(self) -> Iterator[tuple[list[bytes], list[float]]]:
-        """Return the entries in rows of members and their scores, the last row first; to be read only."""
-        return zip(reversed(self.members), reversed(self.scores), strict=True)
+    def row_lengths(self) -> list[int]:
+        """Return how many entries each row holds."""
+        return [len(scores) for scores in self.scores]
 
     def rank_of(self, score: float, member: bytes) -> int:
         """Return how many entries come before this one, whether it is there or not."""

@@ -22,6 +22,8 @@ from libc.string cimport memcmp, memcpy, memmove
 
 from redoubt.data.packing cimport fetch, rounded
 
+from redoubt.data.collector import untracked
+
 cdef enum:
     FAR = 255
     POINTER_BYTES = 8
@@ -398,14 +400,8 @@ cdef class Order:
             self.close_row(self.row_count - 1)
         return self.row_count > 0
 
-    def rows_from_end(self):
-        cdef Py_ssize_t number
-        cdef uint32_t place
-        cdef Row *row
-        for number in range(self.row_count - 1, -1, -1):
-            row = &self.rows[number]
-            members = [_text_of(_member_at(row, place)) for place in range(row.count)]
-            yield members, [_scores(row)[place] for place in range(row.count)]
+    def row_lengths(self):
+        return [self.rows[number].count for number in range(self.row_count)]
 
     def rank_of(self, double score, bytes member not None):
         cdef Py_ssize_t number = self.row_of(score, member)
@@ -477,7 +473,7 @@ cdef class FallingEntries:
     cdef bint is_falling
 
     def __init__(self):
-        self.rows = []
+        self.rows = untracked([])
         self.row = []
         self.last_member = b""
         self.is_falling = True

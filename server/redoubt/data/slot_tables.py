@@ -81,7 +81,7 @@ def absorb(keyspace: Keyspace, arrived: Keyspace) -> None:
     keyspace.expiring_count += arrived.expiring_count
     keyspace.key_bytes += arrived.key_bytes
     keyspace.value_bytes += arrived.value_bytes
-    for key, due_ms in arrived.field_deadlines.due_ms.items():
+    for key, due_ms in arrived.field_deadlines.items():
         keyspace.field_deadlines.set(key, due_ms)
     keyspace.changes += 1
     arrived.start_empty()

@@ -16,15 +16,19 @@ calls it before changes. It knows nothing of files and formats.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from mypy_extensions import mypyc_attr
 
+from redoubt.data.collector import untracked
 from redoubt.data.table import Bucket, Table
 from redoubt.data.text import Value
 
 if TYPE_CHECKING:
     from redoubt.data.keyspace import Keyspace
+
+# Of the buckets that writes have had handed out, so many are passed in one step.
+PASSED_AT_ONCE: Final = 1024
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -34,21 +38,25 @@ class SnapshotCursor:
     def __init__(self, keyspace: Keyspace) -> None:
         self.keyspace = keyspace
         # The tables as they are now; a flush gives the keyspace new ones and leaves these to us.
-        self.tables: list[Table] = [table for table in keyspace.tables if table is not None]
+        self.tables: list[Table] = untracked([table for table in keyspace.tables if table is not None])
         self.key_count = keyspace.key_count
         self.expiring_count = keyspace.expiring_count
         self._table_index = 0
         self._bucket_index = 0
         self.is_finished = False
+        self.is_walking = False
         self.number = keyspace.begin_snapshot(self)
 
-    def take(self, items: list[tuple[bytes, Value, int]], bucket: Bucket) -> None:
-        """Take (key, value, expiry in absolute ms or 0) of one bucket; must copy growable values at once."""
+    def take(self, bucket: Bucket) -> None:
+        """Take what a bucket holds; unless `is_walking`, it is about to change."""
         raise AssertionError(f"{type(self).__name__} takes nothing")
 
     def advance(self) -> bool:
-        """Hand out the next bucket that is still owed, if any; return False when the snapshot is complete."""
-        while self._table_index < len(self.tables):
+        """Hand out the next bucket that is still owed, if one is near; False: the snapshot is complete."""
+        for _ in range(PASSED_AT_ONCE):
+            if self._table_index >= len(self.tables):
+                self.finish()
+                return False
             table = self.tables[self._table_index]
             if self._bucket_index >= len(table.buckets):
                 self._table_index += 1
@@ -57,10 +65,11 @@ class SnapshotCursor:
             bucket = table.buckets[self._bucket_index]
             self._bucket_index += 1
             if bucket.saved_by < self.number:
+                self.is_walking = True
                 self.keyspace.save_bucket(bucket, table)
-                return True
-        self.finish()
-        return False
+                self.is_walking = False
+                break
+        return True
 
     def finish(self) -> None:
         """Stop: complete or given up, the keyspace owes this snapshot nothing more. Idempotent."""

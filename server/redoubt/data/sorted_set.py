@@ -12,7 +12,7 @@ ranges. Source: Redis `src/t_zset.c`.
 from __future__ import annotations
 
 from random import Random
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from mypy_extensions import mypyc_attr
 
@@ -25,6 +25,9 @@ from redoubt.data.order import FallingEntries, Order
 from redoubt.data.outcome import ADDED, SAME, UPDATED
 from redoubt.data.prefetch import WORTH_KEYS_MIN, prefetch_keys
 from redoubt.data.structure import INLINE_MAX, INLINE_SORTED_SET, STRUCTURE_BYTES, Structure
+
+if TYPE_CHECKING:
+    from redoubt.data.frozen import FrozenRanks
 
 PAIR: Final = 2
 # Who pops goes on doing so: the table is fetched for so many members at once.
@@ -50,6 +53,8 @@ class SortedSet(Structure):
         self.table: Elements | None = None
         self.order: Order | None = None
         self.pops = 0
+        # Who is told of each entry that comes to the order or leaves it.
+        self.frozen: list[FrozenRanks] | None = None
 
     def type_name(self) -> bytes:
         return b"zset"
@@ -123,8 +128,12 @@ class SortedSet(Structure):
             if old == score:
                 return SAME
             member = self.order.remove(old, member)
+            self._tell_removed(member, old)
         self.table.put(member, score)
         self.order.add(score, member)
+        if self.frozen is not None:
+            for frozen in self.frozen:
+                frozen.added(member, score)
         return ADDED if old is None else UPDATED
 
     def remove(self, member: bytes) -> bool:
@@ -141,14 +150,21 @@ class SortedSet(Structure):
             return False
         assert self.order is not None
         self.order.remove(old, member)
+        self._tell_removed(member, old)
         return self.table.remove(member)
+
+    def _tell_removed(self, member: bytes, score: float) -> None:
+        if self.frozen is not None:
+            for frozen in self.frozen:
+                frozen.removed(member, score)
 
     def pop_ranks(self, first: int, past: int) -> list[tuple[bytes, float]]:
         """Remove the members from rank `first` to before `past`, both within the set; return them."""
         if self.order is not None and self.table is not None:
             pairs = self.order.cut(first, past)
-            for member, _ in pairs:
+            for member, score in pairs:
                 self.table.remove(member)
+                self._tell_removed(member, score)
             return pairs
         pairs, self.packed = packs.pop_pairs(self.packed, first, past - first)
         return pairs
@@ -164,6 +180,7 @@ class SortedSet(Structure):
             prefetch_keys([table], order.outermost(POPS_FETCHED, is_lowest), 0, 1)
         pair = order.pop(is_lowest)
         table.remove(pair[0])
+        self._tell_removed(pair[0], pair[1])
         return pair
 
     def members(self) -> list[bytes]:
@@ -261,11 +278,12 @@ class SortedSetFilling:
 
     def __init__(self, count: int) -> None:
         self._table = Elements()
-        self._table.reserve(count)
+        self._count = count
         self._entries = FallingEntries()
 
     def add(self, member: bytes, score: float) -> bool:
         """Add a member; say whether it is new."""
+        self._table.expect(self._count - self._table.key_count)
         self._entries.add(score, member)
         return self._table.put(member, score)
 

@@ -19,6 +19,7 @@ from bisect import bisect_right
 from typing import Final
 
 from redoubt.data import stream_node
+from redoubt.data.collector import untracked
 from redoubt.data.limits import Limits
 from redoubt.data.memory import size_of_bytes
 from redoubt.data.stream_group import READ_UNKNOWN, Group, Tally
@@ -48,8 +49,8 @@ class Stream(Structure):
 
     def __init__(self) -> None:
         # The nodes in order, and the ids that they begin with.
-        self.packs: list[bytes] = []
-        self.node_ids: list[int] = []
+        self.packs: list[bytes] = untracked([])
+        self.node_ids: list[int] = untracked([])
         self.bytes_of_packs = 0
         self.length = 0
         self.last_id = 0
@@ -80,8 +81,8 @@ class Stream(Structure):
 
     def copy(self) -> Structure:
         twin = Stream()
-        twin.packs = list(self.packs)
-        twin.node_ids = list(self.node_ids)
+        twin.packs.extend(self.packs)
+        twin.node_ids.extend(self.node_ids)
         twin.bytes_of_packs = self.bytes_of_packs
         twin.length = self.length
         twin.last_id = self.last_id

@@ -13,7 +13,7 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.data.id_map import IdMap, Pending
-from redoubt.data.memory import size_of_bytes
+from redoubt.data.memory import PACKED, size_of_bytes
 from redoubt.data.stream_id import ID_MAX
 from redoubt.data.text import INTEGER_MAX
 
@@ -23,7 +23,7 @@ READ_UNKNOWN: Final = -1
 GROUP_BYTES: Final = 700
 CONSUMER_BYTES: Final = 600
 # The id and the pending entry, two places in lists of both maps (measured).
-PENDING_BYTES: Final = 170
+PENDING_BYTES: Final = 140 if PACKED else 170
 
 
 class Tally:
@@ -85,20 +85,14 @@ class Group:
 
     def assign(self, entry_id: int, consumer: Consumer, delivered_ms: int, deliveries: int) -> Pending:
         """Let an entry be pending for a consumer, whoever had it before."""
-        deliveries = min(deliveries, INTEGER_MAX)
-        pending = self.pending.get(entry_id)
-        if pending is None:
-            pending = Pending(consumer.name, delivered_ms, deliveries)
-            self.pending.put(entry_id, pending)
-            consumer.pending.put(entry_id, pending)
+        before = self.pending.get(entry_id)
+        if before is None:
             self.tally.size_bytes += PENDING_BYTES
-            return pending
-        if pending.owner != consumer.name:
-            self.consumers[pending.owner].pending.remove(entry_id)
-            consumer.pending.put(entry_id, pending)
-            pending.owner = consumer.name
-        pending.delivered_ms = delivered_ms
-        pending.deliveries = deliveries
+        elif before.owner != consumer.name:
+            self.consumers[before.owner].pending.remove(entry_id)
+        pending = Pending(consumer.name, delivered_ms, min(deliveries, INTEGER_MAX))
+        self.pending.put(entry_id, pending)
+        consumer.pending.put(entry_id, pending)
         return pending
 
     def release(self, entry_id: int) -> bool:
@@ -116,9 +110,9 @@ class Group:
         for name, consumer in self.consumers.items():
             other = twin.add_consumer(name, consumer.seen_ms)
             other.active_ms = consumer.active_ms
-        for entry_id, pending in self.pending.slice(0, ID_MAX, 0):
-            owner = twin.consumers[pending.owner]
-            twin.assign(entry_id, owner, pending.delivered_ms, pending.deliveries)
+            other.pending = consumer.pending.copy()
+        twin.pending = self.pending.copy()
+        tally.size_bytes += PENDING_BYTES * self.pending.total
         return twin
 
     def own_bytes(self) -> int:

@@ -25,6 +25,7 @@ from typing import Any, Final
 
 from mypy_extensions import i64, mypyc_attr
 
+from redoubt.data.collector import untracked
 from redoubt.data.entries import EXPIRIES, FREQUENCIES, Entries, Numbers
 
 # Small enough that moving half of one goes unnoticed, large enough that the order of access within one
@@ -32,8 +33,9 @@ from redoubt.data.entries import EXPIRIES, FREQUENCIES, Entries, Numbers
 KEYS_PER_BUCKET: Final = 64
 # Merging begins far below, so that a table whose size swings does not split and merge all the time.
 KEYS_PER_BUCKET_MIN: Final = 16
-# What a broken file claims to hold must not take more than 20 MB; a larger table grows from there.
-RESERVED_KEYS_MAX: Final = 1 << 22
+# A table that is being loaded gets so many buckets ahead of time, and again after as many keys: that holds
+# nobody up, and what a broken file claims takes memory only as far as keys come.
+RESERVED_AT_ONCE: Final = 64
 # A place in the order of SCAN: so many bits of the hash, lowest first.
 PLACE_BITS: Final = 32
 PLACES: Final = 1 << PLACE_BITS
@@ -68,6 +70,17 @@ class Bucket:
         # Where the keyspace's list of all buckets holds this one.
         self.place = -1
 
+    def twin(self) -> Bucket:
+        """Return a bucket of no table that has the same keys, numbers and values, objects being shared."""
+        made = Bucket(0, 0)
+        made.values = self.values.twin()
+        made.touched_ms = self.touched_ms
+        if self.expiries:
+            made.writable_expiries().absorb(self.expiries)
+        if self.frequencies:
+            made.writable_frequencies().absorb(self.frequencies)
+        return made
+
     def writable_expiries(self) -> Numbers:
         """Return the expiry times, to add one."""
         if self.expiries is NO_NUMBERS:
@@ -99,18 +112,18 @@ class Table:
     def bucket_of(self, key: bytes) -> Bucket:
         """Return the bucket in which `key` is or would be."""
         buckets = self.buckets
-        mask: i64 = self.mask
-        index: i64 = hash(key)
-        index &= mask
-        if index >= len(buckets):
-            index &= mask >> 1
-        return buckets[index]
+        return buckets[index_of(key, self.mask, len(buckets))]
+
+    def origin_of_last(self) -> int:
+        """Return where the bucket is from which the last one was split off, and which it joins again."""
+        return (len(self.buckets) - 1) & (self.mask >> 1)
 
     def split(self) -> Bucket:
         """Divide the next bucket in turn; return the new half, which is the last bucket."""
         index = len(self.buckets)
         if index > self.mask:
             self.mask = self.mask * 2 + 1
+            untracked(self.buckets)
         source = self.buckets[index & (self.mask >> 1)]
         source.depth += 1
         half = Bucket(source.depth, source.saved_by)
@@ -124,14 +137,14 @@ class Table:
         return half
 
     def reserve(self, key_count: int) -> None:
-        """Give an empty table at once the buckets that so many keys will have, instead of split by split."""
-        wanted = min(key_count, RESERVED_KEYS_MAX)
-        while wanted > KEYS_PER_BUCKET * len(self.buckets):
+        """Make some of the buckets that so many keys will have, while there is little to move."""
+        past = len(self.buckets) + RESERVED_AT_ONCE
+        while key_count > KEYS_PER_BUCKET * len(self.buckets) and len(self.buckets) < past:
             self.split()
 
     def merge_target(self) -> Bucket:
         """Return the bucket that takes the keys of the last one at the next `merge`."""
-        return self.buckets[(len(self.buckets) - 1) & (self.mask >> 1)]
+        return self.buckets[self.origin_of_last()]
 
     def merge(self) -> Bucket:
         """Undo the latest split; return the emptied bucket, which is no longer part of the table."""
@@ -192,6 +205,13 @@ class Table:
         mask = self.mask
         index = place_of(place) & mask
         return self.buckets[index if index < len(self.buckets) else index & (mask >> 1)]
+
+
+def index_of(key: bytes, mask: i64, bucket_count: i64) -> i64:
+    """Return where a directory has the bucket of a key."""
+    index: i64 = hash(key)
+    index &= mask
+    return index if index < bucket_count else index & (mask >> 1)
 
 
 def place_of(hashed: i64) -> i64:

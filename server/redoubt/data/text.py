@@ -22,6 +22,7 @@ from redoubt.resp.doubles import integer_text
 
 if TYPE_CHECKING:
     from redoubt.data.compression import Codec
+    from redoubt.data.frozen import FrozenText
 
 INTEGER_MIN: Final = -(1 << 63)
 INTEGER_MAX: Final = (1 << 63) - 1
@@ -39,6 +40,14 @@ class GrowableText:
 
     def __init__(self, content: bytes) -> None:
         self.buffer = bytearray(content)
+        self.frozen: list[FrozenText] | None = None
+
+    def writable(self, first: int = 0, past: int = INTEGER_MAX) -> bytearray:
+        """Return the buffer to one who changes it from `first` up to before `past`."""
+        if self.frozen is not None:
+            for frozen in self.frozen:
+                frozen.keep(first, past)
+        return self.buffer
 
     def append(self, tail: bytes) -> int:
         """Add `tail` at the end; return the new length. Amortised O(len(tail))."""
@@ -47,7 +56,7 @@ class GrowableText:
 
     def overwrite(self, offset: int, patch: bytes) -> int:
         """Write `patch` at `offset`, filling a gap with zero bytes; return the new length."""
-        length = len(self.buffer)
+        length = len(self.writable(offset, offset + len(patch)))
         if offset > 2 * length:  # most of it will be zeros, which come cheaper with a new buffer
             grown = bytearray(offset + len(patch))
             grown[:length] = self.buffer

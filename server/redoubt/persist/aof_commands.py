@@ -9,24 +9,32 @@ Source: Redis `src/aof.c` (rewriteAppendOnlyFileRio); the Redis command referenc
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
-from redoubt.data import stream_id
+from redoubt.data import packs, stream_id
+from redoubt.data.frozen import Frozen, FrozenRanks, FrozenTable, FrozenText, freeze
 from redoubt.data.hash import Hash
 from redoubt.data.list import TextList
+from redoubt.data.list_chunk import plain
 from redoubt.data.set import MemberSet
+from redoubt.data.snapshot_cursor import bucket_items
 from redoubt.data.sorted_set import SortedSet
 from redoubt.data.stream import Stream
-from redoubt.data.stream_group import Group
+from redoubt.data.stream_group import PENDING_BYTES, Group
+from redoubt.data.stream_node import NodeReader
 from redoubt.data.structure import Structure
-from redoubt.data.text import Value, text_bytes
+from redoubt.data.text import Value, string_bytes, text_bytes
 from redoubt.persist.rdb_format import VERSION_WRITTEN
-from redoubt.persist.rdb_write import RdbWriter
+from redoubt.persist.rdb_write import Entry, RdbWriter
+from redoubt.persist.steps import COPIED_PER_WORK, ELEMENT_WORK, STEP_WORK, Slicer, Steps, slicer_of
 from redoubt.resp.doubles import double_text
-from redoubt.resp.replies import encode_command
+from redoubt.resp.replies import encode_bulk, encode_command
 
 # Redis: AOF_REWRITE_ITEMS_PER_CMD
 ELEMENTS_PER_COMMAND: Final = 64
+# Between the one word of a member of a set and the dozen of a pending entry.
+WORDS_PER_ELEMENT: Final = 8
 
 
 class CommandWriter(RdbWriter):
@@ -55,66 +63,136 @@ class CommandWriter(RdbWriter):
         self, key: bytes, value: Value, expires_ms: int, idle_s: int = -1, frequency: int = -1
     ) -> None:  # fmt: skip
         """Write the commands that make one key."""
-        if isinstance(value, Hash):
-            self._hash(key, value)
-        elif isinstance(value, TextList):
-            self._gathered([b"RPUSH", key], value.slice(0, value.count()))
-        elif isinstance(value, MemberSet):
-            self._gathered([b"SADD", key], value.members())
-        elif isinstance(value, SortedSet):
-            pairs = value.slice(0, value.count())
-            self._gathered(
-                [b"ZADD", key], [word for member, score in pairs for word in (double_text(score), member)], 2
-            )
-        elif isinstance(value, Stream):
-            self._stream(key, value)
-        else:
-            assert not isinstance(value, Structure), "every data type has its commands"
+        if isinstance(value, bytes | int):
             self._write(b"SET", key, text_bytes(value))
-        if expires_ms:
-            self._write(b"PEXPIREAT", key, b"%d" % expires_ms)
+            self._expire(key, expires_ms)
+            return
+        frozen = freeze(value)
+        for _ in self.entry_in_steps(Entry(key, expires_ms, idle_s, frequency), frozen):
+            pass
+        frozen.close()
+
+    def entry_in_steps(self, entry: Entry, frozen: Frozen) -> Iterator[None]:
+        """Write the commands that make one key with a frozen value."""
+        steps = Steps(False, self._out)
+        if isinstance(frozen, FrozenText):
+            self._out.append(b"*3\r\n$3\r\nSET\r\n")
+            encode_bulk(entry.key, self._out)
+            yield from _long_bulk(frozen.slice, frozen.length, steps)
+        else:
+            for words in _commands_of(entry.key, frozen):
+                yield from _command(words, steps)
+        self._expire(entry.key, entry.expires_ms)
+
+    def loose_count(self, value: Structure) -> int:
+        """Count the words of a value, about."""
+        pending = value.tally.size_bytes // PENDING_BYTES if isinstance(value, Stream) else 0
+        return WORDS_PER_ELEMENT * (value.count() + pending)
 
     def end(self) -> None:
         """Commands have no end."""
 
-    def _hash(self, key: bytes, value: Hash) -> None:
-        pairs = value.pairs()
-        self._gathered([b"HSET", key], [word for pair in pairs for word in pair], 2)
-        for field, _ in pairs:
-            if due_ms := value.due_ms(field):
-                self._write(b"HPEXPIREAT", key, b"%d" % due_ms, b"FIELDS", b"1", field)
-
-    def _stream(self, key: bytes, value: Stream) -> None:
-        for entry in value.range(0, stream_id.ID_MAX, 0):
-            self._write(b"XADD", key, stream_id.text_of(entry.entry_id), *entry.items)
-        if not value.length:
-            # An entry that is trimmed at once leaves the stream without entries.
-            self._write(b"XADD", key, b"MAXLEN", b"0", stream_id.text_of(value.last_id or 1), b"x", b"y")
-        self._write(
-            b"XSETID", key, stream_id.text_of(value.last_id), b"ENTRIESADDED", b"%d" % value.entries_added,
-            b"MAXDELETEDID", stream_id.text_of(value.max_deleted_id),
-        )  # fmt: skip
-        for name in sorted(value.groups):
-            self._group(key, name, value.groups[name])
-
-    def _group(self, key: bytes, name: bytes, group: Group) -> None:
-        self._write(
-            b"XGROUP", b"CREATE", key, name, stream_id.text_of(group.last_id), b"ENTRIESREAD",
-            b"%d" % group.entries_read,
-        )  # fmt: skip
-        for consumer in group.sorted_consumers():
-            self._write(b"XGROUP", b"CREATECONSUMER", key, name, consumer.name)
-            for entry_id, pending in consumer.pending.slice(0, stream_id.ID_MAX, 0):
-                self._write(
-                    b"XCLAIM", key, name, consumer.name, b"0", stream_id.text_of(entry_id), b"TIME",
-                    b"%d" % pending.delivered_ms, b"RETRYCOUNT", b"%d" % pending.deliveries, b"JUSTID",
-                    b"FORCE",
-                )  # fmt: skip
+    def _expire(self, key: bytes, expires_ms: int) -> None:
+        if expires_ms:
+            self._write(b"PEXPIREAT", key, b"%d" % expires_ms)
 
     def _write(self, *words: bytes) -> None:
         self._out.append(encode_command(list(words)))
 
-    def _gathered(self, command: list[bytes], words: list[bytes], width: int = 1) -> None:
-        step = ELEMENTS_PER_COMMAND * width
-        for start in range(0, len(words), step):
-            self._out.append(encode_command(command + words[start : start + step]))
+
+def _command(words: list[bytes], steps: Steps) -> Iterator[None]:
+    """Append a command; one without words stands for a step that has found nothing to write."""
+    if words:
+        steps.out.append(b"*%d\r\n" % len(words))
+    for word in words:
+        if len(word) > STEP_WORK:
+            yield from _long_bulk(slicer_of(word), len(word), steps)
+        else:
+            encode_bulk(word, steps.out)
+            steps.worked(2 * ELEMENT_WORK + len(word) // COPIED_PER_WORK)
+    if steps.worked(0 if words else STEP_WORK):
+        yield from steps.rest()
+
+
+def _long_bulk(slicer: Slicer, length: int, steps: Steps) -> Iterator[None]:
+    steps.out.append(b"$%d\r\n" % length)
+    yield from steps.copied(slicer, length)
+    steps.out.append(b"\r\n")
+
+
+def _commands_of(key: bytes, frozen: Frozen) -> Iterator[list[bytes]]:
+    value = frozen.value
+    if isinstance(frozen, FrozenTable):
+        while (bucket := frozen.next()) is not None:
+            if isinstance(value, Hash):
+                yield from _hash(key, bucket_items(bucket))
+            else:
+                yield from _gathered([b"SADD", key], list(bucket.values))
+    elif isinstance(frozen, FrozenRanks):
+        while (pairs := frozen.next()) is not None:
+            yield from _sorted_set(key, pairs)
+            yield []
+    elif isinstance(value, Hash):
+        yield from _hash(key, [(field, text, value.due_ms(field)) for field, text in value.pairs()])
+    elif isinstance(value, TextList):
+        for chunk in value.chunks:
+            yield from _gathered([b"RPUSH", key], packs.texts(plain(chunk)))
+    elif isinstance(value, MemberSet):
+        yield from _gathered([b"SADD", key], value.members())
+    elif isinstance(value, SortedSet):
+        yield from _sorted_set(key, value.slice(0, value.count()))
+    elif isinstance(value, Stream):
+        yield from _stream(key, value)
+    else:
+        yield [b"SET", key, string_bytes(value)]
+
+
+def _hash(key: bytes, fields: list[tuple[bytes, Value, int]]) -> Iterator[list[bytes]]:
+    words = [word for field, stored, _ in fields for word in (field, string_bytes(stored))]
+    yield from _gathered([b"HSET", key], words, 2)
+    for field, _, due_ms in fields:
+        if due_ms:
+            yield [b"HPEXPIREAT", key, b"%d" % due_ms, b"FIELDS", b"1", field]
+
+
+def _sorted_set(key: bytes, pairs: list[tuple[bytes, float]]) -> Iterator[list[bytes]]:
+    words = [word for member, score in pairs for word in (double_text(score), member)]
+    return _gathered([b"ZADD", key], words, 2)
+
+
+def _stream(key: bytes, value: Stream) -> Iterator[list[bytes]]:
+    for node_id, pack in zip(value.node_ids, value.packs, strict=True):
+        reader = NodeReader(pack, node_id)
+        while reader.next():
+            yield [b"XADD", key, stream_id.text_of(reader.entry_id), *reader.items()]
+    if not value.length:
+        # An entry that is trimmed at once leaves the stream without entries.
+        yield [b"XADD", key, b"MAXLEN", b"0", stream_id.text_of(value.last_id or 1), b"x", b"y"]
+    yield [
+        b"XSETID", key, stream_id.text_of(value.last_id), b"ENTRIESADDED", b"%d" % value.entries_added,
+        b"MAXDELETEDID", stream_id.text_of(value.max_deleted_id),
+    ]  # fmt: skip
+    for name in sorted(value.groups):
+        yield from _group(key, name, value.groups[name])
+
+
+def _group(key: bytes, name: bytes, group: Group) -> Iterator[list[bytes]]:
+    yield [
+        b"XGROUP", b"CREATE", key, name, stream_id.text_of(group.last_id), b"ENTRIESREAD",
+        b"%d" % group.entries_read,
+    ]  # fmt: skip
+    for consumer in group.sorted_consumers():
+        yield [b"XGROUP", b"CREATECONSUMER", key, name, consumer.name]
+        for ids, values in consumer.pending.chunks():
+            for entry_id, pending in zip(ids, values, strict=True):
+                yield [
+                    b"XCLAIM", key, name, consumer.name, b"0", stream_id.text_of(entry_id), b"TIME",
+                    b"%d" % pending.delivered_ms, b"RETRYCOUNT", b"%d" % pending.deliveries, b"JUSTID",
+                    b"FORCE",
+                ]  # fmt: skip
+
+
+def _gathered(command: list[bytes], words: list[bytes], width: int = 1) -> Iterator[list[bytes]]:
+    step = ELEMENTS_PER_COMMAND * width
+    for start in range(0, len(words), step):
+        yield command + words[start : start + step]

@@ -9,9 +9,9 @@ Called by the commands. It compiles nothing. Source: Redis `src/functions.c` and
 from __future__ import annotations
 
 from redoubt.persist.payload import FOOTER_BYTES, sealed, version_of
+from redoubt.persist.rdb_encoding import write_text
 from redoubt.persist.rdb_format import OP_FUNCTION, OP_FUNCTION_PRERELEASE, CorruptFile
 from redoubt.persist.rdb_source import RdbSource, Underrun
-from redoubt.persist.rdb_text import write_text
 from redoubt.resp.replies import CommandError
 
 

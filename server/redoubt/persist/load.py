@@ -12,6 +12,8 @@ import logging
 from redoubt.data.field_deadlines import note_fields
 from redoubt.data.hash import Hash
 from redoubt.data.keyspace import Keyspace
+from redoubt.data.prefetch import KEYS_MAX, WORTH_KEYS_MIN, prefetch_keys
+from redoubt.data.table import RESERVED_AT_ONCE
 from redoubt.data.text import Value
 from redoubt.data.use import store_used
 from redoubt.persist.rdb_read import RdbSink
@@ -37,6 +39,12 @@ class DatasetLoader(RdbSink):
         # How the next key was used; -1: nothing was said.
         self._idle_s = -1
         self._frequency = -1
+        # By database: how many keys were announced.
+        self._announced = [0] * len(keyspaces)
+        # Entries of one large database, whose buckets are fetched together before they are stored.
+        self._database = 0
+        self._keys: list[bytes] = []
+        self._entries: list[tuple[Value, int, int, int]] = []
 
     def field(self, name: bytes, text: bytes) -> None:
         """Remember an auxiliary field."""
@@ -44,6 +52,7 @@ class DatasetLoader(RdbSink):
 
     def resize(self, database: int, key_count: int, expiry_count: int) -> None:
         """Make room for the keys that will come."""
+        self._announced[database] = key_count
         self.keyspaces[database].reserve(key_count)
 
     def left_out(self, key: bytes) -> None:
@@ -53,6 +62,7 @@ class DatasetLoader(RdbSink):
 
     def end(self) -> None:
         """Give back the room of keys that had expired."""
+        self._store_gathered()
         if self.keys_empty:
             log.warning("%d keys without elements were left out", self.keys_empty)
         for keyspace in self.keyspaces:
@@ -68,21 +78,46 @@ class DatasetLoader(RdbSink):
         self._frequency = frequency
 
     def entry(self, database: int, key: bytes, value: Value, expires_ms: int) -> None:
-        """Store one key."""
+        """Store one key, in a large database together with the next ones."""
+        idle_s, frequency = self._idle_s, self._frequency
+        self._idle_s = self._frequency = -1
         if 0 < expires_ms < self.drops_before_ms:
             self.keys_expired += 1
-            self._idle_s = self._frequency = -1
             return
+        if database != self._database:
+            self._store_gathered()
+            self._database = database
         keyspace = self.keyspaces[database]
+        if keyspace.key_count < WORTH_KEYS_MIN:
+            self._store(keyspace, key, (value, expires_ms, idle_s, frequency))
+            return
+        self._keys.append(key)
+        self._entries.append((value, expires_ms, idle_s, frequency))
+        if len(self._keys) == KEYS_MAX:
+            self._store_gathered()
+
+    def _store_gathered(self) -> None:
+        keys, entries = self._keys, self._entries
+        if keys:
+            keyspace = self.keyspaces[self._database]
+            prefetch_keys(keyspace.tables, keys, 0, 1)
+            for place in range(len(keys)):
+                self._store(keyspace, keys[place], entries[place])
+            keys.clear()
+            entries.clear()
+
+    def _store(self, keyspace: Keyspace, key: bytes, entry: tuple[Value, int, int, int]) -> None:
+        value, expires_ms, idle_s, frequency = entry
+        if keyspace.key_count % RESERVED_AT_ONCE == 0:
+            keyspace.reserve(self._announced[self._database])
         if self.replaces:
             keyspace.delete(key)
-        if self._idle_s < 0 and self._frequency < 0:
+        if idle_s < 0 and frequency < 0:
             bucket = keyspace.store(key, value)
             if expires_ms:
                 keyspace.expire_stored(bucket, key, expires_ms)
         else:
-            store_used(keyspace, key, value, self._idle_s, self._frequency)
-            self._idle_s = self._frequency = -1
+            store_used(keyspace, key, value, idle_s, frequency)
             if expires_ms:
                 keyspace.set_expire(key, expires_ms)
         if isinstance(value, Hash) and value.deadlines is not None:

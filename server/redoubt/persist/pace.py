@@ -2,7 +2,9 @@
 
 A slice holds the loop for a millisecond at most. While nobody asks for anything the next one follows at once;
 while clients do, they get most of the time: without that, a save of 60 MB under 5,000 commands per second
-kept them waiting for up to 0.7 s.
+kept them waiting for up to 0.7 s. They get only half within the large values of one bucket, and while writes
+make the snapshot hold memory. Beyond the room that maxmemory leaves it writes on until it is within: a wait
+is better than being killed.
 
 Used by whatever writes the dataset in slices: background saves and rewrites of the append-only file.
 """
@@ -11,7 +13,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.persist.snapshot import SLICE_BYTES, Snapshot
+from redoubt.persist.snapshot import SLICE_BYTES, Snapshot, room_bytes
 
 if TYPE_CHECKING:
     from redoubt.state import ServerState
@@ -35,9 +37,13 @@ class Pace:
         state = self.state
         if snapshot.is_done or state.now_ms < self.due_ms:
             return False
+        keys_before = snapshot.keys_written
         snapshot.write_slice(state.latency.clock_us)
+        if snapshot.held_bytes and (room := room_bytes(state)):
+            snapshot.hold_at_most(room)
         pause_ms = 0
-        if state.statistics.commands_processed != self._commands:
+        is_hurried = snapshot.held_bytes > 0 or snapshot.keys_written == keys_before
+        if state.statistics.commands_processed != self._commands and not is_hurried:
             self._commands = state.statistics.commands_processed
             pause_ms = BUSY_PAUSE_MS * min(snapshot.pending_bytes, SLICE_BYTES) // SLICE_BYTES
         self.due_ms = state.now_ms + max(pause_ms, IDLE_PAUSE_MS)

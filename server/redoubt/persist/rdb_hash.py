@@ -12,20 +12,31 @@ Source: Redis `src/rdb.c` (RDB_TYPE_HASH, RDB_TYPE_HASH_LISTPACK, _ZIPLIST, _ZIP
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from redoubt.data import listpack
+from redoubt.data.frozen import Frozen, FrozenTable
 from redoubt.data.hash import PAIR, Hash, is_sound_hash
+from redoubt.data.snapshot_cursor import bucket_items
 from redoubt.data.text import Value, string_bytes
+from redoubt.persist.rdb_encoding import write_length, write_text
 from redoubt.persist.rdb_format import (
     TYPE_HASH,
     TYPE_HASH_LISTPACK,
     TYPE_HASH_LISTPACK_TIMES,
     TYPE_HASH_TIMES,
 )
-from redoubt.persist.rdb_hash_times import put_loaded, write_with_times
+from redoubt.persist.rdb_hash_times import (
+    DUE_ELEMENTS,
+    put_loaded,
+    write_due,
+    write_earliest,
+    write_pack_with_times,
+)
 from redoubt.persist.rdb_source import RdbSource
-from redoubt.persist.rdb_text import write_length, write_text
 from redoubt.persist.rdb_value import ValueReader, ValueWriter
 from redoubt.persist.rdb_ziplist import read_ziplist, zipmap_texts
+from redoubt.persist.steps import Steps
 
 
 class HashWriter(ValueWriter):
@@ -38,11 +49,18 @@ class HashWriter(ValueWriter):
             return TYPE_HASH_LISTPACK_TIMES if value.table is None else TYPE_HASH_TIMES
         return TYPE_HASH_LISTPACK if value.table is None else TYPE_HASH
 
+    def loose_count(self, value: Value) -> int:
+        """Count fields and values, unless their pack is written as it is; a due time is worth more."""
+        assert isinstance(value, Hash)
+        if value.next_due_ms():
+            return (PAIR + DUE_ELEMENTS) * value.count()
+        return 0 if value.table is None else PAIR * value.count()
+
     def write(self, value: Value, is_compressed: bool, out: list[bytes]) -> None:
         """Append the hash."""
         assert isinstance(value, Hash)
         if value.next_due_ms():
-            write_with_times(value, is_compressed, out)
+            self.write_all_steps(value, is_compressed, out)
             return
         if value.table is None:
             write_text(value.packed, is_compressed, out)
@@ -53,6 +71,34 @@ class HashWriter(ValueWriter):
             for field, stored in bucket.values.items():
                 write_text(field, is_compressed, out)
                 write_text(string_bytes(stored), is_compressed, out)
+
+    def frozen_type_byte(self, frozen: Frozen) -> int:
+        """Name the type byte of the form that the hash had."""
+        if isinstance(frozen, FrozenTable):
+            return TYPE_HASH_TIMES if frozen.earliest_ms else TYPE_HASH
+        return self.type_byte(frozen.value)
+
+    def write_in_steps(self, frozen: Frozen, steps: Steps) -> Iterator[None]:
+        """Append the hash, a table field by field."""
+        if not isinstance(frozen, FrozenTable):
+            assert isinstance(frozen.value, Hash)
+            if frozen.value.next_due_ms():
+                write_pack_with_times(frozen.value, steps.is_compressed, steps.out)
+            elif steps.text(frozen.value.packed):
+                yield from steps.rest()
+            return
+        earliest_ms = frozen.earliest_ms
+        if earliest_ms:
+            write_earliest(earliest_ms, steps.out)
+        write_length(frozen.count, steps.out)
+        while (bucket := frozen.next()) is not None:
+            for field, stored, due_ms in bucket_items(bucket):
+                if earliest_ms:
+                    write_due(due_ms, earliest_ms, steps)
+                if steps.text(field):
+                    yield from steps.rest()
+                if steps.text(string_bytes(stored)):
+                    yield from steps.rest()
 
 
 class PackedHashReader(ValueReader):
@@ -111,10 +157,13 @@ class HashReader(ValueReader):
         if self._left < 0:
             self._left = source.element_count()
             if self._left > source.limits.hash_fields:
-                self._hash.expect(self._left)
+                self._hash.unpack()
             source.commit()
         value = self._hash
+        table = value.table
         while self._left:
+            if table is not None:
+                table.expect(self._left)
             field = source.text()
             text = source.text()
             put_loaded(source, value, field, text)

@@ -16,37 +16,41 @@ from typing import Final
 
 from redoubt.data import listpack, packs
 from redoubt.data.hash import Hash
-from redoubt.data.text import Value, parse_integer, string_bytes
+from redoubt.data.text import Value, parse_integer
+from redoubt.persist.rdb_encoding import write_length, write_text
 from redoubt.persist.rdb_format import VALKEY_VERSION_MIN
 from redoubt.persist.rdb_source import RdbSource
-from redoubt.persist.rdb_text import write_length, write_text
 from redoubt.persist.rdb_value import ValueReader
+from redoubt.persist.steps import ELEMENT_WORK, Steps
 
 _TIME_BYTES: Final = 8
 _TRIPLE: Final = 3
+# A due time is looked up beside the hash, which takes as long as to write so many elements.
+DUE_ELEMENTS: Final = 4
 # Behind everything that has a time.
 _NEVER_MS: Final = 1 << 63
 
 
-def write_with_times(value: Hash, is_compressed: bool, out: list[bytes]) -> None:
-    """Append a hash with its due times, of which there is at least one."""
-    earliest_ms = value.next_due_ms()
+def write_earliest(earliest_ms: int, out: list[bytes]) -> None:
+    """Append what both forms begin with."""
     out.append(earliest_ms.to_bytes(_TIME_BYTES, "little"))
-    if value.table is None:
-        triples = [(value.due_ms(field), field, text) for field, text in value.pairs()]
-        triples.sort(key=_place)
-        words: list[bytes] = []
-        for due_ms, field, text in triples:
-            words += [field, text, b"%d" % due_ms]
-        write_text(listpack.build(words), is_compressed, out)
-        return
-    write_length(value.count(), out)
-    for bucket in value.table.buckets:
-        for field, stored in bucket.values.items():
-            due_ms = value.due_ms(field)
-            write_length(due_ms - earliest_ms + 1 if due_ms else 0, out)
-            write_text(field, is_compressed, out)
-            write_text(string_bytes(stored), is_compressed, out)
+
+
+def write_due(due_ms: int, earliest_ms: int, steps: Steps) -> None:
+    """Append the due time of a field of a table, 0 for none."""
+    write_length(due_ms - earliest_ms + 1 if due_ms else 0, steps.out)
+    steps.worked(DUE_ELEMENTS * ELEMENT_WORK)
+
+
+def write_pack_with_times(value: Hash, is_compressed: bool, out: list[bytes]) -> None:
+    """Append a packed hash with its due times, of which there is at least one."""
+    write_earliest(value.next_due_ms(), out)
+    triples = [(value.due_ms(field), field, text) for field, text in value.pairs()]
+    triples.sort(key=_place)
+    words: list[bytes] = []
+    for due_ms, field, text in triples:
+        words += [field, text, b"%d" % due_ms]
+    write_text(listpack.build(words), is_compressed, out)
 
 
 def _place(triple: tuple[int, bytes, bytes]) -> int:
@@ -107,6 +111,8 @@ class TimedHashReader(ValueReader):
             self.earliest_ms = earliest_ms
             source.commit()
         while self._left:
+            if self._hash.table is not None:
+                self._hash.table.expect(self._left)
             time = source.length()
             field = source.text()
             text = source.text()

@@ -10,18 +10,21 @@ Source: Redis `src/rdb.c` (RDB_TYPE_LIST, _LIST_ZIPLIST, _LIST_QUICKLIST, _LIST_
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 from redoubt.data import listpack
+from redoubt.data.frozen import Frozen
 from redoubt.data.list import TextList
 from redoubt.data.list_chunk import is_compressed as is_chunk_compressed
 from redoubt.data.list_chunk import lzf_data, plain_length
 from redoubt.data.text import Value
+from redoubt.persist.rdb_encoding import write_compressed_head, write_length, write_text
 from redoubt.persist.rdb_format import TYPE_LIST_QUICKLIST_2
 from redoubt.persist.rdb_source import RdbSource
-from redoubt.persist.rdb_text import write_compressed, write_length, write_text
 from redoubt.persist.rdb_value import ValueReader, ValueWriter
 from redoubt.persist.rdb_ziplist import read_ziplist, ziplist_texts
+from redoubt.persist.steps import Steps, slicer_of
 
 PLAIN: Final = 1
 PACKED: Final = 2
@@ -37,13 +40,26 @@ class ListWriter(ValueWriter):
     def write(self, value: Value, is_compressed: bool, out: list[bytes]) -> None:
         """Append the list."""
         assert isinstance(value, TextList)
-        write_length(len(value.chunks), out)
-        for chunk in value.chunks:
-            write_length(PACKED, out)
+        if len(value.chunks) > 1:
+            self.write_all_steps(value, is_compressed, out)
+            return
+        write_length(1, out)
+        write_length(PACKED, out)
+        write_text(value.chunks[0], is_compressed, out)
+
+    def write_in_steps(self, frozen: Frozen, steps: Steps) -> Iterator[None]:
+        """Append the list chunk by chunk."""
+        assert isinstance(frozen.value, TextList)
+        chunks = frozen.value.chunks
+        write_length(len(chunks), steps.out)
+        for chunk in chunks:
+            write_length(PACKED, steps.out)
             if is_chunk_compressed(chunk):
-                write_compressed(lzf_data(chunk), plain_length(chunk), out)
-            else:
-                write_text(chunk, is_compressed, out)
+                packed = lzf_data(chunk)
+                write_compressed_head(len(packed), plain_length(chunk), steps.out)
+                yield from steps.copied(slicer_of(packed), len(packed))
+            elif steps.text(chunk):
+                yield from steps.rest()
 
 
 class ChunkedListReader(ValueReader):

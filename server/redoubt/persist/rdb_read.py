@@ -1,7 +1,7 @@
 """The incremental reader of RDB: fed with pieces of a file or of a full sync, it hands entries to a sink.
 
 It is a push parser without any input of its own: `feed` takes bytes, `advance` parses a bounded number of
-items from them, so that a loop turn stays short whatever arrives. It accepts versions 1 to 12 with the magic
+them, so that a loop turn stays short whatever arrives. It accepts versions 1 to 12 with the magic
 REDIS and version 80 with VALKEY, verifies the checksum, and stops at the first thing it does not know with
 CorruptFile(path, offset, what was expected): a file is loaded whole or not at all. What follows the end of
 the RDB part stays with the reader and is asked for by `rest` (a full sync continues with commands).
@@ -13,8 +13,6 @@ Source: Redis `src/rdb.c` (rdbLoadRioWithLoadingCtx), `src/rdb.h`; Valkey 9 for 
 """
 
 from __future__ import annotations
-
-from typing import Final
 
 from mypy_extensions import mypyc_attr
 
@@ -43,12 +41,11 @@ from redoubt.persist.rdb_format import (
     EmptyValue,
     module_name,
 )
-from redoubt.persist.rdb_source import TEXT_BYTES_MAX, RdbSource, Underrun
+from redoubt.persist.rdb_source import NO_PAUSE, TEXT_BYTES_MAX, Pause, RdbSource, Underrun
 from redoubt.persist.rdb_types import READERS
 from redoubt.persist.rdb_value import ValueReader
 
 MAGIC_BYTES = 9  # "REDIS0010", "VALKEY080"
-ITEMS_UNLIMITED: Final = 1 << 60
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -108,17 +105,20 @@ class RdbReader:
     def take(self, data: bytes) -> None:
         """Take the next piece, and parse all that is complete. Raises CorruptFile."""
         self._source.feed(data)
-        self.advance(ITEMS_UNLIMITED)
+        self.advance(NO_PAUSE)
 
-    def advance(self, items_max: int) -> bool:
-        """Parse at most `items_max` items; say whether more could be parsed at once. Raises CorruptFile."""
+    def advance(self, size_bytes: int) -> bool:
+        """Parse so many bytes, and on to the end of an item or element; say whether more may be there.
+
+        Raises CorruptFile.
+        """
         source = self._source
+        source.pause_offset = source.offset() + size_bytes
         while not self.is_done:
-            if items_max <= 0:
-                return True
-            items_max -= 1
             try:
                 self._item()
+            except Pause:
+                return True
             except Underrun:
                 source.rewind()
                 if not source.gather():
@@ -127,8 +127,18 @@ class RdbReader:
                 # Of a pack that was believed without a look at its entries.
                 raise source.corrupt("a sound value", "one that ends too early") from None
             else:
-                source.commit()
+                if source.commit_item():
+                    return not self.is_done
         return False
+
+    def begin_without_header(self) -> None:
+        """Take the stream for a row of entries in the newest form, as a slot move has them."""
+        self.version = self._source.version = REDIS_VERSION_MAX
+
+    def is_between_entries(self) -> bool:
+        """Say whether all that was fed has been parsed, and has ended with an entry."""
+        is_begun = self._value_reader is not None or self._expires_ms != 0 or self._has_ended
+        return not is_begun and self._source.is_used_up()
 
     def rest(self) -> bytes:
         """Take away what follows the RDB stream."""
@@ -157,7 +167,7 @@ class RdbReader:
                 self._opcode(code)
                 return
             self._key = self._source.text()
-            self._source.commit()
+            self._source.commit_item()
             self._value_reader = reader.begin()
             self._value(self._value_reader)
 

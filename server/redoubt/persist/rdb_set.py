@@ -9,13 +9,17 @@ Source: Redis `src/rdb.c` (RDB_TYPE_SET, RDB_TYPE_SET_INTSET, RDB_TYPE_SET_LISTP
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from redoubt.data import intset, listpack, packs
+from redoubt.data.frozen import Frozen, FrozenTable
 from redoubt.data.set import FORM_INTEGERS, FORM_PACKED, PRESENT, MemberSet
 from redoubt.data.text import Value
+from redoubt.persist.rdb_encoding import write_length, write_text
 from redoubt.persist.rdb_format import TYPE_SET, TYPE_SET_INTSET
 from redoubt.persist.rdb_source import RdbSource
-from redoubt.persist.rdb_text import write_length, write_text
 from redoubt.persist.rdb_value import ValueReader, ValueWriter
+from redoubt.persist.steps import Steps
 
 
 class SetWriter(ValueWriter):
@@ -25,6 +29,11 @@ class SetWriter(ValueWriter):
         """Name the type byte of the form."""
         assert isinstance(value, MemberSet)
         return TYPE_SET_INTSET if value.form == FORM_INTEGERS else TYPE_SET
+
+    def loose_count(self, value: Value) -> int:
+        """Count the members, unless they are an intset."""
+        assert isinstance(value, MemberSet)
+        return 0 if value.form == FORM_INTEGERS else value.count()
 
     def write(self, value: Value, is_compressed: bool, out: list[bytes]) -> None:
         """Append the set."""
@@ -36,6 +45,17 @@ class SetWriter(ValueWriter):
         write_length(len(members), out)
         for member in members:
             write_text(member, is_compressed, out)
+
+    def write_in_steps(self, frozen: Frozen, steps: Steps) -> Iterator[None]:
+        """Append the set, a table member by member."""
+        if not isinstance(frozen, FrozenTable):
+            self.write(frozen.value, steps.is_compressed, steps.out)
+            return
+        write_length(frozen.count, steps.out)
+        while (bucket := frozen.next()) is not None:
+            for member in list(bucket.values):
+                if steps.text(member):
+                    yield from steps.rest()
 
 
 class IntsetReader(ValueReader):
@@ -93,10 +113,12 @@ class SetReader(ValueReader):
         if self._left < 0:
             self._left = source.element_count()
             if self._left > max(source.limits.set_integers, source.limits.set_members):
-                self._set.unpack().reserve(self._left)
+                self._set.unpack()
             source.commit()
         table = self._set.table
         while self._left:
+            if table is not None:
+                table.expect(self._left)
             member = source.text()
             if table is None:
                 self._members.append(member)

@@ -10,10 +10,12 @@ Source: Redis `src/rdb.c` (RDB_TYPE_ZSET, RDB_TYPE_ZSET_2, _LISTPACK, _ZIPLIST, 
 from __future__ import annotations
 
 import struct
+from collections.abc import Iterator
 from math import inf
 from typing import Final
 
 from redoubt.data import listpack
+from redoubt.data.frozen import RANKS_AT_ONCE, Frozen, FrozenRanks
 from redoubt.data.sorted_set import (
     PAIR,
     SortedSet,
@@ -22,11 +24,12 @@ from redoubt.data.sorted_set import (
     sorted_set_of,
 )
 from redoubt.data.text import Value
+from redoubt.persist.rdb_encoding import write_length, write_text
 from redoubt.persist.rdb_format import TYPE_SORTED_SET_2, TYPE_SORTED_SET_LISTPACK
 from redoubt.persist.rdb_source import RdbSource
-from redoubt.persist.rdb_text import write_length, write_text
 from redoubt.persist.rdb_value import ValueReader, ValueWriter
 from redoubt.persist.rdb_ziplist import read_ziplist
+from redoubt.persist.steps import ELEMENT_WORK, Steps
 
 # What stands for the length of a score as text: not a number, the two infinities.
 _NAN: Final = 253
@@ -43,20 +46,34 @@ class SortedSetWriter(ValueWriter):
         assert isinstance(value, SortedSet)
         return TYPE_SORTED_SET_LISTPACK if value.table is None else TYPE_SORTED_SET_2
 
+    def loose_count(self, value: Value) -> int:
+        """Count members and scores, unless they are a pack."""
+        assert isinstance(value, SortedSet)
+        return 0 if value.table is None else PAIR * value.count()
+
     def write(self, value: Value, is_compressed: bool, out: list[bytes]) -> None:
-        """Append the sorted set; the highest score first, which is what Redis loads fastest."""
+        """Append the sorted set."""
         assert isinstance(value, SortedSet)
         if value.table is None:
             write_text(value.packed, is_compressed, out)
+        else:
+            self.write_all_steps(value, is_compressed, out)
+
+    def write_in_steps(self, frozen: Frozen, steps: Steps) -> Iterator[None]:
+        """Append the sorted set; the highest score first, which is what Redis loads fastest."""
+        if not isinstance(frozen, FrozenRanks):
+            self.write(frozen.value, steps.is_compressed, steps.out)
             return
-        assert value.order is not None
-        write_length(value.count(), out)
-        for members, scores in value.order.rows_from_end():
-            # A row at once: a call for each score took a third of the time.
-            doubles = struct.pack(f"<{len(scores)}d", *scores)
-            for place in range(len(members) - 1, -1, -1):
-                write_text(members[place], is_compressed, out)
-                out.append(doubles[DOUBLE_BYTES * place : DOUBLE_BYTES * (place + 1)])
+        write_length(frozen.count, steps.out)
+        while (pairs := frozen.next()) is not None:
+            # All at once: a call for each score took a third of the time.
+            doubles = struct.pack(f"<{len(pairs)}d", *[score for _, score in pairs])
+            for place in range(len(pairs) - 1, -1, -1):
+                if steps.text(pairs[place][0]):
+                    yield from steps.rest()
+                steps.out.append(doubles[DOUBLE_BYTES * place : DOUBLE_BYTES * (place + 1)])
+            if steps.worked(ELEMENT_WORK * RANKS_AT_ONCE):
+                yield from steps.rest()
 
 
 class PackedSortedSetReader(ValueReader):

@@ -3,7 +3,8 @@
 Every primitive either returns a value or raises Underrun when the bytes fed so far end within it. Whoever
 reads calls `commit` after each whole step; after an Underrun `rewind` goes back to the last commit, and the
 step is repeated when more has arrived. The source remembers how many bytes the interrupted step needs at
-least, so that a 500 MB string is gathered as a list of pieces and parsed once.
+least, so that a 500 MB string is gathered as a list of pieces and parsed once. One that is the value of a key
+is filled portion by portion instead.
 
 Used by `RdbReader` and by the readers of the data types. It knows no opcodes and no types.
 Source: the length and string encodings in Redis `src/rdb.c`.
@@ -16,6 +17,7 @@ from typing import Final
 
 import lzf
 
+from redoubt.data.filling import Filling
 from redoubt.data.limits import Limits
 from redoubt.data.listpack import EMPTY
 from redoubt.persist.checksum import crc64
@@ -32,6 +34,11 @@ from redoubt.persist.rdb_format import (
 TEXT_BYTES_MAX: Final = 512 * 1024 * 1024
 # LZF turns 3 bytes into at most 264; a larger claim is corrupt and must not be allocated.
 LZF_RATIO_MAX: Final = 88
+# A longer value of a key is read in portions, of so many bytes if it is plain and if it is compressed.
+WHOLE_BYTES_MAX: Final = 128 * 1024
+PLAIN_PORTION_BYTES: Final = 128 * 1024
+PACKED_PORTION_BYTES: Final = 4096
+NO_PAUSE: Final = 1 << 60
 
 # `int.from_bytes` takes three times as long, with its arguments by name.
 _unpack_time: Final = struct.Struct("<q").unpack_from
@@ -40,6 +47,10 @@ _unpack_double: Final = struct.Struct("<d").unpack_from
 
 class Underrun(Exception):
     """The bytes fed so far end within an item."""
+
+
+class Pause(Exception):
+    """As much has been read as was asked for; reading goes on from the last commit."""
 
 
 class RdbSource:
@@ -66,6 +77,12 @@ class RdbSource:
         self._pieces_size = 0
         # The length that `_buffer` needs for the interrupted step to go on.
         self._wanted = 0
+        # The position in the whole stream from which a commit ends the reading.
+        self.pause_offset = NO_PAUSE
+        # The long value under way, how many of its bytes are still to be read, and how many at a time.
+        self._filling: Filling | None = None
+        self._unfilled_bytes = 0
+        self._portion_bytes = 0
 
     def feed(self, data: bytes) -> None:
         """Take the next piece of the stream."""
@@ -91,8 +108,14 @@ class RdbSource:
         return True
 
     def commit(self) -> None:
-        """Hold what has been read for done: an Underrun will not repeat it."""
+        """Hold what has been read for done: an Underrun will not repeat it. Raises Pause."""
+        if self.commit_item():
+            raise Pause
+
+    def commit_item(self) -> bool:
+        """Commit where nobody needs an exception to stop; say whether it is time to pause."""
         self._committed = self._at
+        return self._origin + self._at >= self.pause_offset
 
     def rewind(self) -> None:
         """Go back to the last commit after an Underrun."""
@@ -106,6 +129,10 @@ class RdbSource:
     def offset(self) -> int:
         """Return the position in the whole stream."""
         return self._origin + self._at
+
+    def is_used_up(self) -> bool:
+        """Say whether every byte that was fed has been read."""
+        return self._at == len(self._buffer) and not self._pieces_size
 
     def rest(self) -> bytes:
         """Take away everything that has not been read."""
@@ -193,18 +220,44 @@ class RdbSource:
         if first < 0x40:
             return self.take(first)
         if first < 0xC0:
-            return self._sized(self._long_length(first))
+            return self.take(self._checked(self._long_length(first)))
         value = self._special(first)
         return value if isinstance(value, bytes) else b"%d" % value
 
-    def text_or_int(self) -> bytes | int:
-        """Read a string in any encoding; one that is stored as an integer is returned as int."""
+    def string_value(self) -> bytes | int:
+        """Read the value of a key in any encoding, an integer as int; a long one commits on its way."""
+        if self._filling is not None:
+            return self._fill(self._filling)
         first = self.byte()
         if first < 0x40:
             return self.take(first)
         if first < 0xC0:
-            return self._sized(self._long_length(first))
-        return self._special(first)
+            size = stored_size = self._checked(self._long_length(first))
+            if size <= WHOLE_BYTES_MAX:
+                return self.take(size)
+        elif first & 0x3F == ENCODING_LZF:
+            stored_size, size = self._compressed_sizes()
+            if size <= WHOLE_BYTES_MAX:
+                return self._unpacked(stored_size, size)
+        else:
+            return self._special(first)
+        self._filling = Filling(size, first >= 0xC0)
+        self._unfilled_bytes = stored_size
+        self._portion_bytes = PACKED_PORTION_BYTES if first >= 0xC0 else PLAIN_PORTION_BYTES
+        return self._fill(self._filling)
+
+    def _fill(self, filling: Filling) -> bytes:
+        while self._unfilled_bytes:
+            self.commit()
+            present = max(1, len(self._buffer) - self._at)
+            portion = self.take(min(self._unfilled_bytes, self._portion_bytes, present))
+            filling.add(portion)
+            self._unfilled_bytes -= len(portion)
+        self._filling = None
+        text = filling.filled()
+        if text is None:
+            raise self.corrupt("a compressed string", "another size or broken data")
+        return text
 
     def _long_length(self, first: int) -> int:
         if first < 0x80:
@@ -215,10 +268,10 @@ class RdbSource:
             return int.from_bytes(self.take(8), "big")
         raise self.corrupt("a length", f"the byte {first:#04x}")
 
-    def _sized(self, size: int) -> bytes:
+    def _checked(self, size: int) -> int:
         if size > self.text_bytes_max:
             raise self.corrupt(f"a string of at most {self.text_bytes_max} bytes", f"one of {size}")
-        return self.take(size)
+        return size
 
     def _special(self, first: int) -> bytes | int:
         encoding = first & 0x3F
@@ -232,14 +285,18 @@ class RdbSource:
             number = self.byte() | self.byte() << 8 | self.byte() << 16 | self.byte() << 24
             return number if number < 1 << 31 else number - (1 << 32)
         if encoding == ENCODING_LZF:
-            return self._compressed()
+            packed_size, size = self._compressed_sizes()
+            return self._unpacked(packed_size, size)
         raise self.corrupt("a string", f"the unknown encoding {encoding}")
 
-    def _compressed(self) -> bytes:
+    def _compressed_sizes(self) -> tuple[int, int]:
         packed_size = self.length()
         size = self.length()
         if size > self.text_bytes_max or size > packed_size * LZF_RATIO_MAX or packed_size == 0 or size == 0:
             raise self.corrupt("a compressed string", f"{packed_size} bytes that claim to hold {size}")
+        return packed_size, size
+
+    def _unpacked(self, packed_size: int, size: int) -> bytes:
         packed = self.take(packed_size)
         text: bytes | None = None
         try:

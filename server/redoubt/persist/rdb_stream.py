@@ -13,14 +13,15 @@ Source: Redis `src/rdb.c` (RDB_TYPE_STREAM_LISTPACKS, _2 and _3).
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
-from redoubt.data.id_map import IdMap
+from redoubt.data.frozen import Frozen
+from redoubt.data.id_map import IdMap, Pending
 from redoubt.data.stream import Stream
-from redoubt.data.stream_group import READ_UNKNOWN, Consumer, Group
+from redoubt.data.stream_group import PENDING_BYTES, READ_UNKNOWN, Consumer, Group
 from redoubt.data.stream_id import (
     ID_BYTES,
-    ID_MAX,
     SEQUENCE_MAX,
     make_id,
     milliseconds_of,
@@ -28,10 +29,11 @@ from redoubt.data.stream_id import (
 )
 from redoubt.data.stream_node import is_sound_node, live_count
 from redoubt.data.text import INTEGER_MAX, Value
+from redoubt.persist.rdb_encoding import write_length, write_text
 from redoubt.persist.rdb_format import TYPE_STREAM_2
 from redoubt.persist.rdb_source import RdbSource
-from redoubt.persist.rdb_text import write_length, write_text
 from redoubt.persist.rdb_value import ValueReader, ValueWriter
+from redoubt.persist.steps import ELEMENT_WORK, Steps
 
 TIME_BYTES: Final = 8
 
@@ -51,42 +53,64 @@ class StreamWriter(ValueWriter):
         """Name the type byte of streams."""
         return TYPE_STREAM_2
 
+    def loose_count(self, value: Value) -> int:
+        """Count the entries, and about three times those that are pending."""
+        assert isinstance(value, Stream)
+        return value.length + 3 * value.tally.size_bytes // PENDING_BYTES
+
     def write(self, value: Value, is_compressed: bool, out: list[bytes]) -> None:
         """Append the stream."""
         assert isinstance(value, Stream)
-        write_length(len(value.packs), out)
-        for node_id, pack in zip(value.node_ids, value.packs, strict=True):
-            write_text(node_id.to_bytes(ID_BYTES, "big"), is_compressed, out)
-            write_text(pack, is_compressed, out)
-        write_length(value.length, out)
-        for entry_id in (value.last_id, value.first_id, value.max_deleted_id):
-            _write_id(entry_id, out)
-        write_length(value.entries_added, out)
-        write_length(len(value.groups), out)
-        for name in sorted(value.groups):
-            _write_group(name, value.groups[name], is_compressed, out)
+        for _ in _write_stream(value, Steps(is_compressed, out)):
+            pass
+
+    def write_in_steps(self, frozen: Frozen, steps: Steps) -> Iterator[None]:
+        """Append the stream node by node, and what is pending by some hundreds."""
+        assert isinstance(frozen.value, Stream)
+        return _write_stream(frozen.value, steps)
 
 
-def _write_group(name: bytes, group: Group, is_compressed: bool, out: list[bytes]) -> None:
-    write_text(name, is_compressed, out)
+def _write_stream(value: Stream, steps: Steps) -> Iterator[None]:
+    out = steps.out
+    write_length(len(value.packs), out)
+    for node_id, pack in zip(value.node_ids, value.packs, strict=True):
+        write_text(node_id.to_bytes(ID_BYTES, "big"), steps.is_compressed, out)
+        steps.worked(ELEMENT_WORK * live_count(pack))  # who takes a step as one batch looks at each
+        if steps.text(pack):
+            yield from steps.rest()
+    write_length(value.length, out)
+    for entry_id in (value.last_id, value.first_id, value.max_deleted_id):
+        _write_id(entry_id, out)
+    write_length(value.entries_added, out)
+    write_length(len(value.groups), out)
+    for name in sorted(value.groups):
+        yield from _write_group(name, value.groups[name], steps)
+
+
+def _write_group(name: bytes, group: Group, steps: Steps) -> Iterator[None]:
+    out = steps.out
+    if steps.text(name):
+        yield from steps.rest()
     _write_id(group.last_id, out)
     write_length(group.entries_read & SEQUENCE_MAX, out)
     write_length(group.pending.total, out)
-    for entry_id, pending in group.pending.slice(0, ID_MAX, 0):
-        out.append(entry_id.to_bytes(ID_BYTES, "big"))
-        out.append(pending.delivered_ms.to_bytes(TIME_BYTES, "little", signed=True))
-        write_length(pending.deliveries, out)
+    for ids, values in group.pending.chunks():
+        for entry_id, pending in zip(ids, values, strict=True):
+            out.append(entry_id.to_bytes(ID_BYTES, "big"))
+            out.append(pending.delivered_ms.to_bytes(TIME_BYTES, "little", signed=True))
+            write_length(pending.deliveries, out)
+        if steps.worked(2 * ELEMENT_WORK * len(ids)):
+            yield from steps.rest()
     write_length(len(group.consumers), out)
     for consumer in group.sorted_consumers():
-        write_text(consumer.name, is_compressed, out)
+        if steps.text(consumer.name):
+            yield from steps.rest()
         out.append(consumer.seen_ms.to_bytes(TIME_BYTES, "little", signed=True))
-        _write_ids(consumer.pending, out)
-
-
-def _write_ids(pending: IdMap, out: list[bytes]) -> None:
-    write_length(pending.total, out)
-    for entry_id, _ in pending.slice(0, ID_MAX, 0):
-        out.append(entry_id.to_bytes(ID_BYTES, "big"))
+        write_length(consumer.pending.total, out)
+        for ids, _ in consumer.pending.chunks():
+            out.extend([entry_id.to_bytes(ID_BYTES, "big") for entry_id in ids])
+            if steps.worked(ELEMENT_WORK * len(ids)):
+                yield from steps.rest()
 
 
 def _write_id(entry_id: int, out: list[bytes]) -> None:
@@ -107,8 +131,8 @@ class StreamReader(ValueReader):
         self._consumers_left = 0
         self._group: Group | None = None
         self._consumer: Consumer | None = None
-        # What is pending in the group and has found no consumer yet: time and count.
-        self._unowned: dict[int, tuple[int, int]] = {}
+        # What is pending in the group and has found no consumer yet.
+        self._unowned = IdMap()
 
     def begin(self) -> ValueReader:
         return StreamReader()
@@ -188,7 +212,6 @@ class StreamReader(ValueReader):
         if name in self._stream.groups:
             raise source.corrupt("each group once", f"{name!r} twice")
         self._group = self._stream.add_group(name, last_id, entries_read)
-        self._unowned = {}
         self._go_on(_PENDING, source)
 
     def _read_pending(self, source: RdbSource) -> None:
@@ -199,9 +222,9 @@ class StreamReader(ValueReader):
             entry_id = int.from_bytes(source.take(ID_BYTES), "big")
             delivered_ms = source.time_ms()
             deliveries = source.length()
-            if entry_id in self._unowned:
+            if self._unowned.get(entry_id) is not None:
                 raise source.corrupt("each pending entry once", "one twice")
-            self._unowned[entry_id] = (delivered_ms, deliveries)
+            self._unowned.put(entry_id, Pending(b"", delivered_ms, deliveries))
             self._left -= 1
             source.commit()
         self._consumers_left = source.length()
@@ -211,8 +234,8 @@ class StreamReader(ValueReader):
         group = self._group
         assert group is not None
         if self._consumers_left == 0:
-            if self._unowned:
-                raise source.corrupt("a consumer for each pending entry", f"{len(self._unowned)} without")
+            if self._unowned.total:
+                raise source.corrupt("a consumer for each pending entry", f"{self._unowned.total} without")
             self._groups_left -= 1
             self._go_on(_GROUP, source)
             return
@@ -234,10 +257,10 @@ class StreamReader(ValueReader):
             source.commit()
         while self._left:
             entry_id = int.from_bytes(source.take(ID_BYTES), "big")
-            delivery = self._unowned.pop(entry_id, None)
+            delivery = self._unowned.remove(entry_id)
             if delivery is None:
                 raise source.corrupt("a consumer's share of what is pending", "an id that is not")
-            group.assign(entry_id, consumer, delivery[0], delivery[1])
+            group.assign(entry_id, consumer, delivery.delivered_ms, delivery.deliveries)
             self._left -= 1
             source.commit()
         self._consumers_left -= 1

@@ -6,8 +6,12 @@ one line each to the tables in `rdb_types`; `rdb_write` and `rdb_read` know no t
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
+from redoubt.data.frozen import Frozen, freeze
 from redoubt.data.text import Value
 from redoubt.persist.rdb_source import RdbSource
+from redoubt.persist.steps import Steps
 
 
 class ValueWriter:
@@ -20,6 +24,27 @@ class ValueWriter:
     def write(self, value: Value, is_compressed: bool, out: list[bytes]) -> None:
         """Append the value as it follows its key."""
         raise AssertionError
+
+    def loose_count(self, value: Value) -> int:
+        """Count the strings of a value that are written one by one, and not as part of a pack."""
+        return 0
+
+    def frozen_type_byte(self, frozen: Frozen) -> int:
+        """Name the type byte of a value as it was when it was frozen."""
+        return self.type_byte(frozen.value)
+
+    def write_in_steps(self, frozen: Frozen, steps: Steps) -> Iterator[None]:
+        """Append a frozen value of any size, yielding wherever the work may be put down."""
+        raise AssertionError
+
+    def write_all_steps(self, value: Value, is_compressed: bool, out: list[bytes]) -> None:
+        """Append the value at once, for forms that are too rare or too large to gain by a second way."""
+        frozen = freeze(value)
+        try:
+            for _ in self.write_in_steps(frozen, Steps(is_compressed, out)):
+                pass
+        finally:
+            frozen.close()
 
 
 class ValueReader:

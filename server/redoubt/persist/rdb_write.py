@@ -9,8 +9,14 @@ Source: Redis `src/rdb.c` (rdbSaveRio); version 10 is the newest that Redis 7.0 
 
 from __future__ import annotations
 
-from redoubt.data.text import Value
+from collections.abc import Iterator
+from typing import Final
+
+from redoubt.data.frozen import Frozen
+from redoubt.data.structure import Structure
+from redoubt.data.text import CompressedText, Value, text_length
 from redoubt.persist.checksum import crc64
+from redoubt.persist.rdb_encoding import write_length, write_text
 from redoubt.persist.rdb_format import (
     OP_AUX,
     OP_END,
@@ -22,8 +28,21 @@ from redoubt.persist.rdb_format import (
     OP_SELECT,
     VERSION_WRITTEN,
 )
-from redoubt.persist.rdb_text import write_length, write_text
 from redoubt.persist.rdb_types import WRITERS
+from redoubt.persist.steps import COPIED_PER_WORK, ELEMENT_WORK, Steps
+
+# A stream whose entries all belong to this one says nothing of databases.
+NO_DATABASE: Final = -1
+
+
+class Entry:
+    """What is written of a key beside its value; the parts are those of `RdbWriter.entry`."""
+
+    def __init__(self, key: bytes, expires_ms: int, idle_s: int, frequency: int) -> None:
+        self.key = key
+        self.expires_ms = expires_ms
+        self.idle_s = idle_s
+        self.frequency = frequency
 
 
 class RdbWriter:
@@ -35,7 +54,7 @@ class RdbWriter:
         # Bytes that have been taken away.
         self.taken_bytes = 0
         self._crc = 0
-        self._database = -1
+        self._database = NO_DATABASE
         self._out: list[bytes] = []
 
     def header(self, fields: list[tuple[bytes, bytes]], version: int = VERSION_WRITTEN) -> None:
@@ -72,8 +91,38 @@ class RdbWriter:
 
         idle_s, frequency: how it was used, for the policies of LRU and LFU; -1 says nothing.
         """
-        out = self._out
         writer = WRITERS[type(value)]
+        self._head(key, writer.type_byte(value), expires_ms, idle_s, frequency)
+        writer.write(value, self.is_compressed, self._out)
+
+    def entry_in_steps(self, entry: Entry, frozen: Frozen) -> Iterator[None]:
+        """Write one key with a frozen value; between two steps what has been written may be taken away."""
+        writer = WRITERS[type(frozen.value)]
+        type_byte = writer.frozen_type_byte(frozen)
+        self._head(entry.key, type_byte, entry.expires_ms, entry.idle_s, entry.frequency)
+        return writer.write_in_steps(frozen, Steps(self.is_compressed, self._out))
+
+    def work_of(self, value: Value) -> int:
+        """Estimate the work of writing a value, as `redoubt.persist.steps` counts it."""
+        if isinstance(value, bytes):
+            return self._work_of_text(len(value))
+        if isinstance(value, int):
+            return 0
+        if isinstance(value, Structure):
+            return value.size_bytes() + ELEMENT_WORK * self.loose_count(value)
+        if isinstance(value, CompressedText):
+            return value.length + self._work_of_text(value.length)
+        return self._work_of_text(text_length(value))
+
+    def loose_count(self, value: Structure) -> int:
+        """Count the strings of a value that are written one by one."""
+        return WRITERS[type(value)].loose_count(value)
+
+    def _work_of_text(self, length: int) -> int:
+        return length if self.is_compressed else length // COPIED_PER_WORK
+
+    def _head(self, key: bytes, type_byte: int, expires_ms: int, idle_s: int, frequency: int) -> None:
+        out = self._out
         if expires_ms:
             out.append(bytes([OP_EXPIRE_MS]) + expires_ms.to_bytes(8, "little", signed=True))
         if idle_s >= 0:
@@ -81,9 +130,8 @@ class RdbWriter:
             write_length(idle_s, out)
         if frequency >= 0:
             out.append(bytes([OP_FREQUENCY, frequency]))
-        out.append(bytes([writer.type_byte(value)]))
+        out.append(bytes([type_byte]))
         write_text(key, self.is_compressed, out)
-        writer.write(value, self.is_compressed, out)
 
     def end(self) -> None:
         """Finish the stream with its checksum; 0 says that none was computed."""
@@ -95,9 +143,18 @@ class RdbWriter:
 
     def take(self) -> bytes:
         """Take away what has been written since the last call."""
-        data = b"".join(self._out)
-        self._out = []
+        data = self.take_aside()
         self.taken_bytes += len(data)
         if self.is_checksummed:
             self._crc = crc64(data, self._crc)
         return data
+
+    def take_aside(self) -> bytes:
+        """Take away what has been written and does not belong here in the stream, but at `put_back`."""
+        data = b"".join(self._out)
+        self._out.clear()
+        return data
+
+    def put_back(self, data: bytes) -> None:
+        """Write what has been taken aside."""
+        self._out.append(data)

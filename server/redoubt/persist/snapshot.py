@@ -17,8 +17,10 @@ changed: their tables are cut off and walked on. At the end nothing is owed, so 
 key exactly once, with the value and expiry it had.
 
 The price is order and a burst: buckets appear in any order, databases interleaved, and a storm of writes all
-over the keys can make the whole rest of the snapshot appear at once. The consumer must therefore look at
-`pending_bytes`, not only at what it asked for. Values that change in place are turned into bytes at once.
+over the keys can have the whole rest of the snapshot handed out at once. The consumer must therefore look at
+the memory, not only at what it asked for. To be "written" a bucket is handed to
+`redoubt.persist.entry_queue`, which copies or freezes what a client would have to wait for; that is written
+before the walk goes on, and costs `held_bytes` meanwhile.
 
 Driven by SAVE and BGSAVE (`redoubt.persist.dump_file`, `background`) and by full syncs
 (`redoubt.replication.full_sync`). The bookkeeping of what is owed lies in `redoubt.data.snapshot_cursor`. It
@@ -30,12 +32,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Final
 
-from redoubt.data.keyspace import ACCESS_UNORDERED, Keyspace
+from redoubt.data.keyspace import Keyspace
 from redoubt.data.memory import used_memory
 from redoubt.data.snapshot_cursor import SnapshotCursor
 from redoubt.data.table import Bucket
-from redoubt.data.text import Value
-from redoubt.data.use import frequency_of, idle_seconds
+from redoubt.persist.entry_queue import EntryQueue, Handed
 from redoubt.persist.rdb_format import VERSION_FIELD_TIMES, VERSION_WRITTEN
 from redoubt.persist.rdb_write import RdbWriter
 from redoubt.version import REDIS_VERSION
@@ -49,6 +50,13 @@ CHUNK_BYTES: Final = 1024 * 1024
 # they are long values, and 5 ms if they are counters.
 SLICE_BYTES: Final = 128 * 1024
 SLICE_US: Final = 1_000
+# Long values are allowed more bytes, or copying them would take a fifth of the time and waiting the rest.
+LONG_SLICE_BYTES: Final = 1024 * 1024
+# How fast a slice is then given to the kernel; what that takes beyond this time is part of the slice's.
+PASSED_BYTES_PER_US: Final = 800
+PASSING_US: Final = 400
+# Snapshots may hold what maxmemory leaves unused, and at least one part in so many of it.
+ROOM_SHARE: Final = 8
 
 
 def begin_snapshot(
@@ -75,6 +83,12 @@ def begin_snapshot(
     return Snapshot(keyspaces, writer, fields, state.scripting.library_codes() if has_functions else [])
 
 
+def room_bytes(state: ServerState) -> int:
+    """Return how much memory a snapshot may hold; 0: any. The operator leaves a fourth of maxmemory."""
+    limit = state.config.maxmemory
+    return max(limit - used_memory(state.keyspaces), limit // ROOM_SHARE) if limit else 0
+
+
 def drained(snapshot: Snapshot) -> Iterator[bytes]:
     """Yield a whole snapshot in chunks."""
     while not snapshot.is_done:
@@ -96,7 +110,9 @@ class Snapshot:
         self.key_count = 0
         self.keys_written = 0
         self._writer = writer
-        # Called whenever a bucket has been written and more than so many bytes are pending; 0: never.
+        self._queue = EntryQueue(writer, tells_use=True)
+        self._queue.on_held = self._ring_if_so
+        # Called whenever more is pending or held than before, and more than so many bytes; 0: never.
         self.alarm_bytes = 0
         self.on_alarm: Callable[[], None] | None = None
         self._cursors: list[DatabaseCursor] = []
@@ -111,7 +127,12 @@ class Snapshot:
                 self._cursors.append(cursor)
                 self.key_count += cursor.key_count
                 writer.resize(keyspace.database, cursor.key_count, cursor.expiring_count)
-        self.collect()
+        self._collect(writer.take())
+
+    @property
+    def held_bytes(self) -> int:
+        """Count the memory that is taken for what cannot be pending yet."""
+        return self._queue.held_bytes
 
     def advance(self, bytes_wanted: int) -> None:
         """Write on until `bytes_wanted` or more are pending, or the snapshot is done."""
@@ -119,17 +140,27 @@ class Snapshot:
             self._write_next()
 
     def write_slice(self, clock_us: Callable[[], int]) -> None:
-        """Write on for as long as clients can be kept waiting; a bucket is never left half written."""
+        """Write on for as long as clients can be kept waiting."""
         until_us = clock_us() + SLICE_US
-        while not self.is_done and self.pending_bytes < SLICE_BYTES:
+        bytes_max = SLICE_BYTES
+        while not self.is_done and self.pending_bytes < bytes_max:
             self._write_next()
-            if clock_us() >= until_us:
+            if clock_us() + max(0, self.pending_bytes // PASSED_BYTES_PER_US - PASSING_US) >= until_us:
                 break
+            if not self._queue.is_empty():
+                bytes_max = LONG_SLICE_BYTES
+
+    def hold_at_most(self, bytes_max: int) -> None:
+        """Write on, however long it takes, until no more than so much is held."""
+        while self._queue.held_bytes > bytes_max:
+            self._collect(self._queue.step())
 
     def _write_next(self) -> None:
-        if not self._cursors:
+        if not self._queue.is_empty():
+            self._collect(self._queue.step())
+        elif not self._cursors:
             self._writer.end()
-            self.collect()
+            self._collect(self._writer.take())
             self.is_done = True
         elif not self._cursors[-1].advance():
             self._cursors.pop()
@@ -162,32 +193,20 @@ class Snapshot:
         for cursor in self._cursors:
             cursor.finish()
         self._cursors = []
+        self._queue.give_up()
         self.is_done = True
 
-    def write(
-        self, database: int, keyspace: Keyspace, items: list[tuple[bytes, Value, int]], bucket: Bucket
-    ) -> None:
-        """Write the content of one bucket (called by the cursors).
+    def write(self, handed: Handed, is_early: bool) -> None:
+        """Write the content of one bucket (called by the cursors)."""
+        self.keys_written += len(handed.bucket.values)
+        self._collect(self._queue.put_off(handed) if is_early else self._queue.write(handed, is_held=False))
+        self._ring_if_so()
 
-        database: its number when the snapshot began; `keyspace` may have been swapped away from it.
-        """
-        writer = self._writer
-        writer.select(database)
-        if keyspace.access == ACCESS_UNORDERED:
-            for key, value, expires_ms in items:
-                writer.entry(key, value, expires_ms)
-        else:
-            idle_s = idle_seconds(keyspace, bucket)
-            for key, value, expires_ms in items:
-                writer.entry(key, value, expires_ms, idle_s, frequency_of(keyspace, bucket, key))
-        self.keys_written += len(items)
-        self.collect()
-        if 0 < self.alarm_bytes < self.pending_bytes and self.on_alarm is not None:
+    def _ring_if_so(self) -> None:
+        if 0 < self.alarm_bytes < self.pending_bytes + self._queue.held_bytes and self.on_alarm is not None:
             self.on_alarm()
 
-    def collect(self) -> None:
-        """Turn what the writer holds into a chunk."""
-        data = self._writer.take()
+    def _collect(self, data: bytes) -> None:
         if data:
             self.chunks.append(data)
             self.pending_bytes += len(data)
@@ -201,7 +220,7 @@ class DatabaseCursor(SnapshotCursor):
         self._database = keyspace.database
         self._snapshot = snapshot
 
-    def take(self, items: list[tuple[bytes, Value, int]], bucket: Bucket) -> None:
+    def take(self, bucket: Bucket) -> None:
         """Write one bucket, because its turn has come or because it is about to change."""
-        if items:
-            self._snapshot.write(self._database, self.keyspace, items, bucket)
+        if len(bucket.values):
+            self._snapshot.write(Handed(self._database, self.keyspace, bucket), not self.is_walking)

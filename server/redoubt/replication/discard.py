@@ -1,39 +1,38 @@
-"""Frees big databases a little at each tick: dropping ten million keys at once stops the server for a second.
+"""Frees databases that are no server's any more, a little at each tick.
 
-A full sync replaces the dataset, or fails and leaves half of one; either way a dataset becomes garbage. Its
-buckets are put here and dropped in slices. Reference counting then frees keys and values at once; nothing
-waits for the garbage collector.
+A full sync replaces the dataset, or fails and leaves half of one; either way a dataset becomes garbage, and
+to drop ten million keys at once stops the server for a second. It is flushed here, and then freed as the
+upkeep frees what was flushed from the databases in use (`redoubt.data.lazy_free`).
 
 Called by `redoubt.replication.history` at each tick.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Callable
 
 from redoubt.data.keyspace import Keyspace
-from redoubt.data.table import Bucket
-
-# About 4,000 keys of 64 a bucket: half a millisecond where each is an object.
-BUCKETS_PER_TICK: Final = 64
+from redoubt.data.lazy_free import release_slice
 
 
 class Discard:
     """What is still to be freed."""
 
     def __init__(self) -> None:
-        self._buckets: list[Bucket] = []
+        self._keyspaces: list[Keyspace] = []
 
     def add(self, keyspaces: list[Keyspace]) -> None:
         """Take over the contents of databases; they are empty afterwards."""
         for keyspace in keyspaces:
-            self._buckets += keyspace.buckets
-            keyspace.flush()
+            keyspace.flush(at_once=1)
+            if not keyspace.discarded.is_empty():
+                self._keyspaces.append(keyspace)
 
     def is_empty(self) -> bool:
         """Say whether everything has been freed."""
-        return not self._buckets
+        return not self._keyspaces
 
-    def tick(self) -> None:
+    def tick(self, clock_us: Callable[[], int]) -> None:
         """Free a slice."""
-        del self._buckets[-BUCKETS_PER_TICK:]
+        if self._keyspaces and not release_slice(self._keyspaces, clock_us):
+            self._keyspaces = []

@@ -23,8 +23,6 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("redoubt")
 
-# Written at one tick: some 5 ms of work; nobody waits for this server, but the loop must answer.
-SLICE_BYTES: Final = 512 * 1024
 PREFIX: Final = "diverged-"
 SUFFIX: Final = ".rdb"
 
@@ -70,7 +68,7 @@ class DivergedCopy(FileJob):
         snapshot = self.snapshot
         if self.is_over or snapshot.is_done:
             return
-        snapshot.advance(SLICE_BYTES)
+        snapshot.write_slice(self.state.latency.clock_us)
         self.written_bytes += snapshot.pending_bytes
         limit = self.state.config.diverged_size_max
         if self.written_bytes > limit:

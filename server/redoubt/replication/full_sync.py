@@ -89,8 +89,8 @@ class FullSync:
             self._end()
 
     def pending_bytes(self) -> int:
-        """Count what the snapshot has produced beyond what could be sent."""
-        return self.snapshot.pending_bytes
+        """Count what the snapshot has produced beyond what could be sent, and what it holds for later."""
+        return self.snapshot.pending_bytes + self.snapshot.held_bytes
 
     def lose(self, peer: Peer) -> None:
         """Go on without a replica that has gone; the last one takes the snapshot with it."""

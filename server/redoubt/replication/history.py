@@ -434,7 +434,7 @@ class Replication(ReplicationHook):
 
     def tick(self, now_ms: int) -> None:
         """Ping, acknowledge, time out, feed full syncs."""
-        self.discard.tick()
+        self.discard.tick(self.state.latency.clock_us)
         if self.link is not None:
             self.link.tick(now_ms)
         if self.diverged_copy is not None:

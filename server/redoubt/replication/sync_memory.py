@@ -20,7 +20,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
-from redoubt.data.memory import used_memory
+from redoubt.persist.snapshot import room_bytes
 from redoubt.replication.peer import SENDING, Peer, silent_ms
 
 if TYPE_CHECKING:
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
 log = logging.getLogger("redoubt")
 
 REASON: Final = "full sync"
-SHARE_MIN: Final = 8  # at least an eighth of maxmemory
 SILENCE_MAX_MS: Final = 3000  # a loading replica gives a sign of life every second
 
 
@@ -76,6 +75,5 @@ class SyncMemory:
     def _bound(self, is_holding: bool) -> int:
         """Return from how many bytes on writes wait; half of it once they do. 0: they never do."""
         # What a replica applies was admitted by its master.
-        limit = 0 if self.state.replication.is_replica else self.state.config.maxmemory
-        bound = max(limit - used_memory(self.state.keyspaces), limit // SHARE_MIN) if limit else 0
+        bound = 0 if self.state.replication.is_replica else room_bytes(self.state)
         return bound // 2 if is_holding else bound

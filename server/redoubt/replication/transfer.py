@@ -30,8 +30,12 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("redoubt")
 
-# Loaded between two looks at other links: some 3 ms of work compiled, 10 interpreted.
-ITEMS_PER_STEP: Final = 4000
+# Loaded between two looks at the clock, and at most between two looks at other links.
+PORTION_BYTES: Final = 4096
+PORTIONS_MAX: Final = 256
+# A client may have to wait for two steps, that of a read and that of a tick.
+STEP_US: Final = 1_000
+BUSY_STEP_US: Final = 500
 # The line before the payload; longer ones are not from a Redis.
 HEADER_BYTES_MAX: Final = 1024
 MARK_BYTES: Final = 40
@@ -64,6 +68,7 @@ class Transfer:
         self.reader = RdbReader(
             source, self.loader, len(state.keyspaces), state.config.proto_max_bulk_len, state.limits
         )
+        self._commands = state.statistics.commands_processed
         self._mark = b""
         self._has_header = False
         # Before the header, and after the RDB part.
@@ -87,7 +92,7 @@ class Transfer:
         if not self._has_header or self.is_done:
             return False
         if not self.reader.is_done:
-            has_more = self.reader.advance(ITEMS_PER_STEP)
+            has_more = self._load_step()
             self._keep_within_limit()
             if not self.reader.is_done:
                 return has_more
@@ -99,6 +104,19 @@ class Transfer:
                 read_bytes = self.reader.offset()
                 raise CorruptFile(self.source, read_bytes, "functions that can be loaded", complaint)
         return False
+
+    def _load_step(self) -> bool:
+        """Load for as long as clients can be kept waiting; say whether there is more."""
+        clock_us = self.state.latency.clock_us
+        commands = self.state.statistics.commands_processed
+        until_us = clock_us() + (STEP_US if commands == self._commands else BUSY_STEP_US)
+        self._commands = commands
+        for _ in range(PORTIONS_MAX):
+            if not self.reader.advance(PORTION_BYTES):
+                return False
+            if clock_us() >= until_us:
+                break
+        return True
 
     def rest(self) -> bytes:
         """Take away the history that followed the copy."""

@@ -18,6 +18,7 @@ from redoubt.clients.keyspace_events import EVENT_EVICTED
 from redoubt.command_table.gates import GATE_MEMORY, GATE_PAUSED
 from redoubt.data.eviction import Evictor
 from redoubt.data.expires import ActiveExpiry
+from redoubt.data.lazy_free import release_slice
 from redoubt.hooks import UpkeepHook
 from redoubt.statistics.latency import EVICTION_CYCLE, EXPIRE_CYCLE
 from redoubt.upkeep.field_expiry import FIELDS_PER_ACCESS, FieldExpiry
@@ -28,10 +29,6 @@ if TYPE_CHECKING:
     from redoubt.data.keyspace import Keyspace
     from redoubt.state import ServerState
 
-# Buckets that one tick gives back: at most so many portions of so many, and none after this time.
-BUCKETS_RELEASED: Final = 16
-RELEASES: Final = 32
-RELEASE_US_MAX: Final = 250
 _DIRECTIVES: Final = (
     "maxmemory", "maxmemory-policy", "maxmemory-samples", "maxmemory-eviction-tenacity", "lfu-log-factor",
     "lfu-decay-time", "active-expire-effort", "repl-backlog-size", "import-mode",
@@ -120,8 +117,7 @@ class Upkeep(UpkeepHook):
 
     def catch_up(self, now_ms: int) -> None:
         """Free, expire and evict for a slice of time each."""
-        self.release()
-        self.is_freeing = self.is_releasing()
+        self.is_freeing = release_slice(self.state.keyspaces, self.clock_us)
         if not self.is_freeing:  # before that there is nothing to give back
             self.idle_memory.tick(now_ms, self.is_behind())
             self.is_freeing = self.idle_memory.is_giving
@@ -132,17 +128,6 @@ class Upkeep(UpkeepHook):
         if self.is_expiring:
             self.expire(now_ms)
         self.evict(now_ms)
-
-    def release(self) -> None:
-        """Give back some memory of what was dropped; the rest waits for the next tick, which comes soon."""
-        begun_us = self.clock_us()
-        releases = 0
-        for keyspace in self.state.keyspaces:
-            while not keyspace.discarded.is_empty():
-                if releases == RELEASES or self.clock_us() - begun_us > RELEASE_US_MAX:
-                    return
-                keyspace.release(BUCKETS_RELEASED)
-                releases += 1
 
     def expire(self, now_ms: int) -> None:
         """Delete keys and fields whose time has come."""
@@ -160,13 +145,6 @@ class Upkeep(UpkeepHook):
         self.evictor.is_behind = self.evictor.limit_bytes > 0
         if self.evictor.is_behind:
             self.make_room(now_ms)
-
-    def is_releasing(self) -> bool:
-        """Say whether memory of what was dropped is still being given back."""
-        for keyspace in self.state.keyspaces:  # noqa: SIM110 - a generator costs more than all databases
-            if not keyspace.discarded.is_empty():
-                return True
-        return False
 
     def is_behind(self) -> bool:
         """Say whether a tick sooner than the next regular one would find work."""

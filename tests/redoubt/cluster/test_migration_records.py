@@ -6,14 +6,14 @@ from random import Random
 
 import pytest
 
-from redoubt.cluster.migration_stream import SlotStream, read_commands, read_entries
+from redoubt.cluster.migration_stream import EntryReader, SlotStream, read_commands
 from redoubt.cluster.nodes_conf import CorruptNodes, parse, render
 from redoubt.cluster.slot_grants import SlotGrant
 from redoubt.cluster.slots import mask_of_ranges
 from redoubt.data.keyspace import Keyspace
 from redoubt.data.memory import used_memory
 from redoubt.data.slot_tables import absorb
-from redoubt.data.snapshot_cursor import SnapshotCursor
+from redoubt.data.snapshot_cursor import SnapshotCursor, bucket_items
 from redoubt.data.table import Bucket
 from redoubt.data.text import Value
 from tests.redoubt.cluster.movers import ME, NAME, NODES, OTHER, keys_in
@@ -28,7 +28,8 @@ class Copy(SnapshotCursor):
         super().__init__(keyspace)
         self.found: dict[bytes, Value] = {}
 
-    def take(self, items: list[tuple[bytes, Value, int]], bucket: Bucket) -> None:
+    def take(self, bucket: Bucket) -> None:
+        items = bucket_items(bucket)
         self.found.update({key: value for key, value, _ in items})
 
 
@@ -109,7 +110,7 @@ def test_a_stream_holds_its_slots_and_no_others() -> None:
     keyspace.store(mine[0], b"new")
     stream.changed([b"SET", mine[0], b"new"])
     stream.advance(10_000, 1 << 20)
-    found = {key: value for batch in stream.take_keys() for key, value, _ in read_entries(batch)}
+    found = {key: value for batch in stream.take_keys() for key, value, _ in EntryReader().read(batch)}
     assert found == dict.fromkeys(mine, b"v")  # as they were when the stream began
     assert [argv for batch in stream.take_changes() for argv in read_commands(batch)] == [
         [b"SET", mine[0], b"new"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from redoubt.cluster.migration_export import PAUSES_MAX
-from redoubt.cluster.migration_stream import read_commands, read_entries
+from redoubt.cluster.migration_stream import EntryReader, read_commands
 from redoubt.cluster.slots import mask_of_ranges
 from redoubt.data.text import Value
 from redoubt.resp.replies import ErrorReply, SimpleString
@@ -64,7 +64,7 @@ class Move:
     def snapshot(self) -> dict[bytes, Value]:
         """Collect what the KEYS held."""
         batches = [argv[4] for argv in self.target.got if argv[2:3] == [b"KEYS"]]
-        items = [item for batch in batches for item in read_entries(batch)]
+        items = [item for batch in batches for item in EntryReader().read(batch)]
         assert len({key for key, _, _ in items}) == len(items), "a key is sent once"
         return {key: value for key, value, _ in items}
 
@@ -93,6 +93,7 @@ def test_a_target_is_introduced_to_and_sent_every_key_once() -> None:
     assert move.target.got == [
         [b"CLUSTER", b"SYNCSLOTS", b"ESTABLISH", b"SOURCE", ME.encode(), b"NAME", move.name,
          b"SLOTSRANGE", b"1", b"500"],
+        [b"CLUSTER", b"SYNCSLOTS", b"CAPA", b"PARTS"],
     ]  # fmt: skip
     move.begin()
     assert move.snapshot() == dict.fromkeys(move.keys, b"v" * 100)

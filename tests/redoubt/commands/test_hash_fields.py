@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from redoubt.data.deadlines import DEADLINE_BYTES, DEADLINES_BYTES
+from redoubt.data import listpack
 from redoubt.data.hash import Hash
 from redoubt.data.memory import size_of, size_of_bytes
 from redoubt.data.structure import STRUCTURE_BYTES
@@ -160,7 +160,8 @@ def test_sums_of_bytes_stay_right_and_cost_nothing_without_times() -> None:
     bare = STRUCTURE_BYTES + size_of_bytes(found.packed)
     assert database.value_bytes == (len(found.inlined()) or bare)
     recorded.ask("HEXPIRE h 10 FIELDS 2 f g")
-    assert database.value_bytes == bare + DEADLINES_BYTES + 2 * DEADLINE_BYTES
+    times = listpack.build([word for field in (b"f", b"g") for word in (field, b"%d" % (START_MS + 10_000))])
+    assert database.value_bytes == bare + 2 * STRUCTURE_BYTES + size_of_bytes(times)
     for line in ("HPERSIST h FIELDS 1 f", "HSET h g 9", "COPY h c", "HGETDEL h FIELDS 1 i", "RENAME c d"):
         recorded.ask(line)
         values = [database.get(key) for key in database.all_keys()]
@@ -178,4 +179,4 @@ def test_list_of_hashes_with_times_follows_keys() -> None:
         ("HDEL d f", set()), ("HSETEX e PX 100 FIELDS 1 f 1", {b"e"}), ("FLUSHDB", set()),
     ):  # fmt: skip
         recorded.ask(line)
-        assert set(database.field_deadlines.due_ms) == expected, line
+        assert set(dict(database.field_deadlines.items())) == expected, line

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from redoubt.data.deadlines import STALE_MAX, Deadlines
+from redoubt.data.deadlines import Deadlines
 
 NAMES = st.sampled_from([b"a", b"b", b"c", b"d"])
 STEPS = st.lists(st.tuples(NAMES, st.integers(0, 6)), max_size=80)
@@ -24,7 +24,7 @@ def test_deadlines_behave_like_a_sorted_dict(steps: list[tuple[bytes, int]], now
         twin = deadlines.copy()
         for each in (deadlines, twin):
             due = sorted((time, name) for name, time in model.items() if time < now_ms)
-            assert each.next_ms() == min(model.values(), default=0)
+            assert each.next_ms == min(model.values(), default=0)
             assert [(model[name], name) for name in each.due(now_ms, 100)] == due
             assert each.due(now_ms, 2) == [name for _, name in due[:2]]
             assert each.count_due(now_ms) == len(due)
@@ -33,7 +33,21 @@ def test_deadlines_behave_like_a_sorted_dict(steps: list[tuple[bytes, int]], now
 
 def test_a_time_that_is_put_off_for_ever_does_not_fill_memory() -> None:
     deadlines = Deadlines()
+    deadlines.set(b"name", 10_000)
+    size_bytes = deadlines.size_bytes()
     for due_ms in range(1, 10_000):
         deadlines.set(b"name", due_ms)
-    assert len(deadlines._heap) <= 2 + STALE_MAX
-    assert deadlines.next_ms() == 9_999
+    assert deadlines.size_bytes() <= size_bytes
+    assert deadlines.next_ms == 9_999
+
+
+def test_many_names_keep_their_milliseconds() -> None:
+    deadlines = Deadlines()
+    latest_ms = (1 << 48) - 1
+    for number in range(2000):
+        deadlines.set(b"%d" % number, latest_ms - number)
+    assert deadlines.next_ms == latest_ms - 1999
+    assert deadlines.due(latest_ms - 1997, 10) == [b"1999", b"1998"]
+    assert deadlines.count_due(latest_ms) == 1999
+    assert deadlines.remove(b"1999") and deadlines.next_ms == latest_ms - 1998
+    assert deadlines.copy().items() == [(b"%d" % n, latest_ms - n) for n in range(1998, -1, -1)]

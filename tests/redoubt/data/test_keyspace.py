@@ -16,7 +16,7 @@ from redoubt.data.keyspace import ACCESS_RECENT, Keyspace
 from redoubt.data.memory import size_of, size_of_key
 from redoubt.data.random_key import random_key
 from redoubt.data.slot_tables import count_in_slot, delete_slot, keys_in_slot
-from redoubt.data.snapshot_cursor import SnapshotCursor
+from redoubt.data.snapshot_cursor import SnapshotCursor, bucket_items
 from redoubt.data.table import Bucket
 from redoubt.data.text import GrowableText, Value, text_bytes
 
@@ -33,7 +33,8 @@ class Recorder(SnapshotCursor):
         super().__init__(keyspace)
         self.taken: list[tuple[bytes, bytes, int]] = []
 
-    def take(self, items: list[tuple[bytes, Value, int]], bucket: Bucket) -> None:
+    def take(self, bucket: Bucket) -> None:
+        items = bucket_items(bucket)
         self.taken.extend([(key, text_bytes(value), due_ms) for key, value, due_ms in items])
 
 

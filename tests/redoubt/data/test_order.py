@@ -25,9 +25,7 @@ def filled(entries: list[tuple[float, bytes]]) -> Order:
 
 def rows_of(made: Order) -> list[int]:
     """Return the lengths of the rows, the last one first."""
-    rows = list(made.rows_from_end())
-    assert all(len(members) == len(scores) for members, scores in rows)
-    return [len(members) for members, _ in rows]
+    return made.row_lengths()[::-1]
 
 
 def swapped(entries: list[tuple[float, bytes]]) -> list[tuple[bytes, float]]:

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from redoubt.data.table import KEYS_PER_BUCKET, PLACES, RESERVED_KEYS_MAX, Table
+from redoubt.data.table import KEYS_PER_BUCKET, PLACES, RESERVED_AT_ONCE, Table
 
 
 def grow(table: Table, first: int, past: int) -> None:
@@ -171,7 +171,7 @@ def test_a_table_reserved_for_its_keys_is_the_one_that_grew(count: int) -> None:
 def test_what_a_broken_file_claims_reserves_a_limited_table() -> None:
     table = Table(0)
     table.reserve(1 << 62)
-    assert len(table.buckets) == RESERVED_KEYS_MAX // KEYS_PER_BUCKET
+    assert len(table.buckets) == 1 + RESERVED_AT_ONCE
 
 
 def test_the_order_of_a_scan_does_not_depend_on_the_count() -> None:

@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from redoubt.data.keyspace import Keyspace
+from redoubt.data.keyspace import ACCESS_FREQUENT, ACCESS_RECENT, Keyspace
 from redoubt.data.slot_tables import delete_slot
 from redoubt.data.text import GrowableText, text_bytes
 from redoubt.persist.rdb_read import RdbReader, RdbSink
 from redoubt.persist.rdb_write import RdbWriter
-from redoubt.persist.snapshot import Snapshot
+from redoubt.persist.snapshot import Snapshot, drained
 
 
 class Contents(RdbSink):
@@ -137,9 +137,28 @@ def test_writes_beyond_the_first_change_of_a_bucket_cost_nothing():
         keyspace.set(b"key:%d" % i, b"old")
     snapshot = begin([keyspace])
     keyspace.set(b"key:1", b"new")
-    pending = snapshot.pending_bytes
+    pending, held = snapshot.pending_bytes, snapshot.held_bytes
     keyspace.set(b"key:1", b"newer")
-    assert snapshot.pending_bytes == pending
+    assert (snapshot.pending_bytes, snapshot.held_bytes) == (pending, held)
+
+
+@pytest.mark.parametrize("access", [ACCESS_RECENT, ACCESS_FREQUENT])
+def test_a_bucket_is_copied_at_its_first_change_with_all_that_is_known_of_its_keys(access):
+    keyspace = Keyspace(0, Random(1), False)
+    keyspace.remember_accesses(access)
+    for i in range(50):
+        keyspace.set(b"key:%d" % i * (1 + i), b"old" * 5 * i)
+        keyspace.lookup(b"key:0", 0)
+    keyspace.set_expire(b"key:0", 1234)
+    keyspace.clock_ms = 7000
+    undisturbed = b"".join(drained(begin([keyspace])))
+    snapshot = begin([keyspace])
+    pending = snapshot.pending_bytes
+    for key in keyspace.all_keys():
+        keyspace.delete(key)
+    assert snapshot.pending_bytes == pending and snapshot.held_bytes > 50 * 300
+    assert b"".join(drained(snapshot)) == undisturbed
+    assert snapshot.held_bytes == 0
 
 
 def test_a_snapshot_that_is_given_up_releases_the_keyspace():

@@ -143,6 +143,10 @@ def test_slices_keep_no_other_part_from_the_ticks_that_it_asks_for(
     client.ask("FLUSHALL")
     harness.advance(1)
     discard = harness.node.state.replication.discard
-    discard.add([Keyspace(0, Random(1), False)])
+    garbage = Keyspace(0, Random(1), False)
+    for number in range(200):
+        garbage.set(b"%d" % number, number)
+    discard.add([garbage])
+    assert not discard.is_empty()
     harness.advance(2)
     assert discard.is_empty() and harness.node.upkeep.is_behind()

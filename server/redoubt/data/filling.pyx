@@ -1,0 +1,85 @@
+# cython: language_level=3, boundscheck=False, wraparound=False, initializedcheck=False, cdivision=True
+# cython: binding=False, always_allow_keywords=False, auto_pickle=False
+"""The packed form of `filling.py`, which describes what both do; this one is in the compiled server.
+
+LZF is a row of runs. A byte below 32 announces one more literal byte than it says. Any other one has a length
+in its three high bits, to which the next byte is added if all three are set, and with the byte behind that a
+distance of 13 bits: the length plus 2 is repeated from the distance plus 1 before.
+"""
+
+cimport cython
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
+from libc.stdint cimport uint8_t
+from libc.string cimport memcpy
+
+cdef enum:
+    LITERALS_MAX = 32
+    LONG_RUN = 7
+
+
+@cython.final
+cdef class Filling:
+    """One string of a known length on its way."""
+
+    # Nobody else sees it before it is full.
+    cdef bytes text
+    cdef size_t length
+    cdef size_t used
+    cdef bint is_compressed
+    cdef bint is_broken
+    # The beginning of a run whose end is in the next portion.
+    cdef bytes begun
+
+    def __init__(self, Py_ssize_t length, bint is_compressed):
+        self.text = PyBytes_FromStringAndSize(NULL, length)
+        self.length = length
+        self.is_compressed = is_compressed
+        self.begun = b""
+
+    def add(self, bytes portion not None):
+        cdef size_t size = len(portion)
+        if self.is_broken:
+            return
+        if self.is_compressed:
+            portion = self.begun + portion
+            self.begun = portion[self.unpack(<const uint8_t *>PyBytes_AS_STRING(portion), len(portion)):]
+        elif size > self.length - self.used:
+            self.is_broken = True
+        else:
+            memcpy(PyBytes_AS_STRING(self.text) + self.used, PyBytes_AS_STRING(portion), size)
+            self.used += size
+
+    cdef size_t unpack(self, const uint8_t *packed, size_t size) noexcept:
+        # Write the runs that are whole; return where the first other one begins.
+        cdef uint8_t *text = <uint8_t *>PyBytes_AS_STRING(self.text)
+        cdef size_t at = 0
+        cdef size_t used = self.used
+        cdef size_t first, run_bytes, length, distance, place
+        while at < size:
+            first = packed[at]
+            run_bytes = first + 2 if first < LITERALS_MAX else 3 if first >> 5 == LONG_RUN else 2
+            if run_bytes > size - at:
+                break
+            if first < LITERALS_MAX:
+                length = first + 1
+                distance = 0
+            else:
+                length = (first >> 5) + 2 + (packed[at + 1] if run_bytes == 3 else 0)
+                distance = ((first & 31) << 8 | packed[at + run_bytes - 1]) + 1
+            if length > self.length - used or distance > used:
+                self.is_broken = True
+                break
+            if distance == 0:
+                memcpy(text + used, packed + at + 1, length)
+            elif distance >= length:
+                memcpy(text + used, text + used - distance, length)
+            else:
+                for place in range(used, used + length):
+                    text[place] = text[place - distance]
+            used += length
+            at += run_bytes
+        self.used = used
+        return at
+
+    def filled(self):
+        return None if self.is_broken or self.begun or self.used != self.length else self.text

@@ -1,0 +1,71 @@
+"""A slot move carries a large value in parts, where the other side takes them."""
+
+from random import Random
+
+import pytest
+
+from redoubt.cluster.migration_stream import EntryReader
+from redoubt.persist.steps import COPIED_BYTES
+from tests.redoubt.cluster.movers import NAME, batch_of, keys_in
+from tests.redoubt.cluster.test_migration_source import Move
+from tests.redoubt.cluster.test_migration_target import FIRST, LAST, importing, state_of, switch
+from tests.redoubt.large_values import KINDS, changing, content, making, run
+
+PARTS = b"*4\r\n$7\r\nCLUSTER\r\n$9\r\nSYNCSLOTS\r\n$4\r\nCAPA\r\n$5\r\nPARTS\r\n"
+(KEY,) = keys_in(FIRST, LAST, 1)
+BATCH = batch_of([(KEY, b"v" * 1000, 0)])
+
+
+def sent(move):
+    return [argv[2:] for argv in move.target.got if argv[2] in (b"KEYS", b"STREAM")]
+
+
+def taken_over(move):
+    """Hand what a source has sent to a target, and return its keyspace."""
+    stage, source, _ = importing()
+    assert source.say("CAPA", "PARTS") == [[b"CLUSTER", b"SYNCSLOTS", b"CAPA", b"PARTS"]]
+    for word, _, batch in sent(move):
+        assert source.say(word, NAME, batch)[0][2] == b"ACK"
+    return stage.node.state.keyspaces[0].arriving[0]
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_value_that_changes_on_its_way_arrives_with_its_changes(kind):
+    move = Move()
+    key = move.keys[0]
+    run(move.client, making(kind, key, 9000))
+    move.target.say(b"+OK\r\n" + PARTS)
+    random = Random(1)
+    while move.row()["state"] == b"snapshotting":
+        run(move.client, changing(kind, key, random) if kind != "stream" else [["XADD", key, "*", 1, 2]])
+        move.run(10)
+    move.run(10)
+    batches = [batch for word, _, batch in sent(move) if word == b"KEYS"]
+    assert len(batches) > 1 and max(map(len, batches)) < 3 * COPIED_BYTES
+    assert content(taken_over(move).get(key)) == content(move.stage.node.state.keyspaces[0].get(key))
+
+
+def test_a_target_that_knows_no_parts_gets_whole_values():
+    move = Move()
+    run(move.client, making("zset", move.keys[0], 9000))
+    move.begin()
+    ((_, _, batch),) = sent(move)
+    assert EntryReader().read(batch)[0][1].count() == 9001
+
+
+def test_a_value_in_parts_is_shown_whole():
+    stage, source, client = importing()
+    source.say("CAPA", "PARTS")
+    for at in range(0, len(BATCH), 7):
+        source.say("KEYS", NAME, BATCH[at : at + 7])
+    switch(stage, source)
+    assert client.ask("GET", KEY) == b"v" * 1000
+
+
+@pytest.mark.parametrize("then", [("SNAPSHOT-EOF",), ("STREAM", NAME, b"*1\r\n$8\r\nFLUSHALL\r\n")])
+def test_nothing_may_come_within_a_value(then):
+    _, source, client = importing()
+    source.say("CAPA", "PARTS")
+    source.say("KEYS", NAME, BATCH[:-1])
+    source.say(*then)
+    assert state_of(client) == (b"failed", b"Broken batch of keys: it ends within an entry")

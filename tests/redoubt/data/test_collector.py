@@ -1,0 +1,31 @@
+"""The lists that grow with the data are none of the collector's business."""
+
+from __future__ import annotations
+
+import gc
+
+import pytest
+
+from redoubt.data.memory import PACKED
+from tests.redoubt.harness import Harness
+from tests.redoubt.large_values import KINDS, making, run
+
+
+@pytest.mark.skipif(not PACKED, reason="only the packed form can take a list from the collector")
+@pytest.mark.parametrize("cluster", ["yes", "no"])
+def test_no_long_list_of_the_data_is_tracked(cluster: str) -> None:
+    harness = Harness("--cluster-enabled", cluster)
+    client = harness.connect()
+    if cluster == "yes":
+        client.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+        harness.advance(3000)
+    gc.collect()
+    gc.disable()
+    try:
+        run(client, [["FLUSHALL"], *[["SET", number, 1] for number in range(9000)]])
+        for kind in KINDS:
+            run(client, [*making(kind, b"{a}" + kind.encode(), 9000), ["COPY", "{a}" + kind, "{a}2" + kind]])
+        young = [found for found in gc.get_objects(0) if isinstance(found, list) and len(found) > 64]
+    finally:
+        gc.enable()
+    assert [(len(found), found[0]) for found in young] == []

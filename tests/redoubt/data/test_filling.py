@@ -1,0 +1,41 @@
+"""Strings that arrive in portions, against the library that unpacks them whole."""
+
+from __future__ import annotations
+
+import lzf
+from hypothesis import given
+from hypothesis import strategies as st
+
+from redoubt.data.filling import Filling
+
+WORDS = st.one_of(st.binary(max_size=40), st.sampled_from([b"a" * 300, b"abc" * 50, b"the same again"]))
+TEXTS = st.lists(WORDS, max_size=60).map(lambda words: b"begin" + b"".join(words))
+
+
+def filled(data: bytes, length: int, is_compressed: bool, portion_bytes: int) -> bytes | None:
+    filling = Filling(length, is_compressed)
+    for at in range(0, len(data), portion_bytes):
+        filling.add(data[at : at + portion_bytes])
+    return filling.filled()
+
+
+@given(TEXTS, st.integers(1, 500), st.booleans())
+def test_a_string_comes_out_as_it_was_and_only_at_its_length(text, portion_bytes, is_compressed) -> None:
+    data = lzf.compress(text, 2 * len(text) + 10) if is_compressed else text
+    assert filled(data, len(text), is_compressed, portion_bytes) == text
+    assert filled(data, len(text) + 1, is_compressed, portion_bytes) is None
+    assert filled(data, len(text) - 1, is_compressed, portion_bytes) is None
+    assert filled(data[:-1], len(text), is_compressed, portion_bytes) is None
+
+
+@given(TEXTS, st.integers(1, 500), st.integers(0, 1 << 20), st.integers(0, 255))
+def test_changed_bytes_give_what_the_library_makes_of_them(text, portion_bytes, at, byte) -> None:
+    data = bytearray(lzf.compress(text, 2 * len(text) + 10))
+    data[at % len(data)] = byte
+    try:
+        expected = lzf.decompress(bytes(data), len(text))
+    except ValueError:
+        expected = None
+    if expected is not None and len(expected) != len(text):
+        expected = None
+    assert filled(bytes(data), len(text), True, portion_bytes) == expected

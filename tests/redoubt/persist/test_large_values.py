@@ -1,0 +1,202 @@
+"""Large values are written in steps, and as they were when the snapshot began."""
+
+from itertools import count
+from random import Random
+
+import pytest
+
+from redoubt.data.frozen import watchers_of
+from redoubt.data.keyspace import Keyspace
+from redoubt.persist import rdb_encoding, steps
+from redoubt.persist.load import DatasetLoader
+from redoubt.persist.pace import Pace
+from redoubt.persist.rdb_read import RdbReader
+from redoubt.persist.snapshot import begin_snapshot, drained
+from tests.redoubt.harness import Harness
+from tests.redoubt.large_values import COUNT, KINDS, changing, contents, making, run
+
+
+def server_with(*kinds, words=()):
+    harness = Harness(*words)
+    client = harness.connect()
+    for kind in kinds:
+        run(client, making(kind, kind))
+    return harness, client, harness.node.state
+
+
+def loaded(chunks, portion_bytes=1 << 40):
+    keyspaces = [Keyspace(database, Random(1), False) for database in range(2)]
+    reader = RdbReader("snapshot", DatasetLoader(keyspaces, 0))
+    reader.feed(b"".join(chunks))
+    while reader.advance(portion_bytes):
+        pass
+    reader.finish()
+    return [contents(keyspace) for keyspace in keyspaces]
+
+
+def held_by(state):
+    return [contents(keyspace) for keyspace in state.keyspaces[:2]]
+
+
+def step(snapshot):
+    """Write a slice whose time is over at once."""
+    snapshot.write_slice(count(0, 10**6).__next__)
+    return snapshot.take()
+
+
+def rest_of(snapshot):
+    return [*snapshot.take(), *drained(snapshot)]
+
+
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("kind", KINDS)
+def test_two_snapshots_each_hold_their_moment_whatever_changes_between_steps(kind, seed):
+    random = Random(seed)
+    _, client, state = server_with(kind)
+    running = []
+    for turn in range(14):
+        if turn in (0, 4):
+            running.append((begin_snapshot(state), held_by(state), []))
+        for snapshot, _, chunks in running:
+            for _ in range(random.randrange(3)):
+                chunks += step(snapshot)
+        run(client, [*changing(kind, kind, random), ["SELECT", 1], ["SET", turn, "x"], ["SELECT", 0]])
+    for snapshot, expected, chunks in running:
+        assert loaded(chunks + rest_of(snapshot)) == expected
+        assert snapshot.held_bytes == 0
+    assert not watchers_of(state.keyspaces[0].get(kind.encode()) or b"")
+
+
+@pytest.mark.parametrize("is_growing", [False, True])
+@pytest.mark.parametrize("steps_before", [1, 2, 3, 4])
+def test_a_table_may_grow_and_shrink_while_it_is_read(steps_before, is_growing):
+    _, client, state = server_with("set")
+    snapshot, expected = begin_snapshot(state), held_by(state)
+    chunks = [chunk for _ in range(steps_before) for chunk in step(snapshot)]
+    changes = [["SPOP", "set", COUNT - 20], ["SADD", "set", *range(3 * COUNT)]]
+    for command in reversed(changes) if is_growing else changes:
+        run(client, [command])
+        chunks += step(snapshot)
+    assert loaded(chunks + rest_of(snapshot)) == expected
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    "ending", ["DEL {}", "UNLINK {}", "SET {} 1", "FLUSHALL", "FLUSHALL ASYNC", "RENAME {} to"]
+)
+def test_a_value_that_leaves_its_key_is_written_whole_and_freed_afterwards(kind, ending):
+    harness, client, state = server_with(kind)
+    snapshot, expected = begin_snapshot(state), held_by(state)
+    chunks = step(snapshot) + step(snapshot)
+    run(client, [ending.format(kind).split()])
+    harness.advance(300)
+    assert loaded(chunks + rest_of(snapshot)) == expected
+    harness.advance(300)
+    assert state.keyspaces[0].discarded.is_empty()
+    assert state.keyspaces[0].discarded.pending_objects == 0
+
+
+@pytest.mark.parametrize("is_compressed", ["yes", "no"])
+def test_no_step_writes_much(is_compressed):
+    _, client, state = server_with(*KINDS, words=("--rdbcompression", is_compressed))
+    run(client, [["SET", number, b"%d " % number * 10_000] for number in range(50)])
+    run(client, [["SADD", f"few {number}", *range(100), "text"] for number in range(200)])
+    snapshot, chunks = begin_snapshot(state), []
+    while not snapshot.is_done:
+        chunks += step(snapshot)
+    assert max(map(len, chunks)) <= 2 * steps.COPIED_BYTES + 1000
+    assert loaded(chunks) == held_by(state)
+
+
+@pytest.mark.parametrize("kind", ["set", "hash", "timed", "zset", "stream"])
+def test_a_step_has_a_few_hundred_elements_even_for_who_changes_the_value(kind):
+    _, client, state = server_with(kind)
+    snapshot = begin_snapshot(state)
+    snapshot.take()
+    run(client, [["PEXPIRE", kind, 10**9]])
+    assert snapshot.pending_bytes == 0
+    sizes = []
+    while not snapshot.is_done:
+        sizes.append(sum(map(len, step(snapshot))))
+    assert max(sizes) < sum(sizes) / 4
+
+
+def test_what_waits_behind_a_value_and_what_it_keeps_is_counted():
+    _, client, state = server_with("hash")
+    run(client, [["SELECT", 1], ["MSET", *range(4000)], ["SWAPDB", 0, 1]])
+    snapshot, rings = begin_snapshot(state), []
+    snapshot.alarm_bytes, snapshot.on_alarm = 1, lambda: rings.append(snapshot.held_bytes)
+    step(snapshot)
+    untouched = snapshot.held_bytes
+    run(client, [["HSET", "hash", "name:1", "new"]])
+    one_bucket = snapshot.held_bytes - untouched
+    size_bytes = state.keyspaces[1].get(b"hash").size_bytes()
+    assert 0 < one_bucket < size_bytes / 20 and rings[-1] == snapshot.held_bytes
+    run(client, [["DEL", "hash"]])
+    abandoned = snapshot.held_bytes
+    assert abandoned > size_bytes * 0.9
+    run(client, [["SELECT", 0], ["MSET", *range(4000)]])
+    assert snapshot.held_bytes > abandoned + 2000 * 5
+    rest_of(snapshot)
+    assert snapshot.held_bytes == 0
+
+
+@pytest.mark.parametrize(("maxmemory", "held_max"), [(0, 4_000_000), (4_200_000, 4_200_000 // 8)])
+def test_a_save_holds_no_more_than_maxmemory_leaves(maxmemory, held_max):
+    _, client, state = server_with(words=("--maxmemory", str(maxmemory)))
+    run(client, [["SET", number, b"old " * 25_000] for number in range(38)])
+    state.latency.clock_us = count(0, 10**6).__next__
+    snapshot, expected = begin_snapshot(state), held_by(state)
+    pace = Pace(state)
+    run(client, [["SET", number, b"new " * 25_000] for number in range(38)])
+    assert pace.write_slice(snapshot)
+    assert held_max * 0.7 < snapshot.held_bytes <= held_max
+    assert pace.due_ms == state.now_ms + 1
+    assert loaded(rest_of(snapshot)) == expected
+
+
+def test_a_snapshot_that_is_given_up_lets_go_of_its_values():
+    _, _, state = server_with(*KINDS)
+    snapshot = begin_snapshot(state)
+    step(snapshot)
+    values = [state.keyspaces[0].get(kind.encode()) for kind in KINDS]
+    assert sum(len(watchers_of(value)) for value in values) == 6
+    snapshot.give_up()
+    assert not any(watchers_of(value) for value in values)
+    assert snapshot.held_bytes == 0
+
+
+@pytest.mark.parametrize("preamble", ["yes", "no"])
+def test_a_rewrite_under_changes_makes_the_same_data(preamble):
+    words = ("--appendonly", "yes", "--aof-use-rdb-preamble", preamble)
+    harness, client, state = server_with(*KINDS, words=words)
+    state.latency.clock_us = count(0, 400).__next__
+    random = Random(1)
+    client.ask("BGREWRITEAOF")
+    harness.advance(100)
+    rounds = 0
+    while client.info("persistence")["aof_rewrite_in_progress"] == "1":
+        harness.advance(3)
+        kind = KINDS[rounds % len(KINDS)]
+        if kind != "stream":  # when an entry was delivered is not in the log to the millisecond
+            run(client, changing(kind, kind, random))
+        rounds += 1
+    assert rounds > 3
+    assert held_by(Harness(*words, files=harness.files).node.state) == held_by(state)
+
+
+def test_reading_may_pause_after_every_element():
+    _, _, state = server_with(*KINDS)
+    assert loaded(rest_of(begin_snapshot(state)), portion_bytes=1) == held_by(state)
+
+
+@pytest.mark.parametrize("noise_at", [0, 1, 2])
+def test_a_long_string_is_about_as_small_in_blocks_as_in_one_piece(noise_at):
+    parts = [b"".join(b"%d " % number for number in range(50_000)), bytes(300_000)]
+    parts.insert(noise_at, Random(1).randbytes(100_000))
+    _, client, state = server_with()
+    run(client, [["SET", "key", b"".join(parts)]])
+    chunks, whole = rest_of(begin_snapshot(state)), []
+    rdb_encoding.write_text(b"".join(parts), True, whole)
+    assert sum(map(len, chunks)) < 1.1 * sum(map(len, whole))
+    assert loaded(chunks) == held_by(state)
