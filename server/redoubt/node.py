@@ -307,6 +307,7 @@ class Node(LifecycleHook):
         state = self.state
         wanted_ms = self.ticked_ms + TICK_MS
         wanted_ms = sooner(wanted_ms, state.blocking.next_deadline_ms())
+        wanted_ms = sooner(wanted_ms, state.tracking.next_tick_ms())
         wanted_ms = sooner(wanted_ms, state.transfers.next_tick_ms())
         wanted_ms = sooner(wanted_ms, state.replication.next_tick_ms())
         wanted_ms = sooner(wanted_ms, state.persistence.next_tick_ms())

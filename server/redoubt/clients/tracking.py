@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients.key_readers import KeyReaders
 from redoubt.command_table.declare import READONLY, keys_of
 from redoubt.command_table.gates import GATE_TRACKING
 from redoubt.data.key_listener import KeyListener
@@ -27,8 +28,8 @@ if TYPE_CHECKING:
     from redoubt.state import ServerState
 
 CHANNEL: Final = b"__redis__:invalidate"
-# The most keys that a tick drops when the table is too big; Redis: 100 at first, more when it falls behind.
-DROPPED_PER_TICK: Final = 1000
+# When the table is too big a tick drops keys until it has told so many readers, and the next one comes soon.
+TOLD_PER_TICK: Final = 200
 
 
 class TrackingMode:
@@ -69,9 +70,7 @@ class Tracking(KeyListener):
     def __init__(self, state: ServerState) -> None:
         self.state = state
         self.clients: dict[int, Session] = {}
-        # By key: the numbers of the clients that have read it.
-        self.readers: dict[bytes, dict[int, Session]] = {}
-        self.reader_count = 0
+        self.readers = KeyReaders()
         self.prefixes: dict[bytes, Prefix] = {}
         self.is_flushed = False
         self.has_news = False  # `flush` has something to tell
@@ -110,8 +109,7 @@ class Tracking(KeyListener):
         ctx.set_own_gate(GATE_TRACKING, False)
         del self.clients[ctx.session_id]
         if not self.clients:
-            self.readers.clear()
-            self.reader_count = 0
+            self.readers.clear(self.state.keyspaces[0].discarded)
             for keyspace in self.state.keyspaces:
                 keyspace.unlisten(self)
 
@@ -132,19 +130,13 @@ class Tracking(KeyListener):
         mode = ctx.tracking
         if mode is not None and row.flags & READONLY and mode.remembers():
             for key in keys_of(row, argv) or []:
-                readers = self.readers.get(key)
-                if readers is None:
-                    readers = self.readers[key] = {}
-                if ctx.session_id not in readers:
-                    readers[ctx.session_id] = ctx
-                    self.reader_count += 1
+                self.readers.add(key, ctx.session_id)
 
     # Changes.
 
     def key_changed(self, database: int, key: bytes) -> None:
         """Tell who has read the key, and note it for who wants its prefix."""
-        if key in self.readers:
-            self._invalidate(key)
+        self._invalidate(key)
         if self.prefixes:
             for name, prefix in self.prefixes.items():
                 if key.startswith(name):
@@ -153,19 +145,17 @@ class Tracking(KeyListener):
 
     def database_changed(self, database: int) -> None:
         """Forget what was read, and tell every client at the end of the turn that it knows nothing."""
-        self.readers.clear()
-        self.reader_count = 0
+        self.readers.clear(self.state.keyspaces[0].discarded)
         self.is_flushed = True
         self.has_news = True
 
     def _invalidate(self, key: bytes) -> None:
-        readers = self.readers.pop(key)
-        self.reader_count -= len(readers)
-        for ctx in readers.values():
-            mode = ctx.tracking
-            if mode is None or mode.is_broadcast or (mode.ignores_own and ctx is self.state.current):
+        for reader in self.readers.take(key):
+            ctx = self.clients.get(reader)
+            if ctx is None or (mode := ctx.tracking) is None or mode.is_broadcast:
                 continue
-            self._tell(ctx, [key])
+            if not (mode.ignores_own and ctx is self.state.current):
+                self._tell(ctx, [key])
 
     def flush(self) -> None:
         """Tell of flushes in this loop turn, and broadcast clients of what has changed."""
@@ -210,16 +200,16 @@ class Tracking(KeyListener):
 
     def tick(self) -> None:
         """Forget some of the keys that were read first, if there are more than the directive allows."""
-        most = self.state.config.tracking_table_max_keys
-        excess = len(self.readers) - most if most else 0
-        if excess > 0:
-            oldest: list[bytes] = []
-            for key in self.readers:
-                if len(oldest) >= min(excess, DROPPED_PER_TICK):
-                    break
-                oldest.append(key)
-            for key in oldest:
-                self._invalidate(key)
+        left = self.readers.reader_count - TOLD_PER_TICK
+        while self._is_too_big() and self.readers.reader_count > left:
+            self._invalidate(self.readers.old_key())
+
+    def next_tick_ms(self) -> int:
+        """Say when `tick` is wanted sooner than usual; 0: no wish."""
+        return self.state.now_ms + 1 if self.clients and self._is_too_big() else 0
+
+    def _is_too_big(self) -> bool:
+        return 0 < self.state.config.tracking_table_max_keys < len(self.readers)
 
     def collision(self, mode: TrackingMode | None, prefixes: list[bytes]) -> bytes:
         """Say which of these prefixes overlap with one another or with the client's own; empty: none."""

@@ -250,7 +250,7 @@ def stats(state: ServerState) -> Fields:
         ("total_forks", forks),
         ("migrate_cached_sockets", state.transfers.kept_count()),
         ("tracking_total_keys", len(state.tracking.readers)),
-        ("tracking_total_items", state.tracking.reader_count),
+        ("tracking_total_items", state.tracking.readers.reader_count),
         ("tracking_total_prefixes", len(state.tracking.prefixes)),
         ("unexpected_error_replies", 0),
         ("total_error_replies", counted.error_replies),

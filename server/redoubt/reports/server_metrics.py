@@ -214,7 +214,7 @@ def listeners(state: ServerState) -> list[Sample]:
         SHARD_CHANNELS.sample(len(listened[SHARD_CHANNEL])),
         TRACKING.sample(len(tracking.clients)),
         TRACKED_KEYS.sample(len(tracking.readers)),
-        TRACKED_ITEMS.sample(tracking.reader_count),
+        TRACKED_ITEMS.sample(tracking.readers.reader_count),
         TRACKED_PREFIXES.sample(len(tracking.prefixes)),
     ]
 

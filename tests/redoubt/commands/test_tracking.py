@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from redoubt.clients.tracking import TOLD_PER_TICK
 from redoubt.resp.replies import OK, Push, SimpleString
 from tests.redoubt.harness import Client, Harness
 
@@ -77,6 +78,26 @@ def test_the_table_is_bounded_and_what_is_dropped_is_told() -> None:
     assert b"tracking_total_keys:10\r\ntracking_total_items:10\r\ntracking_total_prefixes:0\r\n" in text
 
 
+def test_a_large_table_is_bounded_in_slices_and_freed_in_slices() -> None:
+    harness = Harness("--tracking-table-max-keys", "0")
+    client, other = tracker(harness), harness.connect()
+    client.ask("MGET", *range(6000))
+    other.ask("CONFIG", "SET", "tracking-table-max-keys", 3000)
+    harness.advance(1)
+    told = client.replies()
+    assert len(told) == TOLD_PER_TICK
+    harness.advance(20)
+    told += client.replies()
+    dropped = {int(message.items[1][0]) for message in told}
+    assert len(told) == len(dropped) == 3000
+    assert sum(number < 3000 for number in dropped) > 2000  # mostly those that were read first
+    other.ask("FLUSHALL")
+    assert not harness.node.state.keyspaces[0].discarded.is_empty()
+    harness.advance(200)
+    assert harness.node.state.keyspaces[0].discarded.is_empty()
+    assert other.info("memory")["lazyfreed_objects"] == "0"
+
+
 def test_a_flush_is_told_as_nothing_is_known() -> None:
     harness = Harness()
     client, broad, other = tracker(harness), tracker(harness, "BCAST"), harness.connect()
@@ -97,7 +118,7 @@ def test_nothing_is_remembered_when_the_last_tracker_has_gone() -> None:
     client.ask("GET", "k")
     client.close()
     tracking = harness.node.state.tracking
-    assert not tracking.readers and not tracking.clients and tracking.reader_count == 0
+    assert not tracking.readers and not tracking.clients and tracking.readers.reader_count == 0
     assert tracking not in harness.node.state.keyspaces[0].listeners
 
 
