@@ -23,7 +23,7 @@ from redoubt.cli.cluster_create import interleaved, shares, wait_until_agreed
 from redoubt.cli.cluster_nodes import SLOTS, Cluster, ClusterError, Node, node_at, ranges
 from redoubt.cli.cluster_reshard import balancing, entitled, taken
 from redoubt.cli.options import Options, parse
-from tests.redoubt.harness import ServerProcess, environment, redis_process, server_process
+from tests.redoubt.harness import ServerProcess, environment, redis_process, server_process, until
 
 ESCAPES = re.compile(rb"\x1b\[[0-9;]*m")
 OURS = [sys.executable, "-m", "redoubt.cli"]
@@ -129,7 +129,10 @@ class Nodes:
 
     def judged(self) -> str:
         """Return the lines of redis-cli's check that name keys and slots; it must find nothing wrong."""
-        text, code = run(["redis-cli"], ["--cluster", "check", self.addresses[0]])
+        words = ["--cluster", "check", self.addresses[0]]
+        # A replica hears of a moved slot only by gossip.
+        until(lambda: "don't agree" not in run(["redis-cli"], words)[0], "the nodes agree")
+        text, code = run(["redis-cli"], words)
         assert code == 0, text
         return text
 
