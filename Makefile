@@ -71,6 +71,7 @@ bench-server: $(VENV)/.installed $(COMPILED)/.installed
 	@$(BIN)/python -u -m bench.server --only compiled --form one --write docs/benchmarks.md
 	@$(BIN)/python -u -m bench.latency --write docs/benchmarks.md
 	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.pauses --write docs/benchmarks.md
+	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.large_values --write docs/benchmarks.md
 	@$(BIN)/python -u -m bench.memory --write docs/benchmarks.md
 	@$(BIN)/python -u -m bench.deletions --write docs/benchmarks.md
 	@$(BIN)/python -u -m bench.memory_accuracy --write docs/benchmarks.md

@@ -38,7 +38,9 @@ INTERPRETERS: Final = {
 }
 START_MS: Final = 1_700_000_000_000
 LATER_MS: Final = 1_900_000_000_000
+# A pipeline ends with so many commands or bytes: the buffers of a longer one would be measured, too.
 BATCH: Final = 100
+BATCH_BYTES: Final = 64 * 1024
 TOLERANCE: Final = 0.15
 
 Words = list[bytes]
@@ -224,7 +226,7 @@ class Subject:
         batch: list[bytes] = []
         for words in commands:
             batch.append(encode_command(words))
-            if len(batch) == BATCH:
+            if len(batch) == BATCH or sum(map(len, batch)) >= BATCH_BYTES:
                 self.send(batch)
                 batch = []
         self.send(batch)

@@ -15,10 +15,11 @@ import argparse
 import gc
 import statistics
 import time
+from array import array
+from collections.abc import Callable
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
-from bench.deletions import large
 from bench.hot_path import START_MS, start, take
 from bench.report import ONE_SERVER, Report
 from redoubt.build import BUILD
@@ -33,14 +34,15 @@ from redoubt.runtime.loop import GC_THRESHOLDS, clock_us
 PAUSE_MS_MAX: Final = 2.0
 # The time to live of the keys that are all due at once.
 LIFETIME_MS: Final = 50_000
-LARGE_MEMBERS: Final = 500_000
+
+T = TypeVar("T")
 
 
 class Pauses:
     """The durations of one kind of work, in milliseconds."""
 
     def __init__(self) -> None:
-        self.durations_ms: list[float] = []
+        self.durations_ms = array("d")  # the collector would look at each float of a list
         self.began_ns = 0
 
     def begin(self) -> None:
@@ -50,6 +52,13 @@ class Pauses:
     def end(self) -> None:
         """Stop the clock."""
         self.durations_ms.append((time.thread_time_ns() - self.began_ns) / 1e6)
+
+    def timed(self, work: Callable[[], T]) -> T:
+        """Do some work while the clock runs."""
+        self.begin()
+        done = work()
+        self.end()
+        return done
 
     def tell(self, what: str, report: Report, limit_ms: float = PAUSE_MS_MAX) -> None:
         """Report the median and the longest."""
@@ -83,10 +92,8 @@ def snapshot(node: Node) -> Pauses:
     slices = Pauses()
     writing = begin_snapshot(node.state)
     while not writing.is_done:
-        slices.begin()
-        writing.write_slice(clock_us)
+        slices.timed(lambda: writing.write_slice(clock_us))
         writing.take()
-        slices.end()
     return slices
 
 
@@ -135,10 +142,6 @@ def main() -> None:
     expiry(node).tell("processor time of a tick with half of the keys due at once", report)
     scrape(node).tell("processor time of a slice of the metrics page", report)
     collections.tell("processor time of a garbage collection meanwhile", report)
-    for words in large(b"ZADD", LARGE_MEMBERS):
-        take(node, link, encode_command(words), START_MS)
-    what = f"processor time of a slice of a snapshot, with a sorted set of {LARGE_MEMBERS:,}"
-    snapshot(node).tell(what, report)
     report.close()
 
 

@@ -1,0 +1,199 @@
+"""How long large values, and many of middle size, keep clients waiting in the background: one line a shape.
+
+    python -m bench.large_values [--only WORD] [--write docs/benchmarks.md]
+
+Timed as `bench.pauses` does it, on the processor's clock in a node without a process. Each shape is written
+command by command; then a snapshot is taken, between whose slices commands change the values; a replica loads
+that; the append-only file is rewritten as commands; the slot is moved; and all is flushed and freed. The
+longest piece of each is printed, and none may take 2 ms. Run it by the interpreter of `.venv-compiled`.
+"""
+
+from __future__ import annotations
+
+import argparse
+import gc
+import logging
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+from random import Random
+from typing import Final, NamedTuple
+
+from bench.hot_path import START_MS, serve_all_slots, start, take
+from bench.pauses import PAUSE_MS_MAX, Pauses
+from bench.report import Report
+from bench.workloads import Words
+from redoubt.build import BUILD
+from redoubt.cluster.migration_export import SLICE_BYTES, SLICE_KEYS
+from redoubt.cluster.migration_stream import EntryReader, SlotStream
+from redoubt.data.key_slot import key_slot
+from redoubt.data.lazy_free import release_slice
+from redoubt.interfaces import LISTEN_CLIENT
+from redoubt.persist.aof_commands import CommandWriter
+from redoubt.persist.snapshot import Snapshot, begin_snapshot
+from redoubt.replication.transfer import Transfer
+from redoubt.resp.replies import encode_command
+from redoubt.runtime.free_pages import FreePages
+from redoubt.runtime.loop import GC_THRESHOLDS, clock_us
+
+TITLE: Final = "Large values"
+LARGE: Final = 500_000
+# What the kernel hands over at once.
+READ_BYTES: Final = 256 * 1024
+# So many parts are changed between two slices, and timed together.
+CHANGES: Final = 8
+# All keys are in its slot.
+KEY: Final = b"{large}"
+DUE_MS: Final = b"%d" % (START_MS + 10**9)
+TEXT: Final = b" ".join(b"%d" % number for number in Random(1).choices(range(5000), k=14_000))[: 64 << 10]
+
+
+class Shape(NamedTuple):
+    """Data of so many parts, and the commands that make or change one."""
+
+    name: str
+    parts: int
+    commands: Callable[[int], list[Words]]
+    before: tuple[Words, ...] = ()
+
+
+def shapes() -> Iterator[Shape]:
+    """Return everything that is measured."""
+    score = Random(1).randrange
+    yield Shape("sorted set of 500,000", LARGE, lambda at: [[b"ZADD", KEY, b"%d" % score(999), b"m:%d" % at]])
+    yield Shape("set of 500,000", LARGE, lambda at: [[b"SADD", KEY, b"member:%d" % at]])
+    yield Shape("hash of 500,000", LARGE, lambda at: [[b"HSET", KEY, b"field:%d" % at, b"value:%d" % at]])
+    yield Shape("hash of 500,000 fields that expire", LARGE, timed_field)
+    yield Shape("list of 2,000,000", 4 * LARGE, lambda at: [[b"RPUSH", KEY, b"element:%d" % at]])
+    group = [b"XGROUP", b"CREATE", KEY, b"group", b"0", b"MKSTREAM"]
+    yield Shape("stream of 500,000, all pending", LARGE, pending_entry, (group,))
+    zeros = [b"SETBIT", KEY, b"%d" % ((64 << 23) - 1), b"0"]
+    yield Shape("string of 64 MiB", 1024, lambda at: [[b"SETRANGE", KEY, b"%d" % (at << 16), TEXT]], (zeros,))
+    yield Shape("1,024 strings of 64 KiB", 1024, long_string)
+    zstd = [b"CONFIG", b"SET", b"value-compression", b"zstd"]
+    yield Shape("the same, kept compressed", 1024, long_string, (zstd,))
+    yield Shape("833 hashes of 600", LARGE, lambda at: [[b"HSET", key_of(at // 600), b"f:%d" % at, DUE_MS]])
+    yield Shape("5,000 sets of 100", LARGE, lambda at: [[b"SADD", key_of(at // 100), b"m:%d" % at]])
+    tracking = [b"CLIENT", b"TRACKING", b"ON"]
+    yield Shape("1,000,000 keys that a client tracks", 2 * LARGE, tracked_key, (tracking,))
+
+
+def key_of(number: int) -> bytes:
+    """Name one of many keys."""
+    return b"%s%d" % (KEY, number)
+
+
+def long_string(at: int) -> list[Words]:
+    """Set one of many strings."""
+    return [[b"SET", key_of(at), TEXT]]
+
+
+def timed_field(at: int) -> list[Words]:
+    """Set a field with a time to live."""
+    field = b"field:%d" % at
+    return [[b"HSET", KEY, field, b"value"], [b"HPEXPIREAT", KEY, DUE_MS, b"FIELDS", b"1", field]]
+
+
+def pending_entry(at: int) -> list[Words]:
+    """Add an entry, and have it delivered."""
+    reading = [b"XREADGROUP", b"GROUP", b"group", b"consumer", b"STREAMS", KEY, b">"]
+    return [[b"XADD", KEY, b"*", b"field", b"%d" % at], reading]
+
+
+def tracked_key(at: int) -> list[Words]:
+    """Set a key and read it."""
+    return [[b"SET", key_of(at), b"value"], [b"GET", key_of(at)]]
+
+
+class Server:
+    """A node with a clock that serves all slots, and a client of it."""
+
+    def __init__(self) -> None:
+        self.node = start(argparse.Namespace(maxmemory="0", cluster=True))
+        self.state = self.node.state
+        self.state.latency.clock_us = clock_us
+        self.link = self.node.accepted(LISTEN_CLIENT, "127.0.0.1:50000", "127.0.0.1:6379", START_MS)
+        serve_all_slots(self.node, self.link)
+
+    def run(self, commands: list[Words], pauses: Pauses) -> None:
+        """Time commands one by one."""
+        for words in commands:
+            pauses.timed(partial(take, self.node, self.link, encode_command(words), START_MS))
+
+
+def written(snapshot: Snapshot, slices: Pauses, between: Callable[[], None]) -> bytes:
+    """Write a snapshot slice by slice."""
+    chunks: list[bytes] = []
+    while not snapshot.is_done:
+        slices.timed(partial(snapshot.write_slice, clock_us))
+        chunks += snapshot.take()
+        between()
+    return b"".join(chunks)
+
+
+def load(payload: bytes, steps: Pauses) -> None:
+    """Take a full copy as a replica does."""
+    data = b"$%d\r\n%s" % (len(payload), payload)
+    transfer = Transfer(Server().state, "bench", "0" * 40, 0)
+    for at in range(0, len(data), READ_BYTES):
+        transfer.feed(data[at : at + READ_BYTES])
+        while steps.timed(transfer.advance):
+            pass
+    assert transfer.is_done
+
+
+def move(server: Server, slices: Pauses) -> None:
+    """Write the slot as a source does, and read it as a target does."""
+    stream, reader = SlotStream(server.state.keyspaces[0], 1 << key_slot(KEY)), EntryReader()
+    stream.send_parts()
+    arrived = []
+    while not stream.is_snapshot_done:
+        slices.timed(partial(stream.advance, SLICE_KEYS, SLICE_BYTES))
+        arrived += [slices.timed(partial(reader.read, batch)) for batch in stream.take_keys()]
+
+
+def measure(shape: Shape) -> dict[str, Pauses]:
+    """Take a shape through everything; return the pauses by what made them."""
+    found = {name: Pauses() for name in ("write", "snapshot", "replica", "rewrite", "slot move", "flush")}
+    server, random = Server(), Random(1)
+    keyspaces = server.state.keyspaces
+    server.run(list(shape.before), Pauses())
+    for at in range(shape.parts):
+        server.run(shape.commands(at), found["write"])
+
+    def change() -> None:
+        commands = [words for _ in range(CHANGES) for words in shape.commands(random.randrange(shape.parts))]
+        found["write"].timed(partial(server.run, commands, Pauses()))
+
+    load(written(begin_snapshot(server.state), found["snapshot"], change), found["replica"])
+    gc.collect()  # the replica
+    written(Snapshot(keyspaces, CommandWriter(), []), found["rewrite"], change)
+    move(server, found["slot move"])
+    server.run([[b"FLUSHALL"]], found["flush"])
+    while found["flush"].timed(partial(release_slice, keyspaces, clock_us)):
+        pass
+    return found
+
+
+def main() -> None:
+    """Measure and print."""
+    parser = argparse.ArgumentParser(description="Time what is done to large values in the background.")
+    parser.add_argument("--only", default="", help="the shapes whose names have this word")
+    parser.add_argument("--write", type=Path, help="put the figures into this file, in the place of the last")
+    options = parser.parse_args()
+    report = Report(TITLE, options.write, BUILD)
+    logging.disable()
+    FreePages()  # sets the allocator up as a server's is
+    gc.set_threshold(*GC_THRESHOLDS)
+    for shape in shapes():
+        if options.only in shape.name:
+            gc.collect()  # the shape before
+            for what, pauses in measure(shape).items():
+                longest_ms = max(pauses.durations_ms)
+                verdict = "" if longest_ms < PAUSE_MS_MAX else ", TOO LONG"
+                report.figure(shape.name, f"{longest_ms:.1f} ms{verdict}", column=what)
+    report.close()
+
+
+if __name__ == "__main__":
+    main()
