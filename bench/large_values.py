@@ -41,7 +41,7 @@ LARGE: Final = 500_000
 # What the kernel hands over at once.
 READ_BYTES: Final = 256 * 1024
 # So many parts are changed between two slices, and timed together.
-CHANGES: Final = 8
+CHANGES: Final = 4
 # All keys are in its slot.
 KEY: Final = b"{large}"
 DUE_MS: Final = b"%d" % (START_MS + 10**9)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bench import compression, hit_rates, many_keys, server, slot_moves
+from bench import compression, hit_rates, large_values, many_keys, server, slot_moves
 from bench.report import (
     CLUSTERS,
     FILES,
@@ -22,7 +22,7 @@ from bench.report import (
 )
 
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "benchmarks.md"
-TABLES = [CLUSTERS, MOVES, slot_moves.TITLE, ONE_SERVER, FILES, many_keys.TITLE, MEMORY]
+TABLES = [CLUSTERS, MOVES, slot_moves.TITLE, ONE_SERVER, FILES, large_values.TITLE, many_keys.TITLE, MEMORY]
 
 
 @pytest.fixture

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 BATCH_BYTES: Final = 64 * 1024
 # Of a slice whose steps make few bytes: those of the walk, and those within large values.
 STEPS_MAX: Final = 128
-VALUE_STEPS_MAX: Final = 4
+VALUE_STEPS_MAX: Final = 2
 # What a node says that takes batches which end within a value.
 PARTS: Final = b"PARTS"
 FLUSHES: Final = (b"FLUSHALL", b"FLUSHDB")

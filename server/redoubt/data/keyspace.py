@@ -79,6 +79,8 @@ class Keyspace:
         # Set by the LFU policies; see redoubt.data.eviction.
         self.lfu_log_factor = 10
         self.lfu_decay_minutes = 1
+        # So many buckets may still have the counters of such a policy; see redoubt.data.use.
+        self.counted_buckets = 0
         self.snapshots: list[SnapshotCursor] = []
         # The number of the newest snapshot ever begun; a new bucket owes nothing to it.
         self.snapshot_number = 0
@@ -552,10 +554,8 @@ class Keyspace:
 
     def remember_accesses(self, access: int) -> None:
         """Begin or cease to remember accesses as a policy of maxmemory needs it (ACCESS_*)."""
-        if self.access == ACCESS_FREQUENT and access != ACCESS_FREQUENT:
-            for bucket in self.buckets:
-                bucket.frequencies.clear()
-                bucket.frequencies = NO_NUMBERS
+        if (self.access == ACCESS_FREQUENT) != (access == ACCESS_FREQUENT):
+            self.counted_buckets = 0 if access == ACCESS_FREQUENT else len(self.buckets)
         self.access = access
 
     def fill_of(self, bucket: Bucket) -> int:

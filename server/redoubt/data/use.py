@@ -11,15 +11,19 @@ Source: Redis `src/rdb.c` (RDB_OPCODE_IDLE, RDB_OPCODE_FREQ) and `src/object.c` 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from redoubt.data.frequency import decayed_counter, initial_frequency, packed_counter
 from redoubt.data.keyspace import ACCESS_FREQUENT, ACCESS_RECENT
+from redoubt.data.table import NO_NUMBERS
 from redoubt.data.text import Value
 
 if TYPE_CHECKING:
     from redoubt.data.keyspace import Keyspace
     from redoubt.data.table import Bucket
+
+# At one tick: half a millisecond.
+BUCKETS_FORGOTTEN: Final = 48
 
 
 def idle_seconds(keyspace: Keyspace, bucket: Bucket) -> int:
@@ -37,6 +41,15 @@ def frequency_of(keyspace: Keyspace, bucket: Bucket, key: bytes) -> int:
     if packed < 0:
         packed = initial_frequency(keyspace.clock_ms)
     return decayed_counter(packed, keyspace.clock_ms, keyspace.lfu_decay_minutes)
+
+
+def forget_counters(keyspace: Keyspace) -> None:
+    """Take the counters out of some buckets, after the policy has ceased to be one of LFU."""
+    past = min(keyspace.counted_buckets, len(keyspace.buckets))
+    keyspace.counted_buckets = max(0, past - BUCKETS_FORGOTTEN)
+    for bucket in keyspace.buckets[keyspace.counted_buckets : past]:
+        bucket.frequencies.clear()
+        bucket.frequencies = NO_NUMBERS
 
 
 def store_used(keyspace: Keyspace, key: bytes, value: Value, idle_s: int, frequency: int) -> None:

@@ -7,6 +7,10 @@ time; so what has filled up is put together here, page by page in a thread (0.5 
 on), whenever the process has touched new pages. Its size would not tell: a database that is emptied and
 filled again within a second takes as much as before, in small pages.
 
+The thread takes a processor for some milliseconds at a time, on a small machine from the loop or a client. So
+it works only while hardly anybody asks, or while clients queue up anyway and gain by it (`Demand`). A low
+priority is no way out: the loop then waits for the locks of a thread that gets no processor, 150 ms at times.
+
 Redis avoids such pages, since a forked child used to make each write copy all of one. Since Linux 5.8 such
 a write copies 4 KiB as ever, and the fork itself is twenty times as quick; only putting together waits
 while a child is there, because that would copy what the two still share. Figures: docs/performance.md.
@@ -49,6 +53,11 @@ PAUSES: Final = 50
 TOUCHED_SHARE: Final = 64
 # Copying takes at least three times as long; looking at fifteen stretches takes as much.
 WORK_NS: Final = 200_000
+# Hardly anybody asks below so many commands a second, and clients queue up from so many in a turn of the loop.
+QUIET_RATE: Final = 100
+QUEUED_COMMANDS: Final = 16
+# Less time says nothing about either.
+DEMAND_MS_MIN: Final = 10
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -147,6 +156,26 @@ class HugePages:
                 self._advise(address, HUGE_PAGE_BYTES)
         os.close(pages)
         return (time.perf_counter_ns() - began_ns) / 1e9
+
+
+class Demand:
+    """What clients have asked of the server lately."""
+
+    def __init__(self) -> None:
+        self._looked_ms = 0
+        self._commands = 0
+        self._turns = 0
+        self._allows = False
+
+    def allows_copying(self, commands: int, turns: int, now_ms: int) -> bool:
+        """Say whether the server was nearly idle or overrun since the last look; the counts are totals."""
+        passed_ms = now_ms - self._looked_ms
+        if abs(passed_ms) >= DEMAND_MS_MIN:
+            asked = commands - self._commands
+            is_quiet = asked * 1000 < QUIET_RATE * passed_ms
+            self._allows = is_quiet or asked >= QUEUED_COMMANDS * (turns - self._turns)
+            self._looked_ms, self._commands, self._turns = now_ms, commands, turns
+        return self._allows
 
 
 def touched_bytes() -> int:

@@ -104,6 +104,7 @@ class Runtime:
         self.appended: dict[str, disk.AppendedFile] = {}  # by path
         self.tasks: set[asyncio.Task[None]] = set()
         self.own_files = OwnFiles()
+        self.demand = huge_pages.Demand()
         self.credentials = Credentials(self.config, loop)
         self.handshakes = Handshakes(self.config, loop)
         self.listeners = Listeners(self)
@@ -153,7 +154,10 @@ class Runtime:
 
     def may_copy_pages(self) -> bool:
         """Say whether pages of the heap may be put together: not while a child shares them."""
-        return self.config.huge_pages and not self.children.running
+        if not self.config.huge_pages or self.children.running:
+            return False
+        counts = self.statistics
+        return self.demand.allows_copying(counts.commands_processed, counts.loop_turns, self.clock.now_ms())
 
     def asked_to_end(self, signal_number: int) -> None:
         """Begin a shutdown as SHUTDOWN would, with the flags configured for the signal.

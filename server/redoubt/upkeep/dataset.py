@@ -19,6 +19,7 @@ from redoubt.command_table.gates import GATE_MEMORY, GATE_PAUSED
 from redoubt.data.eviction import Evictor
 from redoubt.data.expires import ActiveExpiry
 from redoubt.data.lazy_free import release_slice
+from redoubt.data.use import forget_counters
 from redoubt.hooks import UpkeepHook
 from redoubt.statistics.latency import EVICTION_CYCLE, EXPIRE_CYCLE
 from redoubt.upkeep.field_expiry import FIELDS_PER_ACCESS, FieldExpiry
@@ -113,6 +114,8 @@ class Upkeep(UpkeepHook):
             keyspace.clock_ms = now_ms
             if keyspace.key_count:
                 keyspace.measure()
+            if keyspace.counted_buckets:
+                forget_counters(keyspace)
         self.catch_up(now_ms)
 
     def catch_up(self, now_ms: int) -> None:

@@ -10,6 +10,8 @@ from redoubt.data.eviction import VICTIMS_MAX, Evictor, time_limit_us
 from redoubt.data.frequency import decayed_counter
 from redoubt.data.keyspace import Keyspace
 from redoubt.data.memory import used_memory
+from redoubt.data.use import forget_counters
+from tests.redoubt.harness import Harness
 
 NOW_MS = 1_700_000_000_000
 POLICIES = (
@@ -157,12 +159,25 @@ def test_lfu_keeps_what_is_used_often() -> None:
     assert all(keyspace.get(key) is not None for key in often)
 
 
+def test_the_counters_of_many_keys_go_in_slices() -> None:
+    harness = Harness("--maxmemory-policy", "allkeys-lfu")
+    client, keyspace = harness.connect(), harness.node.state.keyspaces[0]
+    client.ask("MSET", *range(20_000))
+    client.ask("CONFIG", "SET", "maxmemory-policy", "noeviction")
+    counted = []
+    for _ in range(5):
+        counted.append(sum(len(bucket.frequencies) for bucket in keyspace.buckets))
+        harness.advance(100)
+    assert counted[0] == 10_000 > counted[1] > 5000 and counted[-1] == 0
+
+
 def test_leaving_an_lfu_policy_forgets_the_counters() -> None:
     keyspace = Keyspace(0, Random(1), False)
     evictor = evictor_of("allkeys-lfu", [keyspace])
     keyspace.set(b"k", b"v")
     assert decayed_counter(keyspace.buckets[0].frequencies[b"k"], keyspace.clock_ms, 1) == 5
     evictor.follow(0, "allkeys-lru", 10, 1)
+    forget_counters(keyspace)
     assert len(keyspace.buckets[0].frequencies) == 0
     evictor.follow(0, "allkeys-lfu", 10, 1)
     assert keyspace.buckets[0].writable_frequencies().get(b"k", -1) == -1

@@ -130,6 +130,18 @@ def test_nothing_is_touched_while_a_child_shares_the_heap() -> None:
     assert pages.taken == [3, 3, 2, 1]
 
 
+@pytest.mark.parametrize(
+    ("commands", "turns", "is_allowed"),
+    [(0, 10, True), (99, 109, True), (100, 110, False), (75_000, 15_000, False), (160_000, 10_000, True)],
+)
+def test_pages_are_copied_while_hardly_anybody_asks_or_clients_queue_up(commands, turns, is_allowed) -> None:
+    demand = huge_pages.Demand()
+    demand.allows_copying(500, 500, 5000)
+    assert demand.allows_copying(500 + commands, 500 + turns, 6000) == is_allowed
+    assert demand.allows_copying(500 + commands, 500 + turns, 6001) == is_allowed
+    assert demand.allows_copying(500 + commands, 501 + turns, 6100)
+
+
 def fill(server: ServerProcess) -> None:
     """Write 30 MB of strings."""
     connection = Connection(server.port)
