@@ -8,8 +8,8 @@ written once more (other values, of other lengths where that is possible), and a
 deleted. The last is no test of the sums: pages that are only half empty cannot be given back, and what lies
 between the two figures then is what INFO calls fragmentation.
 
-The state of a process beside the data (free lists, arenas begun) is the same for each shape and some hundred
-KiB; so a shape must be large enough for that not to matter.
+The state of a process beside the data (free lists, arenas begun) is the same for each shape and about a
+MiB; so a shape must be large enough for that not to matter.
 """
 
 from __future__ import annotations
@@ -194,7 +194,7 @@ SHAPES: Final = [
     Shape("hashes of 5 fields that expire", 20_000, hashes_with_times(5)),
     Shape("hashes of 600 fields that expire", 150, hashes_with_times(600)),
     Shape("lists of 5 items", 100_000, lists(5)),
-    Shape("lists of 2,000 items", 1_000, lists(2000)),
+    Shape("lists of 2,000 items", 4_000, lists(2000)),
     Shape("one list of 1,000,000 items", 10_000, one_large(b"RPUSH", False, False)),
     Shape("sets of 10 integers (intset)", 100_000, sets(10, b"%d")),
     Shape("sets of 200 integers (intset)", 20_000, sets(200, b"%d")),
@@ -205,7 +205,7 @@ SHAPES: Final = [
     Shape("sorted sets of 300 members (skiplist)", 800, sorted_sets(300)),
     Shape("one sorted set of 200,000 members", 2_000, one_large(b"ZADD", True, False)),
     Shape("streams of 10 entries", 20_000, streams(10)),
-    Shape("streams of 1,000 entries", 300, streams(1000)),
+    Shape("streams of 1,000 entries", 1_200, streams(1000)),
     Shape("streams with groups and pending entries", 800, groups),
     Shape("HyperLogLogs of 20 elements (sparse)", 60_000, hyperloglogs(20)),
     Shape("HyperLogLogs of 2,000 elements (dense)", 1_500, hyperloglogs(2000)),

@@ -179,7 +179,7 @@ class SlotStream(ChangeListener):
     @property
     def pending_bytes(self) -> int:
         """Count what has been written and not been taken away, and what is held for later."""
-        return self.cursor.pending_bytes + self.cursor.queue.held_bytes + self.changes_bytes
+        return self.cursor.pending_bytes + self.cursor.queue.own_bytes + self.changes_bytes
 
     def take_keys(self) -> list[bytes]:
         """Take away the batches of keys."""

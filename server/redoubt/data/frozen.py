@@ -237,13 +237,12 @@ def freeze(value: Value) -> Frozen:
     return Frozen(copy_of(value))
 
 
-def copy_bytes(bucket: Bucket) -> int:
-    """Return what a twin of a bucket may come to hold alone; 0: it would share values that change."""
-    values = bucket.values
-    size_bytes = BUCKET_BYTES + values.__sizeof__()
-    for value in values.objects() if PACKED else [value for _, value in values.items()]:
+def string_bytes_in(bucket: Bucket) -> int:
+    """Return the size of the strings that a twin of a bucket would share; -1: it has values that change."""
+    size_bytes = 0
+    for value in bucket.values.objects() if PACKED else [value for _, value in bucket.values.items()]:
         if not isinstance(value, (bytes, int, CompressedText)):
-            return 0
+            return -1
         size_bytes += size_of(value)
     return size_bytes
 

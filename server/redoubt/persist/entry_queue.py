@@ -6,8 +6,9 @@ step. If it comes early, before a change, a client is waiting already: it is cop
 or two, or, if it has values that change in place, all but the slightest are frozen. A stream has no room for
 an entry in the middle of another one, so while any value waits here, what is written waits behind it.
 
-`held_bytes` is what this costs beyond the dataset: those bytes, what frozen values keep, and in full the
-strings, lists and streams that came early, since nobody tells when they are replaced.
+`held_bytes` is the most that this costs beyond the dataset: those bytes, the copies, what frozen values keep,
+and `shared_bytes`. These are the strings, lists and streams that came early, in full: they cost nothing until
+they are replaced, and nobody tells when that is.
 
 Owned by a snapshot (`redoubt.persist.snapshot`) or a slot move. It knows no files and no links.
 """
@@ -21,11 +22,11 @@ from typing import Final
 from mypy_extensions import mypyc_attr
 
 from redoubt.data.collector import untracked
-from redoubt.data.frozen import Frozen, copy_bytes, freeze
+from redoubt.data.frozen import Frozen, freeze, string_bytes_in
 from redoubt.data.hash import Hash
 from redoubt.data.keyspace import ACCESS_UNORDERED, LARGE_BYTES, Keyspace
 from redoubt.data.lazy_free import Discarded
-from redoubt.data.memory import size_of
+from redoubt.data.memory import BUCKET_BYTES, size_of
 from redoubt.data.snapshot_cursor import bucket_items
 from redoubt.data.table import Bucket
 from redoubt.data.text import Value
@@ -47,7 +48,9 @@ class Handed:
         self.database = database
         self.keyspace = keyspace
         self.bucket = bucket
+        # Once it has been copied.
         self.held_bytes = 0
+        self.shared_bytes = 0
 
 
 class WaitingEntry:
@@ -58,6 +61,7 @@ class WaitingEntry:
         self.frozen = frozen
         self.work = work
         self.discarded = discarded
+        self.shared_bytes = 0
         # Once it has been begun in steps.
         self.steps: Iterator[None] | None = None
 
@@ -72,6 +76,7 @@ class EntryQueue:
         # Everything is written at once: the reader takes no parts.
         self.is_whole = False
         self.held_bytes = 0
+        self.shared_bytes = 0
         # Called when more is held than before.
         self.on_held: Callable[[], None] | None = None
         self._waiting: deque[bytes | WaitingEntry] = deque()
@@ -80,17 +85,24 @@ class EntryQueue:
         self._copies: list[Handed] = untracked([])
         self._hold: Callable[[int], None] = self._count_held
 
+    @property
+    def own_bytes(self) -> int:
+        """Count what is held for certain."""
+        return self.held_bytes - self.shared_bytes
+
     def is_empty(self) -> bool:
         """Say whether everything that was handed in has come out."""
         return self._count == 0 and not self._copies
 
     def put_off(self, handed: Handed) -> bytes:
         """Take a bucket that is about to change with as little work as may be; return what comes out."""
-        handed.held_bytes = copy_bytes(handed.bucket)
-        if not handed.held_bytes:
+        handed.shared_bytes = string_bytes_in(handed.bucket)
+        if handed.shared_bytes < 0:
             return self.write(handed, is_held=True, left=0)
         handed.bucket = handed.bucket.twin()
+        handed.held_bytes = BUCKET_BYTES + handed.bucket.values.__sizeof__() + handed.shared_bytes
         self._copies.append(handed)
+        self.shared_bytes += handed.shared_bytes
         self._count_held(handed.held_bytes)
         return b""
 
@@ -123,11 +135,14 @@ class EntryQueue:
         self._keep_written()
         frozen = freeze(value)
         frozen.on_held = self._hold
-        self._waiting.append(WaitingEntry(entry, frozen, work, keyspace.discarded))
+        waiting = WaitingEntry(entry, frozen, work, keyspace.discarded)
+        self._waiting.append(waiting)
         self._count += 1
         size_bytes = size_of(value)
         if is_held and (not frozen.is_watching or size_bytes <= LARGE_BYTES):
-            frozen.hold(size_bytes)
+            waiting.shared_bytes = size_bytes
+            self.shared_bytes += size_bytes
+            self._count_held(size_bytes)
 
     def _keep_written(self) -> None:
         """Let what the writer has made wait for its turn."""
@@ -147,6 +162,7 @@ class EntryQueue:
         if self._count == 0:
             copy = self._copies.pop()
             self.held_bytes -= copy.held_bytes
+            self.shared_bytes -= copy.shared_bytes
             return self.write(copy, is_held=True)
         writer = self.writer
         work = 0
@@ -173,6 +189,8 @@ class EntryQueue:
         first = self._waiting.popleft()
         self._count -= 1
         if isinstance(first, WaitingEntry):
+            self.held_bytes -= first.shared_bytes
+            self.shared_bytes -= first.shared_bytes
             first.discarded.free_frozen(first.frozen)
 
     def give_up(self) -> None:
@@ -182,7 +200,7 @@ class EntryQueue:
         if self._copies:
             self._copies[0].keyspace.discarded.flushed([], [copy.bucket for copy in self._copies], 0)
             self._copies.clear()
-        self.held_bytes = 0
+        self.held_bytes = self.shared_bytes = 0
 
 
 def _goes_on(steps: Iterator[None]) -> bool:

@@ -39,8 +39,8 @@ class Pace:
             return False
         keys_before = snapshot.keys_written
         snapshot.write_slice(state.latency.clock_us)
-        if snapshot.held_bytes and (room := room_bytes(state)):
-            snapshot.hold_at_most(room)
+        if snapshot.held_bytes:
+            snapshot.hold_at_most(room_bytes(state))
         pause_ms = 0
         is_hurried = snapshot.held_bytes > 0 or snapshot.keys_written == keys_before
         if state.statistics.commands_processed != self._commands and not is_hurried:

@@ -109,7 +109,7 @@ def _write_group(name: bytes, group: Group, steps: Steps) -> Iterator[None]:
         write_length(consumer.pending.total, out)
         for ids, _ in consumer.pending.chunks():
             out.extend([entry_id.to_bytes(ID_BYTES, "big") for entry_id in ids])
-            if steps.worked(ELEMENT_WORK * len(ids)):
+            if steps.worked(2 * ELEMENT_WORK * len(ids)):
                 yield from steps.rest()
 
 

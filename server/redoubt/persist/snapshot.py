@@ -131,8 +131,13 @@ class Snapshot:
 
     @property
     def held_bytes(self) -> int:
-        """Count the memory that is taken for what cannot be pending yet."""
+        """Count the memory that may be taken for what is not pending yet."""
         return self._queue.held_bytes
+
+    @property
+    def own_bytes(self) -> int:
+        """Count the part of `held_bytes` that is not shared with the dataset, whatever was written."""
+        return self._queue.own_bytes
 
     def advance(self, bytes_wanted: int) -> None:
         """Write on until `bytes_wanted` or more are pending, or the snapshot is done."""
@@ -150,9 +155,9 @@ class Snapshot:
             if not self._queue.is_empty():
                 bytes_max = LONG_SLICE_BYTES
 
-    def hold_at_most(self, bytes_max: int) -> None:
-        """Write on, however long it takes, until no more than so much is held."""
-        while self._queue.held_bytes > bytes_max:
+    def hold_at_most(self, bytes_max: int, own_bytes_max: int = 0) -> None:
+        """Write on, however long it takes, until no more than so much is held; 0: any amount."""
+        while 0 < bytes_max < self.held_bytes or 0 < own_bytes_max < self.own_bytes:
             self._collect(self._queue.step())
 
     def _write_next(self) -> None:

@@ -3,7 +3,7 @@
 The snapshot is taken without a fork and goes straight to the links, closed by a mark of 40 random bytes
 (`$EOF:`), since its size is not known before. It is fed in slices: a new one only when every link has taken
 the last one nearly whole, so that a slow replica costs no memory. What does cost memory is writing: buckets
-that change are written early, and the history since the snapshot waits for each replica. Both count against
+that change are copied early, and the history since the snapshot waits for each replica. Both count against
 client-output-buffer-limit of the class replica, and a replica beyond it is dropped, as in Redis. Under
 maxmemory clients' writes wait before that (`redoubt.replication.sync_memory`).
 
@@ -21,7 +21,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
-from redoubt.persist.snapshot import begin_snapshot
+from redoubt.persist.snapshot import begin_snapshot, room_bytes
 from redoubt.replication.peer import SENDING, SERVED, Peer
 
 if TYPE_CHECKING:
@@ -66,6 +66,8 @@ class FullSync:
         """Feed the next slice if every link has room for it."""
         if self.is_over:
             return
+        if self.snapshot.held_bytes:
+            self._catch_up()
         unsent = max((peer.unsent_bytes() for peer in self.peers), default=0)
         if unsent > UNSENT_BYTES_MAX:
             return
@@ -88,9 +90,15 @@ class FullSync:
         if is_last:
             self._end()
 
+    def _catch_up(self) -> None:
+        """Write what has been put off beyond a part of the limits: only a slow link may bring these near."""
+        limit = self.state.config.client_output_buffer_limit["replica"]
+        limits = [size_bytes for size_bytes in (limit.soft_bytes, limit.hard_bytes) if size_bytes]
+        self.snapshot.hold_at_most(room_bytes(self.state) // 4, min(limits, default=0) // 2)
+
     def pending_bytes(self) -> int:
-        """Count what the snapshot has produced beyond what could be sent, and what it holds for later."""
-        return self.snapshot.pending_bytes + self.snapshot.held_bytes
+        """Count what the snapshot has produced beyond what could be sent, and what it has copied."""
+        return self.snapshot.pending_bytes + self.snapshot.own_bytes
 
     def lose(self, peer: Peer) -> None:
         """Go on without a replica that has gone; the last one takes the snapshot with it."""

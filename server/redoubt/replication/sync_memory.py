@@ -1,6 +1,6 @@
 """Keeps the memory that full syncs take within bounds while clients write: writes wait, or a replica goes.
 
-A write to a bucket that the snapshot still owes makes the whole bucket appear at once, so writes all over
+A write to a bucket that the snapshot still owes has the whole bucket copied, so writes all over
 the keys bring the rest of the snapshot into memory within a second, beside the history that waits for the
 replica. Under maxmemory that would take more than the container may have, and the kernel would kill the
 only complete copy. So above a bound writes wait until the replica has taken half of it, which slows them to

@@ -1,5 +1,9 @@
 """Writes under maxmemory wait for a full copy before it takes more memory than there is."""
 
+import itertools
+
+import pytest
+
 from redoubt.data.memory import PACKED
 from redoubt.replication.sync_memory import SILENCE_MAX_MS
 from redoubt.resp.replies import OK
@@ -87,3 +91,25 @@ def test_without_a_limit_writes_never_wait():
         assert storm(client := master.connect(), number) == len(client.replies())
         network.run(10)
     assert master.node.state.blocking.pauses == {}
+
+
+@pytest.mark.parametrize(
+    ("count", "value"), [(COUNT, b"short"), (400, b"long " * 10_000)], ids=["short", "long"]
+)
+def test_writes_that_outrun_the_snapshot_cost_no_replica_while_its_link_keeps_up(count, value):
+    network = Network()
+    master, replica = (
+        network.add(1, "--client-output-buffer-limit", *["replica", "900kb", "0", "0"]),
+        network.add(2),
+    )
+    client = master.connect()
+    client.ask("MSET", *[word for number in range(count) for word in (f"key {number}", value)])
+    master.node.state.latency.clock_us = itertools.count(0, 1000).__next__  # a step in each slice
+    replica.connect().ask("REPLICAOF", "127.0.0.1", 1)
+    network.settle()
+    for turn in range(100):
+        client.ask("MSET", *[word for at in range(20) for word in (f"key {(turn * 20 + at) % count}", 1)])
+        network.run(1)
+    network.run(5000)
+    assert dataset(replica) == dataset(master)
+    assert master.node.state.statistics.output_limit_disconnections == 0
