@@ -83,7 +83,6 @@ class EntryQueue:
         self._count = 0
         # Copied buckets, whose turn comes when nothing else waits.
         self._copies: list[Handed] = untracked([])
-        self._hold: Callable[[int], None] = self._count_held
 
     @property
     def own_bytes(self) -> int:
@@ -134,7 +133,7 @@ class EntryQueue:
     def _freeze(self, entry: Entry, value: Value, work: int, keyspace: Keyspace, is_held: bool) -> None:
         self._keep_written()
         frozen = freeze(value)
-        frozen.on_held = self._hold
+        frozen.on_held = self._count_held
         waiting = WaitingEntry(entry, frozen, work, keyspace.discarded)
         self._waiting.append(waiting)
         self._count += 1
@@ -194,7 +193,8 @@ class EntryQueue:
             first.discarded.free_frozen(first.frozen)
 
     def give_up(self) -> None:
-        """Let go of everything that waits."""
+        """Let go of everything that waits, and of the owner, with whom we would be a cycle."""
+        self.on_held = None
         while self._count:
             self._drop_first()
         if self._copies:

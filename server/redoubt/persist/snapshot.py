@@ -166,7 +166,7 @@ class Snapshot:
         elif not self._cursors:
             self._writer.end()
             self._collect(self._writer.take())
-            self.is_done = True
+            self.give_up()
         elif not self._cursors[-1].advance():
             self._cursors.pop()
 

@@ -1,5 +1,6 @@
 """Large values are written in steps, and as they were when the snapshot began."""
 
+import gc
 from itertools import count
 from random import Random
 
@@ -8,10 +9,12 @@ import pytest
 from redoubt.data.frozen import watchers_of
 from redoubt.data.keyspace import Keyspace
 from redoubt.persist import rdb_encoding, steps
+from redoubt.persist.aof_commands import CommandWriter
 from redoubt.persist.load import DatasetLoader
 from redoubt.persist.pace import Pace
 from redoubt.persist.rdb_read import RdbReader
-from redoubt.persist.snapshot import begin_snapshot, drained
+from redoubt.persist.rdb_write import RdbWriter
+from redoubt.persist.snapshot import Snapshot, begin_snapshot, drained
 from tests.redoubt.harness import Harness
 from tests.redoubt.large_values import COUNT, KINDS, changing, contents, making, run
 
@@ -200,3 +203,22 @@ def test_a_long_string_is_about_as_small_in_blocks_as_in_one_piece(noise_at):
     rdb_encoding.write_text(b"".join(parts), True, whole)
     assert sum(map(len, chunks)) < 1.1 * sum(map(len, whole))
     assert loaded(chunks) == held_by(state)
+
+
+@pytest.mark.parametrize("steps_taken", [3, 40, 10**6])
+@pytest.mark.parametrize("writer", [RdbWriter, CommandWriter])
+def test_a_snapshot_leaves_no_cycle_behind(writer, steps_taken):
+    # A server's collector never looks at what has lived for a while.
+    _, _, state = server_with(*KINDS)
+    gc.collect()
+    gc.disable()
+    try:
+        snapshot = Snapshot(state.keyspaces, writer(), [])
+        while not snapshot.is_done and (steps_taken := steps_taken - 1):
+            step(snapshot)
+        if not snapshot.is_done:
+            snapshot.give_up()
+        del snapshot
+        assert gc.collect() == 0
+    finally:
+        gc.enable()
