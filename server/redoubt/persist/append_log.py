@@ -307,7 +307,7 @@ class AppendLog(AppendLogHook):
         """Ask for the next slice of a rewrite soon."""
         if self.rewrite is None or self.rewrite.snapshot.is_done:
             return 0
-        return self.rewrite.pace.due_ms or self.state.now_ms + 1
+        return self.rewrite.pace.due_ms
 
     def _sync_if_due(self, now_ms: int) -> None:
         config = self.state.config

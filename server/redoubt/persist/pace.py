@@ -3,8 +3,8 @@
 A slice holds the loop for a millisecond at most. While nobody asks for anything the next one follows at once;
 while clients do, they get most of the time: without that, a save of 60 MB under 5,000 commands per second
 kept them waiting for up to 0.7 s. They get only half within the large values of one bucket, and while writes
-make the snapshot hold memory. Beyond the room that maxmemory leaves it writes on until it is within: a wait
-is better than being killed.
+make the snapshot hold memory. Beyond its part of the room that maxmemory leaves it writes on until it is
+within: a wait is better than being killed.
 
 Used by whatever writes the dataset in slices: background saves and rewrites of the append-only file.
 """
@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.persist.snapshot import SLICE_BYTES, Snapshot, room_bytes
+from redoubt.persist.snapshot import SLICE_BYTES, Snapshot, put_off_bytes_max
 
 if TYPE_CHECKING:
     from redoubt.state import ServerState
@@ -29,7 +29,7 @@ class Pace:
 
     def __init__(self, state: ServerState) -> None:
         self.state = state
-        self.due_ms = 0
+        self.due_ms = state.now_ms
         self._commands = state.statistics.commands_processed
 
     def write_slice(self, snapshot: Snapshot) -> bool:
@@ -39,8 +39,8 @@ class Pace:
             return False
         keys_before = snapshot.keys_written
         snapshot.write_slice(state.latency.clock_us)
-        if snapshot.held_bytes:
-            snapshot.hold_at_most(room_bytes(state))
+        snapshot.put_off_bytes_max = put_off_bytes_max(state)
+        snapshot.hold_at_most(snapshot.put_off_bytes_max)
         pause_ms = 0
         is_hurried = snapshot.held_bytes > 0 or snapshot.keys_written == keys_before
         if state.statistics.commands_processed != self._commands and not is_hurried:

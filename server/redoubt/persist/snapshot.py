@@ -57,6 +57,8 @@ PASSED_BYTES_PER_US: Final = 800
 PASSING_US: Final = 400
 # Snapshots may hold what maxmemory leaves unused, and at least one part in so many of it.
 ROOM_SHARE: Final = 8
+# Of that room one part in so many is for what is put off: a turn adds to it, and then it becomes pending.
+PUT_OFF_SHARE: Final = 8
 
 
 def begin_snapshot(
@@ -80,13 +82,20 @@ def begin_snapshot(
     config = state.config
     writer = RdbWriter(config.rdbcompression, config.rdbchecksum)
     keyspaces = state.keyspaces if has_data else []
-    return Snapshot(keyspaces, writer, fields, state.scripting.library_codes() if has_functions else [])
+    snapshot = Snapshot(keyspaces, writer, fields, state.scripting.library_codes() if has_functions else [])
+    snapshot.put_off_bytes_max = put_off_bytes_max(state)
+    return snapshot
 
 
 def room_bytes(state: ServerState) -> int:
     """Return how much memory a snapshot may hold; 0: any. The operator leaves a fourth of maxmemory."""
     limit = state.config.maxmemory
     return max(limit - used_memory(state.keyspaces), limit // ROOM_SHARE) if limit else 0
+
+
+def put_off_bytes_max(state: ServerState) -> int:
+    """Return how much a snapshot may hold for later slices; 0: any amount."""
+    return -(-room_bytes(state) // PUT_OFF_SHARE)
 
 
 def drained(snapshot: Snapshot) -> Iterator[bytes]:
@@ -112,6 +121,8 @@ class Snapshot:
         self._writer = writer
         self._queue = EntryQueue(writer, tells_use=True)
         self._queue.on_held = self._ring_if_so
+        # While more than this is held, a bucket that is about to change is written and not copied; 0: never.
+        self.put_off_bytes_max = 0
         # Called whenever more is pending or held than before, and more than so many bytes; 0: never.
         self.alarm_bytes = 0
         self.on_alarm: Callable[[], None] | None = None
@@ -204,7 +215,11 @@ class Snapshot:
     def write(self, handed: Handed, is_early: bool) -> None:
         """Write the content of one bucket (called by the cursors)."""
         self.keys_written += len(handed.bucket.values)
-        self._collect(self._queue.put_off(handed) if is_early else self._queue.write(handed, is_held=False))
+        # Copying is so quick that writes could copy much of the dataset between two slices.
+        if is_early and not 0 < self.put_off_bytes_max < self.held_bytes:
+            self._collect(self._queue.put_off(handed))
+        else:
+            self._collect(self._queue.write(handed, is_held=is_early))
         self._ring_if_so()
 
     def _ring_if_so(self) -> None:

@@ -21,7 +21,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
-from redoubt.persist.snapshot import begin_snapshot, room_bytes
+from redoubt.persist.snapshot import begin_snapshot, put_off_bytes_max
 from redoubt.replication.peer import SENDING, SERVED, Peer
 
 if TYPE_CHECKING:
@@ -94,7 +94,7 @@ class FullSync:
         """Write what has been put off beyond a part of the limits: only a slow link may bring these near."""
         limit = self.state.config.client_output_buffer_limit["replica"]
         limits = [size_bytes for size_bytes in (limit.soft_bytes, limit.hard_bytes) if size_bytes]
-        self.snapshot.hold_at_most(room_bytes(self.state) // 4, min(limits, default=0) // 2)
+        self.snapshot.hold_at_most(put_off_bytes_max(self.state), min(limits, default=0) // 2)
 
     def pending_bytes(self) -> int:
         """Count what the snapshot has produced beyond what could be sent, and what it has copied."""

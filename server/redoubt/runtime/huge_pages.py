@@ -53,7 +53,7 @@ PAUSES: Final = 50
 TOUCHED_SHARE: Final = 64
 # Copying takes at least three times as long; looking at fifteen stretches takes as much.
 WORK_NS: Final = 200_000
-# Hardly anybody asks below so many commands a second, and clients queue up from so many in a turn of the loop.
+# Hardly anybody asks below so many commands a second; clients queue up from so many in a turn of the loop.
 QUIET_RATE: Final = 100
 QUEUED_COMMANDS: Final = 16
 # Less time says nothing about either.

@@ -144,7 +144,9 @@ def test_what_waits_behind_a_value_and_what_it_keeps_is_counted():
     assert snapshot.held_bytes == 0
 
 
-@pytest.mark.parametrize(("maxmemory", "held_max"), [(0, 4_000_000), (4_200_000, 4_200_000 // 8)])
+@pytest.mark.parametrize(
+    ("maxmemory", "held_max"), [(0, 4_000_000), (7_800_000, (7_800_000 - 3_800_000) // 8)]
+)
 def test_a_save_holds_no_more_than_maxmemory_leaves(maxmemory, held_max):
     _, client, state = server_with(words=("--maxmemory", str(maxmemory)))
     run(client, [["SET", number, b"old " * 25_000] for number in range(38)])
@@ -155,6 +157,16 @@ def test_a_save_holds_no_more_than_maxmemory_leaves(maxmemory, held_max):
     assert pace.write_slice(snapshot)
     assert held_max * 0.7 < snapshot.held_bytes <= held_max
     assert pace.due_ms == state.now_ms + 1
+    assert loaded(rest_of(snapshot)) == expected
+
+
+def test_writes_between_two_slices_copy_no_more_than_maxmemory_leaves():
+    _, client, state = server_with()
+    run(client, [["MSET", *range(40_000)]])
+    run(client, [["CONFIG", "SET", "maxmemory", int(client.info("memory")["used_memory"]) + 800_000]])
+    snapshot, expected = begin_snapshot(state), held_by(state)
+    run(client, [["SET", number, 1] for number in range(0, 4000, 2)])
+    assert 0 < snapshot.put_off_bytes_max < snapshot.held_bytes < snapshot.put_off_bytes_max + 20_000
     assert loaded(rest_of(snapshot)) == expected
 
 

@@ -57,3 +57,12 @@ def test_clients_get_time_by_the_bytes_of_the_slice(bucket_us: int, commands: in
     assert pace.write_slice(snapshot)
     assert pace.due_ms == state.now_ms + pause_ms
     assert not pace.write_slice(snapshot)
+
+
+def test_the_first_slice_of_a_save_does_not_wait_for_a_regular_tick() -> None:
+    harness = Harness()
+    harness.advance(100)
+    client = harness.connect()
+    client.ask("SET", "key", "value")
+    client.ask("BGSAVE")
+    assert harness.node.next_tick_ms() <= harness.now_ms + 1
