@@ -80,7 +80,6 @@ class EntryQueue:
         # Called when more is held than before.
         self.on_held: Callable[[], None] | None = None
         self._waiting: deque[bytes | WaitingEntry] = deque()
-        self._count = 0
         # Copied buckets, whose turn comes when nothing else waits.
         self._copies: list[Handed] = untracked([])
 
@@ -91,7 +90,7 @@ class EntryQueue:
 
     def is_empty(self) -> bool:
         """Say whether everything that was handed in has come out."""
-        return self._count == 0 and not self._copies
+        return not self._waiting and not self._copies
 
     def put_off(self, handed: Handed) -> bytes:
         """Take a bucket that is about to change with as little work as may be; return what comes out."""
@@ -125,7 +124,7 @@ class EntryQueue:
                 writer.entry(key, value, expires_ms, idle_s, frequency)
             else:
                 self._freeze(Entry(key, expires_ms, idle_s, frequency), value, work, keyspace, is_held)
-        if self._count == 0:
+        if not self._waiting:
             return writer.take()
         self._keep_written()
         return b""
@@ -136,7 +135,6 @@ class EntryQueue:
         frozen.on_held = self._count_held
         waiting = WaitingEntry(entry, frozen, work, keyspace.discarded)
         self._waiting.append(waiting)
-        self._count += 1
         size_bytes = size_of(value)
         if is_held and (not frozen.is_watching or size_bytes <= LARGE_BYTES):
             waiting.shared_bytes = size_bytes
@@ -148,7 +146,6 @@ class EntryQueue:
         data = self.writer.take_aside()
         if data:
             self._waiting.append(data)
-            self._count += 1
             self._count_held(len(data))
 
     def _count_held(self, size_bytes: int) -> None:
@@ -158,14 +155,14 @@ class EntryQueue:
 
     def step(self) -> bytes:
         """Do one step of the work that waits; return what comes out, which may end within an entry."""
-        if self._count == 0:
+        if not self._waiting:
             copy = self._copies.pop()
             self.held_bytes -= copy.held_bytes
             self.shared_bytes -= copy.shared_bytes
             return self.write(copy, is_held=True)
         writer = self.writer
         work = 0
-        while self._count and work < STEP_WORK:
+        while self._waiting and work < STEP_WORK:
             first = self._waiting[0]
             if isinstance(first, bytes):
                 writer.put_back(first)
@@ -186,7 +183,6 @@ class EntryQueue:
 
     def _drop_first(self) -> None:
         first = self._waiting.popleft()
-        self._count -= 1
         if isinstance(first, WaitingEntry):
             self.held_bytes -= first.shared_bytes
             self.shared_bytes -= first.shared_bytes
@@ -195,7 +191,7 @@ class EntryQueue:
     def give_up(self) -> None:
         """Let go of everything that waits, and of the owner, with whom we would be a cycle."""
         self.on_held = None
-        while self._count:
+        while self._waiting:
             self._drop_first()
         if self._copies:
             self._copies[0].keyspace.discarded.flushed([], [copy.bucket for copy in self._copies], 0)
