@@ -28,6 +28,7 @@ from redoubt.cluster.migration_export import SLICE_BYTES, SLICE_KEYS
 from redoubt.cluster.migration_stream import EntryReader, SlotStream
 from redoubt.data.key_slot import key_slot
 from redoubt.data.lazy_free import release_slice
+from redoubt.data.slot_tables import absorb, settle
 from redoubt.interfaces import LISTEN_CLIENT
 from redoubt.persist.aof_commands import CommandWriter
 from redoubt.persist.snapshot import Snapshot, begin_snapshot
@@ -74,6 +75,7 @@ def shapes() -> Iterator[Shape]:
     yield Shape("the same, kept compressed", 1024, long_string, (zstd,))
     yield Shape("833 hashes of 600", LARGE, lambda at: [[b"HSET", key_of(at // 600), b"f:%d" % at, DUE_MS]])
     yield Shape("5,000 sets of 100", LARGE, lambda at: [[b"SADD", key_of(at // 100), b"m:%d" % at]])
+    yield Shape("100,000 hashes whose field expires", 100_000, lambda at: timed_field(at, key_of(at)))
     tracking = [b"CLIENT", b"TRACKING", b"ON"]
     yield Shape("1,000,000 keys that a client tracks", 2 * LARGE, tracked_key, (tracking,))
 
@@ -88,10 +90,10 @@ def long_string(at: int) -> list[Words]:
     return [[b"SET", key_of(at), TEXT]]
 
 
-def timed_field(at: int) -> list[Words]:
+def timed_field(at: int, key: bytes = KEY) -> list[Words]:
     """Set a field with a time to live."""
     field = b"field:%d" % at
-    return [[b"HSET", KEY, field, b"value"], [b"HPEXPIREAT", KEY, DUE_MS, b"FIELDS", b"1", field]]
+    return [[b"HSET", key, field, b"value"], [b"HPEXPIREAT", key, DUE_MS, b"FIELDS", b"1", field]]
 
 
 def pending_entry(at: int) -> list[Words]:
@@ -143,13 +145,18 @@ def load(payload: bytes, steps: Pauses) -> None:
 
 
 def move(server: Server, slices: Pauses) -> None:
-    """Write the slot as a source does, and read it as a target does."""
+    """Write the slot as a source does, and read it as a target does; then switch."""
     stream, reader = SlotStream(server.state.keyspaces[0], 1 << key_slot(KEY)), EntryReader()
     stream.send_parts()
     arrived = []
     while not stream.is_snapshot_done:
         slices.timed(partial(stream.advance, SLICE_KEYS, SLICE_BYTES))
         arrived += [slices.timed(partial(reader.read, batch)) for batch in stream.take_keys()]
+    target = Server().state.keyspaces[0]
+    slices.timed(partial(absorb, target, server.state.keyspaces[0]))
+    while slices.timed(partial(settle, target)):
+        pass
+    target.swap(server.state.keyspaces[0])
 
 
 def measure(shape: Shape) -> dict[str, Pauses]:

@@ -32,9 +32,11 @@ class Deadlines:
         self.names = SortedSet()
         # The earliest due time, or 0 if there is no name.
         self.next_ms = 0
+        # Names that have come in bulk: they are counted, and are not due before they have been `set` here.
+        self.joined: Deadlines | None = None
 
     def __len__(self) -> int:
-        return self.names.count()
+        return self.names.count() + (0 if self.joined is None else len(self.joined))
 
     def get(self, name: bytes) -> int:
         """Return the due time of a name, or 0."""
@@ -53,6 +55,23 @@ class Deadlines:
         self._find_next()
         return True
 
+    def join(self, other: Deadlines) -> None:
+        """Keep the names of another list, which has joined none, for `take_joined`; O(1)."""
+        if other.next_ms:
+            other.joined, self.joined = self.joined, other
+
+    def take_joined(self, limit: int) -> list[bytes]:
+        """Take away up to `limit` of the joined names; none if there are no more."""
+        joined = self.joined
+        if joined is None:
+            return []
+        names = [name for name, _ in joined.names.slice(0, min(limit, joined.names.count()))]
+        for name in names:
+            joined.names.remove(name)
+        if not joined.names.count():
+            self.joined = joined.joined
+        return names
+
     def _find_next(self) -> None:
         self.next_ms = int(self.names.at(0)[1]) if self.names.count() else 0
 
@@ -68,10 +87,6 @@ class Deadlines:
         if not 0 < self.next_ms < now_ms:
             return 0
         return self.names.ranks_by_score(_NO_TIME, Bound(float(now_ms), b"", False))[1]
-
-    def items(self) -> list[tuple[bytes, int]]:
-        """Return all names with their due times."""
-        return [(name, int(score)) for name, score in self.names.slice(0, self.names.count())]
 
     def copy(self) -> Deadlines:
         """Return a twin that changes independently."""

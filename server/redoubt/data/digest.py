@@ -64,7 +64,7 @@ def dataset_digest(keyspaces: list[Keyspace]) -> bytes:
         if not keyspace.key_count:
             continue
         whole.mix(keyspace.database.to_bytes(4, "big"))
-        for bucket in keyspace.buckets:
+        for bucket in keyspace.buckets.all():
             for key, value in bucket.values.items():
                 digest = Digest()
                 digest.mix(key)

@@ -24,6 +24,7 @@ from random import Random
 from typing import TYPE_CHECKING, Final
 
 from redoubt.data import entries
+from redoubt.data.bucket_list import BucketList
 from redoubt.data.collector import untracked
 from redoubt.data.compression import Compression
 from redoubt.data.deadlines import Deadlines
@@ -106,12 +107,11 @@ class Keyspace:
         self.bucket_bytes = BUCKET_BYTES
         # Slots that hold keys, in cluster mode.
         self.slot_table_count = 0
-        # Every bucket of every table, in no order that matters: what random choices are drawn from.
-        self.buckets: list[Bucket] = untracked([])
+        self.buckets = BucketList()
         # Outside cluster mode this is the one table; in cluster mode it stays empty.
         self._single = Table(self.snapshot_number)
         if not self.is_cluster:
-            self.enlist(self._single.buckets[0])
+            self.buckets.add(self._single.buckets[0])
         # The key that changes in place and its table, between `begin_change` and `end_change`.
         self.changing_key = b""
         self.changing = self._single
@@ -395,7 +395,7 @@ class Keyspace:
         if not self.is_cluster:
             self._single.reserve(key_count)
             for bucket in self._single.buckets[len(self.buckets) :]:
-                self.enlist(bucket)
+                self.buckets.add(bucket)
 
     def give_back(self) -> None:
         """Merge the buckets that were reserved for keys which did not come."""
@@ -423,9 +423,11 @@ class Keyspace:
             if table is not None:
                 table.detached_at = self.snapshot_number
         if at_once is not None and len(self.buckets) > at_once:
-            self.discarded.flushed(self.tables, self.buckets, self.key_count)
+            self.discarded.flushed(self.tables, [], self.key_count)
+            for part in self.buckets.parts():
+                self.discarded.flushed([], part, 0)
         elif at_once is not None and not self.snapshots:
-            self.discarded.free_values(self.buckets)
+            self.discarded.free_values(self.buckets.all())
         if at_once is not None:
             self.discarded.free_deadlines(self.field_deadlines)
         self.changes += 1
@@ -507,7 +509,7 @@ class Keyspace:
             table = Table(self.snapshot_number)
             self.tables[slot] = table
             self.slot_table_count += 1
-            self.enlist(table.buckets[0])
+            self.buckets.add(table.buckets[0])
         return table
 
     def drop_table(self, slot: int) -> None:
@@ -515,40 +517,30 @@ class Keyspace:
         table = self.tables[slot]
         assert table is not None
         for bucket in table.buckets:
-            self._delist(bucket)
+            self.buckets.remove(bucket)
         self.tables[slot] = None
         self.slot_table_count -= 1
 
     def _split(self, table: Table) -> None:
         # No snapshot is told: both halves are owed as the whole was, and the new one lies behind all cursors.
-        self.enlist(table.split())
+        self.buckets.add(table.split())
 
     def _merge(self, table: Table) -> None:
         if self.snapshots:
             for bucket in (table.merge_target(), table.buckets[-1]):
                 if bucket.saved_by < self.snapshot_number:
                     self.save_bucket(bucket, table)
-        self._delist(table.merge())
-
-    def enlist(self, bucket: Bucket) -> None:
-        bucket.place = len(self.buckets)
-        self.buckets.append(bucket)
-
-    def _delist(self, bucket: Bucket) -> None:
-        last = self.buckets.pop()
-        if last is not bucket:
-            self.buckets[bucket.place] = last
-            last.place = bucket.place
+        self.buckets.remove(table.merge())
 
     # Walking through keys; SCAN has redoubt.data.key_scan.
 
     def random_bucket(self) -> Bucket:
         """Return a bucket drawn evenly from all; the keyspace must not be empty."""
-        return self.buckets[int(self.random.random() * len(self.buckets))]
+        return self.buckets[int(self.random.random() * self.buckets.count)]
 
     def all_keys(self) -> list[bytes]:
         """Return every key, expired ones included, O(n)."""
-        return [key for bucket in self.buckets for key in bucket.values]
+        return [key for bucket in self.buckets.all() for key in bucket.values]
 
     # What eviction and INFO ask.
 
@@ -569,7 +561,7 @@ class Keyspace:
 
     def table_bytes(self) -> int:
         """Return what the buckets occupy besides keys and values."""
-        return self.bucket_bytes * len(self.buckets) + TABLE_BYTES * self.slot_table_count
+        return self.bucket_bytes * self.buckets.count + TABLE_BYTES * self.slot_table_count
 
     def measure(self) -> None:
         """Measure a few buckets, which stand for all; called by every tick."""
@@ -592,6 +584,6 @@ class Keyspace:
         newest = self.snapshot_number if table.detached_at < 0 else table.detached_at
         self.tell_large()
         for cursor in self.snapshots:
-            if bucket.saved_by < cursor.number <= newest:
+            if bucket.saved_by < cursor.number <= newest and table not in cursor.later_tables:
                 cursor.take(bucket)
         bucket.saved_by = newest

@@ -134,6 +134,8 @@ class Discarded:
         if deadlines.names.count() > ELEMENTS_FREED_AT_ONCE:
             self.values.append(deadlines.names)
             self.flushed([], parts_of(deadlines.names)[1:], 0)
+        if deadlines.joined is not None:
+            self.free_deadlines(deadlines.joined)
 
     def _free_strings(self) -> None:
         """Free those at once that still wait: commands make long strings faster than slices free them."""

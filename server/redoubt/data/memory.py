@@ -21,8 +21,8 @@ from redoubt.data.allocation import FLOAT_BYTES, INTEGER_BYTES, size_of_length
 from redoubt.data.text import CompressedText, Value
 
 if TYPE_CHECKING:
+    from redoubt.data.bucket_list import BucketList
     from redoubt.data.keyspace import Keyspace
-    from redoubt.data.table import Bucket
 
 # Whether keys and short values lie packed in their bucket; asked once, since it never changes.
 PACKED: Final = bool(entries.IS_PACKED)
@@ -128,7 +128,7 @@ def usage_of(keyspace: Keyspace, key: bytes, value: Value) -> int:
     return usage + keyspace.table_bytes() // max(1, keyspace.key_count)
 
 
-def measure_buckets(buckets: list[Bucket]) -> int:
+def measure_buckets(buckets: BucketList) -> int:
     """Return what a bucket occupies besides keys and values, from a few evenly spread over the list."""
     step = max(1, len(buckets) // BUCKETS_MEASURED)
     total = measured = 0

@@ -35,7 +35,7 @@ def random_key(keyspace: Keyspace) -> bytes | None:
         bucket = keyspace.random_bucket()
         if bucket.values:
             return bucket.values.key_at(int(random.random() * len(bucket.values)))
-    for bucket in keyspace.buckets:
+    for bucket in keyspace.buckets.all():
         if bucket.values:
             return bucket.values.key_at(0)
     return None

@@ -8,12 +8,16 @@ Called by the cluster (slot moves, CLUSTER COUNTKEYSINSLOT and its kin, slot sta
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
+from redoubt.data.field_deadlines import note_fields
 from redoubt.data.memory import EXPIRY_BYTES, TABLE_BYTES, size_of, size_of_key
 
 if TYPE_CHECKING:
     from redoubt.data.keyspace import Keyspace
+
+# Some microseconds each.
+HASHES_SETTLED: Final = 64
 
 
 def keys_in_slot(keyspace: Keyspace, slot: int, count: int) -> list[bytes]:
@@ -64,25 +68,38 @@ def delete_slot(keyspace: Keyspace, slot: int) -> int:
 
 
 def absorb(keyspace: Keyspace, arrived: Keyspace) -> None:
-    """Take over every table of another keyspace; ours of these slots are dropped. O(buckets).
+    """Take over every table of another keyspace; ours of these slots are dropped. O(slots).
 
-    Snapshots under way do not get what arrives: it was not here when they began.
+    Snapshots under way do not get what arrives: it was not here when they began. What takes longer is left
+    to `settle`.
     """
     for slot, table in enumerate(arrived.tables):
         if table is None:
             continue
         delete_slot(keyspace, slot)
-        for bucket in table.buckets:
-            bucket.saved_by = keyspace.snapshot_number
-            keyspace.enlist(bucket)
         keyspace.tables[slot] = table
+        for cursor in keyspace.snapshots:
+            cursor.later_tables.add(table)
+    keyspace.buckets.join(arrived.buckets)
     keyspace.slot_table_count += arrived.slot_table_count
     keyspace.key_count += arrived.key_count
     keyspace.expiring_count += arrived.expiring_count
     keyspace.key_bytes += arrived.key_bytes
     keyspace.value_bytes += arrived.value_bytes
-    for key, due_ms in arrived.field_deadlines.items():
-        keyspace.field_deadlines.set(key, due_ms)
+    keyspace.field_deadlines.join(arrived.field_deadlines)
     keyspace.changes += 1
     arrived.start_empty()
     keyspace.tell_database_changed()
+
+
+def settle(keyspace: Keyspace) -> bool:
+    """Do a slice of what `absorb` has left; say whether there was any."""
+    if keyspace.buckets.joined:
+        keyspace.buckets.settle()
+        return True
+    keys = keyspace.field_deadlines.take_joined(HASHES_SETTLED)
+    for key in keys:
+        value = keyspace.get(key)
+        if value is not None:
+            note_fields(keyspace, key, value)
+    return len(keys) > 0

@@ -39,6 +39,8 @@ class SnapshotCursor:
         self.keyspace = keyspace
         # The tables as they are now; a flush gives the keyspace new ones and leaves these to us.
         self.tables: list[Table] = untracked([table for table in keyspace.tables if table is not None])
+        # Those of slots that have arrived since: their buckets are older than we are, but were not here.
+        self.later_tables: set[Table] = set()
         self.key_count = keyspace.key_count
         self.expiring_count = keyspace.expiring_count
         self._table_index = 0
@@ -76,6 +78,7 @@ class SnapshotCursor:
         if not self.is_finished:
             self.is_finished = True
             self.tables = []
+            self.later_tables = set()
             self.keyspace.end_snapshot(self)
 
 

@@ -47,7 +47,8 @@ def forget_counters(keyspace: Keyspace) -> None:
     """Take the counters out of some buckets, after the policy has ceased to be one of LFU."""
     past = min(keyspace.counted_buckets, len(keyspace.buckets))
     keyspace.counted_buckets = max(0, past - BUCKETS_FORGOTTEN)
-    for bucket in keyspace.buckets[keyspace.counted_buckets : past]:
+    for place in range(keyspace.counted_buckets, past):
+        bucket = keyspace.buckets[place]
         bucket.frequencies.clear()
         bucket.frequencies = NO_NUMBERS
 

@@ -19,6 +19,7 @@ from redoubt.command_table.gates import GATE_MEMORY, GATE_PAUSED
 from redoubt.data.eviction import Evictor
 from redoubt.data.expires import ActiveExpiry
 from redoubt.data.lazy_free import release_slice
+from redoubt.data.slot_tables import settle
 from redoubt.data.use import forget_counters
 from redoubt.hooks import UpkeepHook
 from redoubt.statistics.latency import EVICTION_CYCLE, EXPIRE_CYCLE
@@ -50,7 +51,9 @@ class Upkeep(UpkeepHook):
         self.clock_us = clock_us
         # Since when eviction has not brought the dataset below maxmemory; 0: it is below.
         self.exceeded_since_ms = 0
-        self.is_freeing = False  # as of the last slice
+        # As of the last slice.
+        self.is_freeing = False
+        self.is_settling = False
         self.idle_memory = IdleMemory(state)
         self.expiry = ActiveExpiry(state.keyspaces)
         self.fields = FieldExpiry(state)
@@ -119,7 +122,8 @@ class Upkeep(UpkeepHook):
         self.catch_up(now_ms)
 
     def catch_up(self, now_ms: int) -> None:
-        """Free, expire and evict for a slice of time each."""
+        """Settle slots that have arrived, free, expire and evict for a slice of time each."""
+        self.is_settling = settle(self.state.keyspaces[0])
         self.is_freeing = release_slice(self.state.keyspaces, self.clock_us)
         if not self.is_freeing:  # before that there is nothing to give back
             self.idle_memory.tick(now_ms, self.is_behind())
@@ -152,7 +156,7 @@ class Upkeep(UpkeepHook):
     def is_behind(self) -> bool:
         """Say whether a tick sooner than the next regular one would find work."""
         is_deleting = self.expiry.is_behind or self.fields.is_behind or self.evictor.is_behind
-        return is_deleting or self.is_freeing
+        return is_deleting or self.is_freeing or self.is_settling
 
     def reap_fields(
         self, keyspace: Keyspace, key: bytes, found: Hash, now_ms: int, named: list[bytes]

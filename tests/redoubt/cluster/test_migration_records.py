@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from random import Random
 
 import pytest
@@ -10,9 +11,12 @@ from redoubt.cluster.migration_stream import EntryReader, SlotStream, read_comma
 from redoubt.cluster.nodes_conf import CorruptNodes, parse, render
 from redoubt.cluster.slot_grants import SlotGrant
 from redoubt.cluster.slots import mask_of_ranges
+from redoubt.data.field_deadlines import note_fields
+from redoubt.data.hash import Hash
 from redoubt.data.keyspace import Keyspace
 from redoubt.data.memory import used_memory
-from redoubt.data.slot_tables import absorb
+from redoubt.data.random_key import random_key
+from redoubt.data.slot_tables import HASHES_SETTLED, absorb, settle
 from redoubt.data.snapshot_cursor import SnapshotCursor, bucket_items
 from redoubt.data.table import Bucket
 from redoubt.data.text import Value
@@ -99,6 +103,42 @@ def test_a_snapshot_under_way_does_not_get_what_arrives() -> None:
     while later.advance():
         pass
     assert sorted(later.found) == sorted([*staying, *moving])
+
+
+def test_keys_that_arrive_are_drawn_walked_and_flushed_before_they_have_settled() -> None:
+    main = keyspace_with([])
+    absorb(main, keyspace_with(keys_in(100, 110, 1000)))
+    absorb(main, keyspace_with(keys_in(200, 210, 1)))
+    assert random_key(main) in main.all_keys()
+    assert len(main.all_keys()) == 1001
+    main.flush(at_once=0)
+    assert not settle(main)
+    while not main.discarded.is_empty():
+        main.release(16)
+    assert (main.discarded.pending_objects, main.discarded.released_objects) == (0, 1001)
+
+
+def test_hashes_that_arrive_become_due_in_slices_as_they_are_by_then() -> None:
+    main = keyspace_with([])
+    keys = [*keys_in(100, 110, 100), *keys_in(200, 210, 100)]
+    for first in (0, 100):
+        arrived = keyspace_with([])
+        for key in keys[first : first + 100]:
+            found = Hash()
+            found.put(b"field", b"value", 512)
+            found.set_due(b"field", NOW_MS)
+            arrived.store(key, found)
+            note_fields(arrived, key, found)
+        absorb(main, arrived)
+    assert len(main.field_deadlines) == 200  # a snapshot chooses its version by this
+    main.delete(keys[0])
+    main.store(keys[199], b"no hash")
+    counts = [0]
+    while settle(main):
+        counts.append(main.field_deadlines.count_due(NOW_MS + 1))
+    assert max(after - before for before, after in pairwise(counts)) <= HASHES_SETTLED
+    assert sorted(main.field_deadlines.due(NOW_MS + 1, 1000)) == sorted(keys[1:199])
+    assert len(main.field_deadlines) == 198
 
 
 def test_a_stream_holds_its_slots_and_no_others() -> None:

@@ -179,4 +179,4 @@ def test_list_of_hashes_with_times_follows_keys() -> None:
         ("HDEL d f", set()), ("HSETEX e PX 100 FIELDS 1 f 1", {b"e"}), ("FLUSHDB", set()),
     ):  # fmt: skip
         recorded.ask(line)
-        assert set(dict(database.field_deadlines.items())) == expected, line
+        assert set(database.field_deadlines.due(1 << 53, 1000)) == expected, line

@@ -50,4 +50,6 @@ def test_many_names_keep_their_milliseconds() -> None:
     assert deadlines.due(latest_ms - 1997, 10) == [b"1999", b"1998"]
     assert deadlines.count_due(latest_ms) == 1999
     assert deadlines.remove(b"1999") and deadlines.next_ms == latest_ms - 1998
-    assert deadlines.copy().items() == [(b"%d" % n, latest_ms - n) for n in range(1998, -1, -1)]
+    twin = deadlines.copy()
+    found = [(name, twin.get(name)) for name in twin.due(latest_ms + 1, 2000)]
+    assert found == [(b"%d" % n, latest_ms - n) for n in range(1998, -1, -1)]

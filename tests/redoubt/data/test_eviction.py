@@ -166,7 +166,7 @@ def test_the_counters_of_many_keys_go_in_slices() -> None:
     client.ask("CONFIG", "SET", "maxmemory-policy", "noeviction")
     counted = []
     for _ in range(5):
-        counted.append(sum(len(bucket.frequencies) for bucket in keyspace.buckets))
+        counted.append(sum(len(bucket.frequencies) for bucket in keyspace.buckets.all()))
         harness.advance(100)
     assert counted[0] == 10_000 > counted[1] > 5000 and counted[-1] == 0
 

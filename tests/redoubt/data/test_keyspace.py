@@ -172,7 +172,8 @@ class KeyspaceMachine(RuleBasedStateMachine):
 
     @invariant()
     def list_of_buckets_is_complete(self) -> None:
-        buckets = self.keyspace.buckets
+        buckets = self.keyspace.buckets.all()
+        assert len(self.keyspace.buckets) == len(buckets)
         assert [bucket.place for bucket in buckets] == list(range(len(buckets)))
         tables = [table for table in self.keyspace.tables if table is not None]
         assert {id(bucket) for table in tables for bucket in table.buckets} == {

@@ -69,4 +69,4 @@ def test_room_for_keys_that_had_expired_is_given_back() -> None:
     keyspace = loaded(file_of(30, 30_000), False, DUE_MS + 1)
     assert len(keyspace) == 20
     assert len(keyspace.buckets) <= 2
-    assert keyspace.buckets == keyspace.tables[0].buckets  # type: ignore[union-attr]
+    assert keyspace.buckets.all() == keyspace.tables[0].buckets  # type: ignore[union-attr]

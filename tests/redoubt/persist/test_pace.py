@@ -34,7 +34,7 @@ def test_a_slice_ends_with_its_bytes_where_time_is_left() -> None:
 def test_a_slice_ends_with_its_time_and_has_a_bucket_at_least(bucket_us: int, buckets: int) -> None:
     state, snapshot = begun(bucket_us)
     snapshot.write_slice(state.latency.clock_us)
-    written = state.keyspaces[0].buckets[:buckets]
+    written = state.keyspaces[0].buckets.all()[:buckets]
     assert snapshot.keys_written == sum(len(bucket.values) for bucket in written)
 
 

@@ -77,7 +77,7 @@ def check_sums(keyspaces: list[Keyspace]) -> None:
         wrong = [key for key, value in values if value is not None and recounted(value) != size_of(value)]
         assert wrong == []
         assert keyspace.value_bytes == sum(recounted(value) for _, value in values if value is not None)
-        assert keyspace.expiring_count == sum(len(bucket.expiries) for bucket in keyspace.buckets)
+        assert keyspace.expiring_count == sum(len(bucket.expiries) for bucket in keyspace.buckets.all())
         content = sum(table.content_bytes for table in keyspace.tables if table is not None)
         assert content == keyspace.key_bytes + keyspace.value_bytes
 
