@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from redoubt.data.compression import looks_random
 from redoubt.data.frozen import Frozen
 from redoubt.data.structure import Structure
 from redoubt.data.text import CompressedText, Value, text_length
@@ -33,6 +34,8 @@ from redoubt.persist.steps import COPIED_PER_WORK, ELEMENT_WORK, Steps
 
 # A stream whose entries all belong to this one says nothing of databases.
 NO_DATABASE: Final = -1
+# From this length on it pays to ask twice whether a string will be compressed: for its work, and to write it.
+ASKED_BYTES_MIN: Final = 4096
 
 
 class Entry:
@@ -105,7 +108,8 @@ class RdbWriter:
     def work_of(self, value: Value) -> int:
         """Estimate the work of writing a value, as `redoubt.persist.steps` counts it."""
         if isinstance(value, bytes):
-            return self._work_of_text(len(value))
+            is_copied = len(value) >= ASKED_BYTES_MIN and looks_random(value)
+            return len(value) // COPIED_PER_WORK if is_copied else self._work_of_text(len(value))
         if isinstance(value, int):
             return 0
         if isinstance(value, Structure):

@@ -21,7 +21,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
-from redoubt.persist.snapshot import begin_snapshot, put_off_bytes_max
+from redoubt.persist.snapshot import LONG_SLICE_BYTES, begin_snapshot, put_off_bytes_max
 from redoubt.replication.peer import SENDING, SERVED, Peer
 
 if TYPE_CHECKING:
@@ -74,7 +74,7 @@ class FullSync:
         self.progressed_ms = now_ms
         self.snapshot.write_slice(self.state.latency.clock_us)
         # What a burst of writes has made appear is not joined at once: that would double it.
-        data = b"".join(self.snapshot.take_some(UNSENT_BYTES_MAX))
+        data = b"".join(self.snapshot.take_some(LONG_SLICE_BYTES))
         is_last = self.snapshot.is_done and not self.snapshot.pending_bytes
         self.sent_bytes += len(data)
         if not self.is_marked:

@@ -54,6 +54,7 @@ from redoubt.runtime.own_files import OwnFiles
 from redoubt.runtime.plain_transport import PlainTransport
 from redoubt.runtime.presence import Presence
 from redoubt.runtime.stream import Stream
+from redoubt.runtime.ticker import Ticker
 from redoubt.runtime.tls_certificates import Credentials
 
 if TYPE_CHECKING:
@@ -95,9 +96,8 @@ class Runtime:
         self.exit_code = -1
         self.is_serving = False
         self.faults = 0
-        self.tick_timer: asyncio.Handle | None = None
+        self.ticker = Ticker(loop, self.tick, lambda: self.statistics.commands_processed)
         self.tick_due_ms = 0
-        self.commands_at_tick = 0
         self.streams: dict[int, Stream] = {}  # by descriptor
         self.paused: dict[int, Stream] = {}
         self.writers: dict[str, disk.PieceWriter] = {}
@@ -275,27 +275,12 @@ class Runtime:
             self.fault("a tick")
         if self.presence is not None:
             self.presence.tick(now_ms, stays)
-        is_unasked = self.commands_at_tick == self.statistics.commands_processed
-        self.commands_at_tick = self.statistics.commands_processed
-        self.plan_tick(is_unasked)
+        self.plan_tick()
 
-    def plan_tick(self, is_unasked: bool = False) -> None:
-        """Come back for the next tick when the node wishes, instead of what was planned before.
-
-        Clients get a millisecond between two ticks, unless none has asked for anything since the last one.
-        """
-        if self.tick_timer is not None:
-            self.tick_timer.cancel()
+    def plan_tick(self) -> None:
+        """Come back for the next tick when the node wishes, instead of what was planned before."""
         self.tick_due_ms = self.node.next_tick_ms()
-        delay_ms = self.tick_due_ms - self.clock.now_ms()
-        if delay_ms <= 0 and is_unasked:
-            self.tick_timer = self.loop.call_soon(self.tick_after_reading)
-        else:
-            self.tick_timer = self.loop.call_later(max(delay_ms, 1) / 1000, self.tick)
-
-    def tick_after_reading(self) -> None:
-        """Have the loop look at the sockets, which it may not have done since the last tick; then tick."""
-        self.tick_timer = self.loop.call_soon(self.tick)
+        self.ticker.plan(self.tick_due_ms - self.clock.now_ms())
 
     def fault(self, where: str) -> None:
         """Log a fault of ours that was caught at an edge, and go on: the rest of the server still serves."""

@@ -17,6 +17,7 @@ from redoubt.interfaces import LISTEN_CLIENT, CloseListener
 from redoubt.node import TICK_MS, Node
 from redoubt.runtime.clock import Clock
 from redoubt.runtime.loop import Runtime
+from redoubt.runtime.ticker import CLIENTS_NS, QUIET_NS, Ticker
 from tests.redoubt.harness import free_port
 
 
@@ -89,13 +90,28 @@ def test_a_wish_for_later_leaves_the_planned_tick_alone(process: Process) -> Non
     assert process.runtime.tick_due_ms == process.node.ticked_ms + TICK_MS
 
 
-@pytest.mark.parametrize("is_unasked", [True, False])
-def test_an_overdue_tick_leaves_time_to_clients_only_if_some_ask(process: Process, is_unasked: bool) -> None:
+def test_an_overdue_tick_comes(process: Process) -> None:
     process.jumped_ms = 2 * TICK_MS
-    process.runtime.plan_tick(is_unasked)
-    has_a_time = hasattr(process.runtime.tick_timer, "when")
-    assert has_a_time != is_unasked
+    process.runtime.plan_tick()
     assert process.until_ticked() + TICK_MS == process.runtime.tick_due_ms
+
+
+@pytest.mark.parametrize(
+    ("asked_until_ns", "ticked_ns"), [(0, 0), (300_000, 300_000 + QUIET_NS), (10 * CLIENTS_NS, CLIENTS_NS)]
+)
+def test_an_overdue_tick_leaves_time_to_clients_while_they_ask(asked_until_ns: int, ticked_ns: int) -> None:
+    look_ns = 10_000
+    loop = uvloop.new_event_loop()
+    readings = [-look_ns]
+
+    def steady_ns() -> int:
+        readings.append(readings[-1] + look_ns)
+        return readings[-1]
+
+    Ticker(loop, loop.stop, lambda: min(readings[-1], asked_until_ns), steady_ns).plan(0)
+    loop.run_forever()
+    loop.close()
+    assert readings[-1] == max(ticked_ns, look_ns)
 
 
 @pytest.mark.parametrize("jump_ms", [3_600_000, -3_600_000])
