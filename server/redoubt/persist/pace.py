@@ -2,9 +2,9 @@
 
 A slice holds the loop for a millisecond at most. While nobody asks for anything the next one follows at once;
 while clients do, they get most of the time: without that, a save of 60 MB under 5,000 commands per second
-kept them waiting for up to 0.7 s. They get only half within the large values of one bucket, and while writes
-make the snapshot hold memory. Beyond its part of the room that maxmemory leaves it writes on until it is
-within: a wait is better than being killed.
+kept them waiting for up to 0.7 s. They get only half within buckets of large values and from one to the next,
+and while writes make the snapshot hold memory. Beyond its part of the room that maxmemory leaves it writes on
+until it is within: a wait is better than being killed.
 
 Used by whatever writes the dataset in slices: background saves and rewrites of the append-only file.
 """
@@ -31,6 +31,7 @@ class Pace:
         self.state = state
         self.due_ms = state.now_ms
         self._commands = state.statistics.commands_processed
+        self._was_within_bucket = False
 
     def write_slice(self, snapshot: Snapshot) -> bool:
         """Let the snapshot write a slice if it is time for one, and plan the next; say whether it was."""
@@ -42,7 +43,9 @@ class Pace:
         snapshot.put_off_bytes_max = put_off_bytes_max(state)
         snapshot.hold_at_most(snapshot.put_off_bytes_max)
         pause_ms = 0
-        is_hurried = snapshot.held_bytes > 0 or snapshot.keys_written == keys_before
+        is_within_bucket = snapshot.keys_written == keys_before
+        is_hurried = snapshot.held_bytes > 0 or is_within_bucket or self._was_within_bucket
+        self._was_within_bucket = is_within_bucket
         if state.statistics.commands_processed != self._commands and not is_hurried:
             self._commands = state.statistics.commands_processed
             pause_ms = BUSY_PAUSE_MS * min(snapshot.pending_bytes, SLICE_BYTES) // SLICE_BYTES

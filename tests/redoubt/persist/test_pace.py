@@ -59,6 +59,23 @@ def test_clients_get_time_by_the_bytes_of_the_slice(bucket_us: int, commands: in
     assert not pace.write_slice(snapshot)
 
 
+def test_buckets_of_long_values_follow_each_other_without_the_long_pause() -> None:
+    state = Harness().node.state
+    for number in range(200):
+        state.keyspaces[0].set(b"%d" % number, b"text " * 13_000)
+    state.latency.clock_us = count(0, 100).__next__
+    snapshot, pace = begin_snapshot(state), Pace(state)
+    pauses_ms = []
+    while not snapshot.is_done:
+        state.now_ms = pace.due_ms
+        state.statistics.commands_processed += 1
+        snapshot.pending_bytes = SLICE_BYTES - 1  # as if nothing could be compressed
+        assert pace.write_slice(snapshot)
+        pauses_ms.append(pace.due_ms - state.now_ms)
+    assert len(state.keyspaces[0].buckets) > 2
+    assert set(pauses_ms[1:]) == {1}
+
+
 def test_the_first_slice_of_a_save_does_not_wait_for_a_regular_tick() -> None:
     harness = Harness()
     harness.advance(100)
