@@ -21,6 +21,7 @@ from redoubt.data.snapshot_cursor import SnapshotCursor, bucket_items
 from redoubt.data.table import Bucket
 from redoubt.data.text import Value
 from tests.redoubt.cluster.movers import ME, NAME, NODES, OTHER, keys_in
+from tests.redoubt.harness import Harness
 
 NOW_MS = 1_700_000_000_000
 
@@ -157,3 +158,12 @@ def test_a_stream_holds_its_slots_and_no_others() -> None:
     ]
     assert stream.is_snapshot_done
     assert stream.pending_bytes == 0
+
+
+def test_the_ticks_of_a_node_settle_what_has_arrived() -> None:
+    harness = Harness("--cluster-enabled", "yes")
+    main = harness.node.state.keyspaces[0]
+    absorb(main, keyspace_with(keys_in(100, 110, 50)))
+    assert main.buckets.joined
+    harness.advance(100)
+    assert not main.buckets.joined
