@@ -50,8 +50,8 @@ def test_a_loaded_keyspace_is_the_one_that_grew_key_by_key(claimed: int, is_clus
             model.set_expire(b"key:%d" % number, DUE_MS)
     if claimed <= 1000 or is_cluster:
         assert sums(made) == sums(model)
-        assert [sorted(bucket_items(each)) for each in made.buckets] == [
-            sorted(bucket_items(each)) for each in model.buckets
+        assert [sorted(bucket_items(each)) for each in made.buckets.all()] == [
+            sorted(bucket_items(each)) for each in model.buckets.all()
         ]
     else:
         assert sums(made)[:4] == sums(model)[:4]
