@@ -226,3 +226,25 @@ def test_the_replica_of_a_target_gets_a_value_that_comes_in_parts(is_broken: boo
     members = replica.state.keyspaces[0].get(key.encode())
     assert isinstance(members, MemberSet) and members.count() == 5000
     assert stage.cluster(stage.head_of(1)).state.statistics.sync_full == full_syncs + is_broken
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_node_that_has_missed_two_moves_takes_no_slots_from_the_first_target(seed: int) -> None:
+    stage = begin(seed, (3, 1))
+    absent, later = stage.replicas_of(2)[0], (16_383, 16_383)
+    stage.kill(absent)
+    stage.move()
+    stage.wait_moved()
+    stage.world.run(200)
+    # The source of the first move comes to a higher epoch than its target.
+    stage.move(2, 0, [later])
+    stage.wait_moved(0, mask_of_ranges([later]))
+    stage.world.run(200)
+    stage.world.cut(absent, stage.head_of(1))
+    stage.world.start(absent)
+    stage.world.run(500)
+    stage.world.heal()
+    stage.world.run(2_000)
+    assert stage.is_moved(1, mask_of_ranges([RANGE]))
+    end(stage)

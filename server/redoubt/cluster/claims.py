@@ -6,6 +6,9 @@ has been overtaken is told so by an UPDATE. A master whose last slot is taken, a
 one who took it. Two masters under one epoch can disagree for ever; the one with the smaller id then
 takes a new epoch, without asking anybody.
 
+A new epoch holds only the slots that are claimed under it. Who has missed a move would otherwise credit the
+source with them under its next epoch, and have the target give them up with all their keys.
+
 Called by the cluster object with each header; elections and CLUSTER SETSLOT use `bump_epoch`. What a node
 becomes (master, replica) is done by `own_role.py`. Source: the Redis Cluster specification, "UPDATE messages"
 and "Hash slots configuration propagation".
@@ -76,6 +79,8 @@ class SlotClaims:
     def apply_slots(self, sender: ClusterNode, message: Message, now_ms: int) -> None:
         """Judge the slots that a header claims, and correct who is behind."""
         head = sender if sender.is_master else sender.master
+        if sender.is_master:
+            confirm(sender, message.config_epoch, message.slots)
         if head is None or message.slots == head.slots:
             return
         if sender.is_master:
@@ -89,7 +94,7 @@ class SlotClaims:
         if claimed == claimant.slots:
             return None  # no slot has two owners in our map
         for node in self.topology.owners_of(claimed):
-            if node.config_epoch > epoch and node is not claimant:
+            if node is not claimant and held_since(node, epoch + 1) & claimed:
                 return node
         return None
 
@@ -98,7 +103,7 @@ class SlotClaims:
         message = self.bus.header(messages.UPDATE)
         message.about = owner.node_id
         message.about_epoch = owner.config_epoch
-        message.about_slots = owner.slots
+        message.about_slots = held_since(owner, owner.config_epoch)
         self.bus.send_to(receiver, message, now_ms)
 
     def tell_heir(self, candidate: ClusterNode, message: Message, now_ms: int) -> None:
@@ -115,7 +120,7 @@ class SlotClaims:
         if node.config_epoch == message.about_epoch and not message.about_slots & ~node.slots:
             return
         self.topology.set_master(node)
-        node.config_epoch = message.about_epoch
+        raise_epoch(node, message.about_epoch, message.about_slots)
         self.topology.current_epoch = max(self.topology.current_epoch, message.about_epoch)
         self.file.mark(is_urgent=True)
         self.adopt(node, message.about_epoch, message.about_slots, now_ms)
@@ -163,8 +168,7 @@ class SlotClaims:
         for slot in self.topology.importing:
             won &= ~(1 << slot)
         for node in self.topology.owners_of(won):
-            if node.config_epoch >= epoch:
-                won &= ~node.slots
+            won &= ~held_since(node, epoch)
         return won
 
     # Epochs.
@@ -199,6 +203,29 @@ class SlotClaims:
         self.file.mark(is_urgent=True)
         if myself.is_master:
             self.state.replication.set_data_epoch(epoch)
+
+
+def raise_epoch(node: ClusterNode, epoch: int, claimed: int) -> None:
+    """Take note that another master claims these slots under an epoch that may be new."""
+    if epoch > node.config_epoch:
+        if not node.unclaimed & node.slots:
+            node.unclaimed_epoch = node.config_epoch
+        node.unclaimed = node.slots
+        node.config_epoch = epoch
+    confirm(node, epoch, claimed)
+
+
+def confirm(node: ClusterNode, epoch: int, claimed: int) -> None:
+    """Let the epoch of a master hold the slots that it claims under it."""
+    if node.unclaimed and epoch >= node.config_epoch:
+        node.unclaimed &= ~claimed
+
+
+def held_since(node: ClusterNode, epoch: int) -> int:
+    """Return the slots that a node holds under this epoch or a higher one."""
+    if node.config_epoch < epoch:
+        return 0
+    return node.slots & ~node.unclaimed if node.unclaimed and node.unclaimed_epoch < epoch else node.slots
 
 
 def is_overtaken(sender: ClusterNode, master: ClusterNode, now_ms: int) -> bool:

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from redoubt.cluster import messages
 from redoubt.cluster import topology as flag
 from redoubt.cluster.bus import BusHandler, BusLink
+from redoubt.cluster.claims import raise_epoch
 from redoubt.cluster.failures import FailureListener
 from redoubt.cluster.messages import GossipEntry, Message
 from redoubt.cluster.topology import ClusterNode
@@ -92,7 +93,7 @@ class ClusterEvents(BusHandler):
             topology.current_epoch = message.current_epoch
             cluster.file.note()
         if message.config_epoch > sender.config_epoch and not message.master_id:
-            sender.config_epoch = message.config_epoch
+            raise_epoch(sender, message.config_epoch, message.slots)
             sender.claimed_ms = now_ms
             cluster.file.note()
         sender.offset = message.offset

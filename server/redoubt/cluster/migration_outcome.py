@@ -16,6 +16,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
+from redoubt.cluster.claims import raise_epoch
 from redoubt.cluster.inquiry import Inquirer, Inquiry
 from redoubt.cluster.migration_job import range_words
 from redoubt.cluster.ports import replication_port
@@ -99,9 +100,9 @@ class Outcome(Inquirer):
         if grant is None or owner is None or epoch <= grant.epoch:
             return
         self.topology.set_master(owner)
-        owner.config_epoch = max(owner.config_epoch, epoch)
+        raise_epoch(owner, epoch, grant.mask)
         self.topology.current_epoch = max(self.topology.current_epoch, epoch)
-        self.cluster.claims.adopt(owner, epoch, owner.slots | grant.mask, now_ms)
+        self.cluster.claims.adopt(owner, epoch, grant.mask, now_ms)
         self.tick(now_ms)
 
     def _opened(self, grant: SlotGrant, now_ms: int) -> OpenGrant:

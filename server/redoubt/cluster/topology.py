@@ -64,6 +64,9 @@ class ClusterNode:
         self.config_epoch = 0
         self.claimed_ms = 0  # when it was first heard of as a master under this epoch
         self.slots = 0  # mask; changed by Topology only
+        # Those of them that it has not claimed under its epoch, and under which it last did.
+        self.unclaimed = 0
+        self.unclaimed_epoch = 0
         self.replicas: list[ClusterNode] = []
         self.created_ms = now_ms
         self.ip = ""

@@ -33,6 +33,7 @@ from typing import Final
 
 from redoubt.cluster import messages
 from redoubt.cluster.bus import Bus
+from redoubt.cluster.claims import held_since
 from redoubt.cluster.config_file import ConfigFile
 from redoubt.cluster.majority import SILENCE_SHARE
 from redoubt.cluster.messages import Message
@@ -174,7 +175,7 @@ class Voter:
             return "this node's predecessor may have voted"
         for node in topology.nodes.values():
             # A later claim of the dead master itself is the candidate's inheritance.
-            if node is not master and node.slots & message.slots and node.config_epoch > message.config_epoch:
+            if node is not master and held_since(node, message.config_epoch + 1) & message.slots:
                 return "a claimed slot has an owner under a higher epoch"
         return ""
 

@@ -1,0 +1,61 @@
+"""A node that has missed two moves: a master has given slots away, and then taken others under a new epoch."""
+
+from __future__ import annotations
+
+import pytest
+
+from redoubt.cluster import messages
+from redoubt.cluster.slots import mask_of_ranges
+from tests.redoubt.cluster.peers import Peer, Stage
+from tests.redoubt.cluster.test_failures import SECOND, THIRD, stage
+
+GIVEN = mask_of_ranges([(9000, 10000)])
+
+
+def after_the_moves(told_by: str) -> tuple[Stage, Peer, Peer]:
+    """Let the node hear of the source's new epoch, and not yet of the target's."""
+    made = stage()
+    source, target = made.peers[SECOND], made.peers[THIRD]
+    source.slots, source.config_epoch = source.slots & ~GIVEN, 7
+    if told_by == "itself":
+        source.say(source.message(messages.PING))
+    else:
+        update = target.message(messages.UPDATE)
+        update.about, update.about_epoch, update.about_slots = SECOND, 7, source.slots
+        target.say(update)
+    assert made.cluster.topology.nodes[SECOND].config_epoch == 7
+    return made, source, target
+
+
+def claim(made: Stage, peer: Peer, slots: int, epoch: int) -> list[int]:
+    """Claim further slots; return the slots of the UPDATEs that answer it."""
+    peer.got.clear()
+    peer.slots, peer.config_epoch = peer.slots | slots, epoch
+    peer.say(peer.message(messages.PING))
+    made.exchange()
+    return [message.about_slots for message in peer.got if message.kind == messages.UPDATE]
+
+
+@pytest.mark.parametrize("told_by", ["itself", "another"])
+def test_a_new_epoch_does_not_hold_slots_that_it_does_not_claim(told_by: str) -> None:
+    made, _, target = after_the_moves(told_by)
+    assert claim(made, target, GIVEN, 6) == []
+    assert made.cluster.topology.nodes[THIRD].slots == target.slots
+
+
+def test_an_update_names_only_what_was_claimed_under_its_epoch() -> None:
+    made, source, target = after_the_moves("itself")
+    assert set(claim(made, target, 1 << 6000, 6)) == {source.slots}
+
+
+def test_slots_that_are_not_claimed_keep_their_old_epoch() -> None:
+    made, source, target = after_the_moves("itself")
+    claim(made, target, GIVEN, 1)
+    assert made.cluster.topology.nodes[SECOND].slots == source.slots | GIVEN
+
+
+def test_slots_that_are_claimed_again_have_the_new_epoch() -> None:
+    made, source, target = after_the_moves("another")
+    claim(made, source, GIVEN, 7)
+    assert set(claim(made, target, GIVEN, 6)) == {source.slots}
+    assert made.cluster.topology.nodes[SECOND].slots == source.slots
