@@ -1,4 +1,4 @@
-"""A node that has missed two moves: a master has given slots away, and then taken others under a new epoch."""
+"""A node that has missed two moves: a master has given slots away, then taken others under a new epoch."""
 
 from __future__ import annotations
 
