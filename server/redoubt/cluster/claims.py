@@ -25,7 +25,7 @@ from redoubt.cluster.config_file import ConfigFile
 from redoubt.cluster.messages import Message
 from redoubt.cluster.own_role import Roles
 from redoubt.cluster.slot_sweeper import SlotSweeper
-from redoubt.cluster.topology import ClusterNode, Topology
+from redoubt.cluster.topology import FAILED, PFAIL, ClusterNode, Topology
 from redoubt.state import ServerState
 
 log = logging.getLogger("redoubt")
@@ -117,13 +117,24 @@ class SlotClaims:
         node = self.topology.find(message.about)
         if node is None or node.config_epoch > message.about_epoch or node is self.topology.myself:
             return
-        if node.config_epoch == message.about_epoch and not message.about_slots & ~node.slots:
-            return
+        slots = message.about_slots
+        if node.config_epoch == message.about_epoch:
+            slots &= ~self._left_to_its_word(node)
+            if not slots & ~node.slots:
+                return
         self.topology.set_master(node)
-        raise_epoch(node, message.about_epoch, message.about_slots)
+        raise_epoch(node, message.about_epoch, slots)
         self.topology.current_epoch = max(self.topology.current_epoch, message.about_epoch)
         self.file.mark(is_urgent=True)
-        self.adopt(node, message.about_epoch, message.about_slots, now_ms)
+        self.adopt(node, message.about_epoch, slots, now_ms)
+
+    def _left_to_its_word(self, node: ClusterNode) -> int:
+        """Return the slots that a master under an epoch that we know gets only by claiming them itself.
+
+        Other servers and earlier versions credit a new epoch with whatever they believed its node to own.
+        """
+        is_heard = node.is_master and not node.flags & (PFAIL | FAILED)
+        return self.topology.myself.slots if is_heard else 0
 
     # Which claim wins.
 

@@ -27,6 +27,9 @@ VOTER_VARIABLE: Final = "redoubt-voter"
 VOTERS_VERSION_VARIABLE: Final = "redoubt-voters-version"
 GRANTS_VARIABLE: Final = "redoubt-slot-grants"
 TAKINGS_VARIABLE: Final = "redoubt-slot-takings"
+# One pair for each range of slots that a node holds under an older epoch than that of its line (`claims.py`).
+# The decimal number is made of the node's id, that epoch in 64 bits, and the first and last slot in 16 each.
+UNCLAIMED_VARIABLE: Final = "redoubt-unclaimed"
 _ID_LENGTH: Final = 40
 _FLAGS: Final = {
     "myself": flag.MYSELF,
@@ -58,7 +61,16 @@ def render(topology: Topology) -> bytes:
         variables += f" {GRANTS_VARIABLE} {render_grants(topology.grants)}"
     if topology.takings:
         variables += f" {TAKINGS_VARIABLE} {render_grants(topology.takings)}"
+    for node in topology.sorted_nodes():
+        if node.unclaimed:
+            variables += _render_unclaimed(node)
     return "\n".join([*lines, variables, ""]).encode()
+
+
+def _render_unclaimed(node: ClusterNode) -> str:
+    head = int(node.node_id, 16) << 96 | node.unclaimed_epoch << 32
+    ranges = ranges_of(node.unclaimed & node.slots)
+    return "".join(f" {UNCLAIMED_VARIABLE} {head | first << 16 | last}" for first, last in ranges)
 
 
 def describe(
@@ -237,6 +249,19 @@ def _parse_variables(topology: Topology, number: int, words: list[str]) -> None:
             topology.voters_version = int(value)
         elif name == VOTER_VARIABLE:
             topology.voter_ids.append(f"{int(value):040x}")
+        elif name == UNCLAIMED_VARIABLE:
+            _parse_unclaimed(topology, number, int(value))
+
+
+def _parse_unclaimed(topology: Topology, number: int, packed: int) -> None:
+    node = topology.find(f"{packed >> 96:040x}")
+    first, last = packed >> 16 & 0xFFFF, packed & 0xFFFF
+    if node is None or not first <= last < SLOTS:
+        raise CorruptNodes(
+            f"line {number} of the cluster configuration: {UNCLAIMED_VARIABLE} names no slots of a known node"
+        )
+    node.unclaimed |= mask_of_ranges([(first, last)])
+    node.unclaimed_epoch = packed >> 32 & (1 << 64) - 1
 
 
 def _parse_grants(topology: Topology, number: int, name: str, value: str) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from redoubt.cluster import messages
+from redoubt.cluster import messages, nodes_conf
 from redoubt.cluster.slots import mask_of_ranges
 from tests.redoubt.cluster.peers import Peer, Stage
 from tests.redoubt.cluster.test_failures import SECOND, THIRD, stage
@@ -59,3 +59,34 @@ def test_slots_that_are_claimed_again_have_the_new_epoch() -> None:
     claim(made, source, GIVEN, 7)
     assert set(claim(made, target, GIVEN, 6)) == {source.slots}
     assert made.cluster.topology.nodes[SECOND].slots == source.slots
+
+
+def test_which_slots_are_not_claimed_is_known_after_a_restart() -> None:
+    before, _, _ = after_the_moves("another")
+    made = Stage(before.files["nodes.conf"].decode())
+    source = made.cluster.topology.nodes[SECOND]
+    assert (source.unclaimed, source.unclaimed_epoch) == (GIVEN, 2)
+    made.peers[SECOND].slots &= ~GIVEN
+    assert claim(made, made.peers[THIRD], GIVEN, 6) == []
+    assert made.cluster.topology.nodes[THIRD].slots & GIVEN == GIVEN
+    assert b"redoubt-unclaimed" not in made.files["nodes.conf"]
+
+
+@pytest.mark.parametrize("number", [1, int(SECOND, 16) << 96 | 16_384, int(SECOND, 16) << 96 | 1 << 16])
+def test_a_file_whose_unclaimed_slots_are_none_is_refused(number: int) -> None:
+    text = nodes_conf.render(stage().cluster.topology).decode().rstrip()
+    with pytest.raises(nodes_conf.CorruptNodes, match="redoubt-unclaimed names no slots of a known node"):
+        nodes_conf.parse(f"{text} redoubt-unclaimed {number}\n", 1)
+
+
+@pytest.mark.parametrize("is_failed", [False, True])
+def test_our_slots_go_by_hearsay_under_a_known_epoch_only_to_who_cannot_speak(is_failed: bool) -> None:
+    made, source, teller = after_the_moves("itself")
+    if is_failed:
+        message = teller.message(messages.FAIL)
+        message.about = SECOND
+        teller.say(message)
+    update = teller.message(messages.UPDATE)
+    update.about, update.about_epoch, update.about_slots = SECOND, 7, source.slots | 1
+    teller.say(update)
+    assert made.cluster.topology.myself.slots & 1 == (not is_failed)

@@ -213,6 +213,18 @@ def test_a_later_claim_of_the_dead_master_is_the_candidates_inheritance() -> Non
     assert kinds == [messages.UPDATE, messages.AUTH_ACK]
 
 
+def test_a_new_epoch_that_has_not_claimed_the_candidates_slots_is_no_objection() -> None:
+    made = stage()
+    third, copy = made.peers[THIRD], made.peers[COPY]
+    made.cluster.topology.nodes[THIRD].config_epoch = 1
+    third.slots, third.config_epoch = third.slots & ~(1 << 10_001), 3
+    third.say(third.message(messages.PING))
+    asked = request(copy, 4)
+    asked.slots |= 1 << 10_001
+    copy.say(asked)
+    assert votes(copy) == 1
+
+
 def test_strangers_are_neither_answered_nor_believed() -> None:
     made = Stage(FILE)
     made.talk(300)
