@@ -84,6 +84,7 @@ class Import:
         self._takes_parts = session is None
         self._has_told_of_parts = False
         self.received_bytes = 0
+        self._acknowledged_bytes = 0
         self.keys = 0
         # The attempt to switch that waits for READY, and what our replicas must have before; 0: none.
         self._attempt = 0
@@ -178,8 +179,14 @@ class Import:
             self.state.mark_dirty(session)
 
     def acknowledge(self) -> None:
-        """Tell the source how much has been applied."""
-        self.say(b"ACK", b"%d" % self.received_bytes)
+        """Tell the source how much has been applied; it gets no further while old keys are in the way."""
+        if not self._is_sweeping():
+            self._acknowledged_bytes = self.received_bytes
+        self.say(b"ACK", b"%d" % self._acknowledged_bytes)
+
+    def _is_sweeping(self) -> bool:
+        """Say whether the slots have been here before and left keys, which the switch would drop at once."""
+        return self.cluster.migrations.sweeper.mask & self.job.mask != 0
 
     def prepare(self, attempt: int, now_ms: int) -> None:
         """The source holds its writes: say READY as soon as our replicas have everything."""
@@ -197,7 +204,7 @@ class Import:
     def _say_ready_if_so(self, now_ms: int) -> None:
         if self.job.state == job_state.REQUESTED or not self._may_switch(now_ms):
             return
-        if self.cluster.migrations.is_source_switching():
+        if self.cluster.migrations.is_source_switching() or self._is_sweeping():
             return
         if self.state.replication.is_acknowledged(self._ready_offset):
             self.job.enter(job_state.REQUESTED, now_ms)
@@ -336,15 +343,18 @@ class Import:
             self.fail(objection, now_ms)
         elif now_ms - self.heard_ms > self.state.config.repl_timeout * 1000:
             self.fail("Timed out after too long with no interaction", now_ms)
-        elif now_ms - self._spoke_ms >= KEEPALIVE_MS:
+        elif now_ms - self._spoke_ms >= KEEPALIVE_MS or self._owes_acknowledgement():
             self.acknowledge()
+
+    def _owes_acknowledgement(self) -> bool:
+        return self._acknowledged_bytes < self.received_bytes and not self._is_sweeping()
 
     def next_tick_ms(self, now_ms: int) -> int:
         """Say when `tick` is wanted sooner than usual; 0: no wish."""
         if self.session is None and not self.is_committed:
             return 0
         is_waiting = self.is_committed or (self._attempt and self.job.state != job_state.REQUESTED)
-        return now_ms + 1 if is_waiting else 0
+        return now_ms + 1 if is_waiting or self._owes_acknowledgement() else 0
 
     def follow(self) -> None:
         """Become a replica's half: we are no master any more, and learn the end from the one who is."""

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from redoubt.cluster.slot_sweeper import KEYS_PER_TICK
 from redoubt.data.memory import used_memory
 from redoubt.resp.replies import ErrorReply, SimpleString
-from tests.redoubt.cluster.movers import ME, NAME, OTHER, Source, keys_in, migrations_at, stage_of
+from tests.redoubt.cluster.movers import ME, NAME, OTHER, Source, batch_of, keys_in, migrations_at, stage_of
 from tests.redoubt.cluster.peers import Stage
 from tests.redoubt.harness import Client
 
@@ -69,6 +70,23 @@ def test_the_switch_shows_snapshot_and_changes_together() -> None:
     assert client.ask("PEXPIRETIME", dated) == due_ms
     assert client.ask("DBSIZE") == 4
     assert state_of(client) == (b"success", b"")
+
+
+def test_slots_that_return_wait_until_their_old_keys_are_swept() -> None:
+    stage, source, client = importing()
+    *old, new = keys_in(FIRST, LAST, 2 * KEYS_PER_TICK)
+    for key in old:
+        stage.node.state.keyspaces[0].store(key, b"old")
+    stage.cluster.migrations.sweeper.add_foreign()
+    assert source.keys([(new, b"new", 0)]) == [[b"CLUSTER", b"SYNCSLOTS", b"ACK", b"0"]]
+    source.say("SNAPSHOT-EOF")
+    assert source.say("PAUSED", 1) == []
+    stage.talk(200)
+    said = {words[2]: words[3] for words in source.replies()}
+    assert said == {b"READY": b"1", b"ACK": b"%d" % len(batch_of([(new, b"new", 0)]))}
+    assert client.ask("DBSIZE") == 0
+    assert source.say("GRANT", 2)[0][2] == b"TAKEN"
+    assert client.ask("KEYS", "*") == [new]
 
 
 def test_the_slots_are_owned_under_an_epoch_above_all() -> None:
