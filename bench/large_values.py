@@ -66,6 +66,11 @@ def shapes() -> Iterator[Shape]:
     yield Shape("hash of 500,000", LARGE, lambda at: [[b"HSET", KEY, b"field:%d" % at, b"value:%d" % at]])
     yield Shape("hash of 500,000 fields that expire", LARGE, timed_field)
     yield Shape("list of 2,000,000", 4 * LARGE, lambda at: [[b"RPUSH", KEY, b"element:%d" % at]])
+    small_packs = [b"CONFIG", b"SET", b"list-max-listpack-size", b"1"]
+    yield Shape("list of 500,000 packs", LARGE, lambda at: [[b"RPUSH", KEY, b"%d" % at]], (small_packs,))
+    # To read a command of a megabyte takes that command's time, so these are there before.
+    lumps = tuple([b"HSET", KEY, b"lump:%d" % at, TEXT * 64] for at in range(16))
+    yield Shape("hash with 16 values of 4 MiB", 64, lambda at: [[b"HSET", KEY, b"%d" % at, b"value"]], lumps)
     group = [b"XGROUP", b"CREATE", KEY, b"group", b"0", b"MKSTREAM"]
     yield Shape("stream of 500,000, all pending", LARGE, pending_entry, (group,))
     zeros = [b"SETBIT", KEY, b"%d" % ((64 << 23) - 1), b"0"]

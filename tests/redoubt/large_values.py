@@ -17,6 +17,8 @@ from tests.redoubt.harness import START_MS, as_bytes
 COUNT = 3000
 LATER_MS = START_MS + 10_000_000
 KINDS = ("set", "hash", "timed", "zset", "list", "stream", "text", "noise", "bitmap", "lumps")
+# Those of more packs than get a twin.
+ROWS = ("long list", "long stream")
 
 
 def run(client, commands):
@@ -47,6 +49,10 @@ def making(kind, key, count=COUNT):
         entries = [["XADD", key, f"{at + 1}-0", "field", names[at]] for at in range(count)]
         reads = [["XREADGROUP", "GROUP", "g", who, "COUNT", count // 3, "STREAMS", key, ">"] for who in "ab"]
         return [*entries, ["XGROUP", "CREATE", key, "g", 0], *reads]
+    if kind == "long list":
+        return [["CONFIG", "SET", "list-max-listpack-size", 5], *making("list", key, count)]
+    if kind == "long stream":
+        return [["CONFIG", "SET", "stream-node-max-entries", 2], *making("stream", key, count)]
     if kind == "text":
         return [["SET", key, b" ".join(names) * 30]]
     if kind == "noise":
@@ -90,8 +96,9 @@ def changing(kind, key, random, count=COUNT):
             ["XGROUP", "DELCONSUMER", key, "g", "b"],
         ],
         "lumps": fields,
-    }.get(kind, [["SETRANGE", key, first * 150, b"".join(names)], ["APPEND", key, "more"]])  # fmt: skip
-    return [random.choice(choices)]
+    }  # fmt: skip
+    texts = [["SETRANGE", key, first * 150, b"".join(names)], ["APPEND", key, "more"]]
+    return [random.choice(choices.get(kind.removeprefix("long "), texts))]
 
 
 def content(value):

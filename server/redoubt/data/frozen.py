@@ -1,9 +1,9 @@
 """A value as it was at one moment, to be read in pieces while commands go on changing it.
 
-Nothing is copied at once that would take long. Strings and packs never change, and lists and streams are rows
-of packs, so a twin shares them. What changes in place tells those who have frozen it before each change, and
-they keep what they have not read yet: a table its buckets, a sorted set its entries, a growable string its
-pages.
+Nothing is copied at once that would take long. Strings and packs never change, so a twin shares them. What is
+large and changes in place tells those who have frozen it before each change, and they keep what they have not
+read yet: a table its buckets, a sorted set its entries, a growable string its pages, a list or a stream its
+packs.
 
 Made by `freeze` for whoever writes values in slices (`redoubt.persist.entry_queue`), and to be closed by the
 same. It knows no keys and no formats.
@@ -11,22 +11,27 @@ same. It knows no keys and no formats.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections import deque
+from collections.abc import Callable, Iterator
 from typing import Final
 
 from redoubt.data.collector import untracked
 from redoubt.data.elements import Elements
 from redoubt.data.hash import Hash
-from redoubt.data.memory import BUCKET_BYTES, PACKED, size_of
+from redoubt.data.list import TextList
+from redoubt.data.memory import BUCKET_BYTES, PACKED, size_of, size_of_bytes
 from redoubt.data.order import Order
 from redoubt.data.set import PRESENT, MemberSet
 from redoubt.data.sorted_set import SortedSet
+from redoubt.data.stream import Stream
 from redoubt.data.table import Bucket
 from redoubt.data.text import CompressedText, GrowableText, Value, copy_of
 
 # Of a growable string so much is copied at once, and at the first change of a longer one.
 PAGE_BYTES: Final = 4096
 RANKS_AT_ONCE: Final = 256
+# A list or a stream of no more packs gets a twin.
+PACKS_AT_ONCE: Final = 256
 
 
 class Frozen:
@@ -218,6 +223,90 @@ class FrozenRanks(Frozen):
         super().close()
 
 
+class KeptPacks:
+    """Neighbours that a `FrozenRow` no longer finds in its value, the last one first."""
+
+    def __init__(self, packs: list[bytes], node_ids: list[int], held_bytes: int) -> None:
+        packs.reverse()
+        node_ids.reverse()
+        self.packs = untracked(packs)
+        self.node_ids = untracked(node_ids)
+        self.held_bytes = held_bytes
+
+
+class FrozenRow(Frozen):
+    """A list or a stream, pack by pack.
+
+    Unread are those kept in front, a span of the value's own that no change has touched, and those kept
+    behind. A change within the span cuts off the shorter end of it.
+    """
+
+    def __init__(self, value: TextList | Stream) -> None:
+        count = len(value.chunks if isinstance(value, TextList) else value.packs)
+        row = value if count > PACKS_AT_ONCE else value.copy()
+        assert isinstance(row, (TextList, Stream))
+        super().__init__(row)
+        self.is_watching = row is value
+        self.count = count
+        self._row = row
+        self._packs = row.chunks if isinstance(row, TextList) else row.packs
+        self._node_ids = row.node_ids if isinstance(row, Stream) else []
+        # The counters and groups of a stream.
+        self.outline: Stream | None = None
+        if isinstance(row, Stream):
+            self.outline = row.without_nodes() if self.is_watching else row
+        self._first = 0
+        self._past = count
+        self._in_front: deque[KeptPacks] = deque()
+        self._behind: deque[KeptPacks] = deque()
+        if self.is_watching:
+            row.frozen = [*(row.frozen or []), self]
+
+    def keep(self, place: int, gone: int, come: int) -> None:
+        """Take note that from a place on so many packs are about to give way to so many others."""
+        if place >= self._past or self._first == self._past:
+            return
+        first, past = max(place, self._first), min(place + gone, self._past)
+        if past > self._first:
+            held_bytes = sum([size_of_bytes(pack) for pack in self._packs[first:past]])
+            self.hold(held_bytes)
+            if past - self._first >= self._past - first:
+                self._behind.appendleft(self._kept(first, self._past, held_bytes))
+                self._past = first
+                return
+            self._in_front.append(self._kept(self._first, past, held_bytes))
+            self._first = past
+        self._first += come - gone
+        self._past += come - gone
+
+    def _kept(self, first: int, past: int, held_bytes: int) -> KeptPacks:
+        return KeptPacks(self._packs[first:past], self._node_ids[first:past], held_bytes)
+
+    def packs(self) -> Iterator[tuple[int, bytes]]:
+        """Yield each pack behind the id of its node, which in a list is 0."""
+        for _ in range(self.count):
+            if self._in_front:
+                yield self._next_of(self._in_front)
+            elif self._first < self._past:
+                place = self._first
+                self._first += 1
+                yield self._node_ids[place] if self._node_ids else 0, self._packs[place]
+            else:
+                yield self._next_of(self._behind)
+
+    def _next_of(self, rows: deque[KeptPacks]) -> tuple[int, bytes]:
+        kept = rows[0]
+        pack = kept.packs.pop()
+        if not kept.packs:
+            rows.popleft()
+            self.hold(-kept.held_bytes)
+        return kept.node_ids.pop() if kept.node_ids else 0, pack
+
+    def close(self) -> None:
+        self._row.frozen = [other for other in self._row.frozen or [] if other is not self] or None
+        super().close()
+
+
 def _rank_in(order: Order, pair: tuple[bytes, float]) -> int:
     return order.rank_of(pair[1], pair[0])
 
@@ -234,6 +323,8 @@ def freeze(value: Value) -> Frozen:
         return FrozenRanks(value, value.order)
     if isinstance(value, GrowableText) and len(value.buffer) > PAGE_BYTES:
         return FrozenText(value)
+    if isinstance(value, (TextList, Stream)):
+        return FrozenRow(value)
     return Frozen(copy_of(value))
 
 
@@ -251,6 +342,6 @@ def watchers_of(value: Value) -> list[Frozen]:
     """Return those who read this very object while it changes."""
     if isinstance(value, (Hash, MemberSet)) and value.table is not None:
         return list(value.table.frozen or [])
-    if isinstance(value, SortedSet):
-        return list(value.frozen or [])
-    return list(value.frozen or []) if isinstance(value, GrowableText) else []
+    if isinstance(value, (SortedSet, TextList, Stream, GrowableText)) and value.frozen is not None:
+        return [*value.frozen]
+    return []

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.data.collector import untracked
 from redoubt.data.deadlines import Deadlines
-from redoubt.data.frozen import Frozen, watchers_of
+from redoubt.data.frozen import Frozen, FrozenRow, watchers_of
 from redoubt.data.hash import Hash
 from redoubt.data.memory import size_of
 from redoubt.data.pages import drop_pages
@@ -97,6 +97,8 @@ class Discarded:
         frozen.close()
         if frozen.is_abandoned or not frozen.is_watching:
             self._free_in_turn(frozen.value, is_lazy=True)
+        if isinstance(frozen, FrozenRow) and frozen.is_watching and frozen.outline is not None:
+            self.free(frozen.outline, is_lazy=True)
 
     def _free_in_turn(self, value: Value, is_lazy: bool) -> None:
         string = long_string(value)

@@ -17,7 +17,7 @@ Source: Redis `src/quicklist.c`, `src/t_list.c`.
 
 from __future__ import annotations
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from mypy_extensions import mypyc_attr
 
@@ -27,6 +27,9 @@ from redoubt.data.limits import Limits
 from redoubt.data.list_chunk import compressed, is_compressed, plain
 from redoubt.data.memory import size_of_bytes
 from redoubt.data.structure import INLINE_LIST, INLINE_MAX, STRUCTURE_BYTES, Structure
+
+if TYPE_CHECKING:
+    from redoubt.data.frozen import FrozenRow
 
 # Beside its bytes a chunk has a place in each of two lists, which themselves take so much (measured).
 CHUNK_BYTES: Final = 16
@@ -56,6 +59,7 @@ class TextList(Structure):
             self.bytes_of_chunks = size_of_bytes(packed)
         # So many chunks at each end stay plain; 0: all.
         self.depth = 0
+        self.frozen: list[FrozenRow] | None = None
 
     def type_name(self) -> bytes:
         return b"list"
@@ -98,6 +102,7 @@ class TextList(Structure):
         """Put an element before the first or behind the last."""
         place = 0 if is_first else len(self.chunks) - 1
         if self.chunks:
+            self._before_change(place, 1, 1)
             count = self.counts[place]
             size = size_of_bytes(self.chunks[place])
             if _push(self.chunks, text, is_first, _bytes_max(count, limits)):
@@ -112,6 +117,7 @@ class TextList(Structure):
     def pop(self, is_first: bool) -> bytes:
         """Take away and return the first element or the last; there must be one."""
         place = 0 if is_first else len(self.chunks) - 1
+        self._before_change(place, 1, 1)
         size = size_of_bytes(self.chunks[place])
         text = _pop(self.chunks, is_first)
         self.bytes_of_chunks += size_of_bytes(self.chunks[place]) - size
@@ -283,7 +289,13 @@ class TextList(Structure):
             place -= 1
         return place, self.counts[place] - behind
 
+    def _before_change(self, place: int, gone: int, come: int) -> None:
+        if self.frozen is not None:
+            for frozen in self.frozen:
+                frozen.keep(place, gone, come)
+
     def _insert(self, place: int, chunk: bytes, count: int, depth: int) -> None:
+        self._before_change(place, 0, 1)
         self.chunks.insert(place, chunk)
         self.counts.insert(place, count)
         if len(self.chunks) == 2:
@@ -296,6 +308,7 @@ class TextList(Structure):
             self._compress(min(max(place, depth), len(self.chunks) - 1 - depth))
 
     def _remove(self, place: int) -> None:
+        self._before_change(place, 1, 0)
         self.bytes_of_chunks -= size_of_bytes(self.chunks[place])
         del self.chunks[place]
         del self.counts[place]
@@ -308,6 +321,7 @@ class TextList(Structure):
                 self._open(last - self.depth + 1)
 
     def _replace(self, place: int, chunk: bytes, count: int) -> None:
+        self._before_change(place, 1, 1)
         self.bytes_of_chunks += size_of_bytes(chunk) - size_of_bytes(self.chunks[place])
         self.chunks[place] = chunk
         self.counts[place] = count

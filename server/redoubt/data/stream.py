@@ -16,7 +16,7 @@ decided in `stream_trim`. Source: Redis 7.2 `src/t_stream.c`.
 from __future__ import annotations
 
 from bisect import bisect_right
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from redoubt.data import stream_node
 from redoubt.data.collector import untracked
@@ -27,6 +27,9 @@ from redoubt.data.stream_id import ID_MAX, SEQUENCE_BITS, milliseconds_of
 from redoubt.data.stream_node import NodeReader
 from redoubt.data.structure import STRUCTURE_BYTES, Structure
 from redoubt.data.text import INTEGER_MAX
+
+if TYPE_CHECKING:
+    from redoubt.data.frozen import FrozenRow
 
 # The stream's own lists, numbers, tally, and map of groups, all empty (measured).
 STREAM_BYTES: Final = 400
@@ -59,6 +62,7 @@ class Stream(Structure):
         self.entries_added = 0
         self.groups: dict[bytes, Group] = {}
         self.tally = Tally()
+        self.frozen: list[FrozenRow] | None = None
 
     def type_name(self) -> bytes:
         return b"stream"
@@ -80,10 +84,15 @@ class Stream(Structure):
         return self.length
 
     def copy(self) -> Structure:
-        twin = Stream()
+        twin = self.without_nodes()
         twin.packs.extend(self.packs)
         twin.node_ids.extend(self.node_ids)
         twin.bytes_of_packs = self.bytes_of_packs
+        return twin
+
+    def without_nodes(self) -> Stream:
+        """Return a copy of the counters and the groups."""
+        twin = Stream()
         twin.length = self.length
         twin.last_id = self.last_id
         twin.first_id = self.first_id
@@ -271,15 +280,22 @@ class Stream(Structure):
 
     def replace_node(self, place: int, pack: bytes) -> None:
         """Put a changed node in the place of what it was."""
+        self._before_change(place, 1, 1)
         self.bytes_of_packs += size_of_bytes(pack) - size_of_bytes(self.packs[place])
         self.packs[place] = pack
 
     def remove_nodes(self, place: int, past: int) -> None:
         """Remove the nodes from `place` to before `past`."""
+        self._before_change(place, past - place, 0)
         for pack in self.packs[place:past]:
             self.bytes_of_packs -= size_of_bytes(pack)
         del self.packs[place:past]
         del self.node_ids[place:past]
+
+    def _before_change(self, place: int, gone: int, come: int) -> None:
+        if self.frozen is not None:
+            for frozen in self.frozen:
+                frozen.keep(place, gone, come)
 
 
 def _has_room(pack: bytes, items: list[bytes], limits: Limits) -> bool:

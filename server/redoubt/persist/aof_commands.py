@@ -13,9 +13,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from redoubt.data import packs, stream_id
-from redoubt.data.frozen import Frozen, FrozenRanks, FrozenTable, FrozenText, freeze
+from redoubt.data.frozen import Frozen, FrozenRanks, FrozenRow, FrozenTable, FrozenText, freeze
 from redoubt.data.hash import Hash
-from redoubt.data.list import TextList
 from redoubt.data.list_chunk import plain
 from redoubt.data.set import MemberSet
 from redoubt.data.snapshot_cursor import bucket_items
@@ -132,17 +131,14 @@ def _commands_of(key: bytes, frozen: Frozen) -> Iterator[list[bytes]]:
         while (pairs := frozen.next()) is not None:
             yield from _sorted_set(key, pairs)
             yield []
+    elif isinstance(frozen, FrozenRow):
+        yield from _list(key, frozen) if frozen.outline is None else _stream(key, frozen, frozen.outline)
     elif isinstance(value, Hash):
         yield from _hash(key, [(field, text, value.due_ms(field)) for field, text in value.pairs()])
-    elif isinstance(value, TextList):
-        for chunk in value.chunks:
-            yield from _gathered([b"RPUSH", key], packs.texts(plain(chunk)))
     elif isinstance(value, MemberSet):
         yield from _gathered([b"SADD", key], value.members())
     elif isinstance(value, SortedSet):
         yield from _sorted_set(key, value.slice(0, value.count()))
-    elif isinstance(value, Stream):
-        yield from _stream(key, value)
     else:
         yield [b"SET", key, string_bytes(value)]
 
@@ -160,8 +156,13 @@ def _sorted_set(key: bytes, pairs: list[tuple[bytes, float]]) -> Iterator[list[b
     return _gathered([b"ZADD", key], words, 2)
 
 
-def _stream(key: bytes, value: Stream) -> Iterator[list[bytes]]:
-    for node_id, pack in zip(value.node_ids, value.packs, strict=True):
+def _list(key: bytes, frozen: FrozenRow) -> Iterator[list[bytes]]:
+    for _, chunk in frozen.packs():
+        yield from _gathered([b"RPUSH", key], packs.texts(plain(chunk)))
+
+
+def _stream(key: bytes, frozen: FrozenRow, value: Stream) -> Iterator[list[bytes]]:
+    for node_id, pack in frozen.packs():
         reader = NodeReader(pack, node_id)
         while reader.next():
             yield [b"XADD", key, stream_id.text_of(reader.entry_id), *reader.items()]

@@ -7,7 +7,7 @@ or two, or, if it has values that change in place, all but the slightest are fro
 an entry in the middle of another one, so while any value waits here, what is written waits behind it.
 
 `held_bytes` is the most that this costs beyond the dataset: those bytes, the copies, what frozen values keep,
-and `shared_bytes`. These are the strings, lists and streams that came early, in full: they cost nothing until
+and `shared_bytes`. These are the strings and twins that came early, in full: they cost nothing until
 they are replaced, and nobody tells when that is.
 
 Owned by a snapshot (`redoubt.persist.snapshot`) or a slot move. It knows no files and no links.
@@ -168,7 +168,7 @@ class EntryQueue:
                 writer.put_back(first)
                 self.held_bytes -= len(first)
                 work += ELEMENT_WORK + len(first) // COPIED_PER_WORK
-            elif first.work <= STEP_WORK and not first.frozen.is_watching:
+            elif first.work <= BUCKET_WORK and not first.frozen.is_watching:
                 entry = first.entry
                 writer.entry(entry.key, first.frozen.value, entry.expires_ms, entry.idle_s, entry.frequency)
                 work += first.work

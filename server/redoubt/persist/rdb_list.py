@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from redoubt.data import listpack
-from redoubt.data.frozen import Frozen
+from redoubt.data.frozen import Frozen, FrozenRow
 from redoubt.data.list import TextList
 from redoubt.data.list_chunk import is_compressed as is_chunk_compressed
 from redoubt.data.list_chunk import lzf_data, plain_length
@@ -49,10 +49,9 @@ class ListWriter(ValueWriter):
 
     def write_in_steps(self, frozen: Frozen, steps: Steps) -> Iterator[None]:
         """Append the list chunk by chunk."""
-        assert isinstance(frozen.value, TextList)
-        chunks = frozen.value.chunks
-        write_length(len(chunks), steps.out)
-        for chunk in chunks:
+        assert isinstance(frozen, FrozenRow)
+        write_length(frozen.count, steps.out)
+        for _, chunk in frozen.packs():
             write_length(PACKED, steps.out)
             if is_chunk_compressed(chunk):
                 packed = lzf_data(chunk)

@@ -116,6 +116,7 @@ class RdbReader:
         source.pause_offset = source.offset() + size_bytes
         while not self.is_done:
             try:
+                source.resume()
                 self._item()
             except Pause:
                 return True

@@ -3,8 +3,10 @@
 Every primitive either returns a value or raises Underrun when the bytes fed so far end within it. Whoever
 reads calls `commit` after each whole step; after an Underrun `rewind` goes back to the last commit, and the
 step is repeated when more has arrived. The source remembers how many bytes the interrupted step needs at
-least, so that a 500 MB string is gathered as a list of pieces and parsed once. One that is the value of a key
-is filled portion by portion instead.
+least, so that its pieces are joined once.
+
+A long string is filled portion by portion, wherever in a step it stands. What the step has read before it is
+put aside, and afterwards put back before the unread bytes; a repeated step finds the string ready.
 
 Used by `RdbReader` and by the readers of the data types. It knows no opcodes and no types.
 Source: the length and string encodings in Redis `src/rdb.c`.
@@ -34,7 +36,7 @@ from redoubt.persist.rdb_format import (
 TEXT_BYTES_MAX: Final = 512 * 1024 * 1024
 # LZF turns 3 bytes into at most 264; a larger claim is corrupt and must not be allocated.
 LZF_RATIO_MAX: Final = 88
-# A longer value of a key is read in portions, of so many bytes if it is plain and if it is compressed.
+# A longer string is read in portions, of so many bytes if it is plain and if it is compressed.
 WHOLE_BYTES_MAX: Final = 128 * 1024
 PLAIN_PORTION_BYTES: Final = 128 * 1024
 PACKED_PORTION_BYTES: Final = 4096
@@ -79,10 +81,13 @@ class RdbSource:
         self._wanted = 0
         # The position in the whole stream from which a commit ends the reading.
         self.pause_offset = NO_PAUSE
-        # The long value under way, how many of its bytes are still to be read, and how many at a time.
+        # The long string under way, how many of its bytes are still to be read, and how many at a time.
         self._filling: Filling | None = None
         self._unfilled_bytes = 0
         self._portion_bytes = 0
+        # The bytes of its step up to it, and the finished strings of the step by the length of those bytes.
+        self._aside = b""
+        self._filled: dict[int, bytes] | None = None
 
     def feed(self, data: bytes) -> None:
         """Take the next piece of the stream."""
@@ -96,6 +101,7 @@ class RdbSource:
         if len(self._buffer) - self._committed + self._pieces_size < self._wanted:
             return False
         self._sum_up()
+        self._summed -= self._committed
         self._origin += self._committed
         rest = self._buffer[self._committed :]
         if rest:
@@ -103,7 +109,7 @@ class RdbSource:
         self._buffer = self._pieces[0] if len(self._pieces) == 1 else b"".join(self._pieces)
         self._pieces = []
         self._pieces_size = 0
-        self._at = self._committed = self._summed = 0
+        self._at = self._committed = 0
         self._wanted = 0
         return True
 
@@ -115,11 +121,18 @@ class RdbSource:
     def commit_item(self) -> bool:
         """Commit where nobody needs an exception to stop; say whether it is time to pause."""
         self._committed = self._at
+        self._filled = None
         return self._origin + self._at >= self.pause_offset
 
     def rewind(self) -> None:
         """Go back to the last commit after an Underrun."""
         self._at = self._committed
+
+    def resume(self) -> None:
+        """Prepare to repeat a step that was interrupted within a long string. Raises Underrun and Pause."""
+        if self._filling is not None:
+            self._fill(self._filling)
+            self.rewind()
 
     def checksum(self) -> int:
         """Return the checksum of everything committed so far."""
@@ -132,7 +145,7 @@ class RdbSource:
 
     def is_used_up(self) -> bool:
         """Say whether every byte that was fed has been read."""
-        return self._at == len(self._buffer) and not self._pieces_size
+        return self._at == len(self._buffer) and not self._pieces_size and self._filling is None
 
     def rest(self) -> bytes:
         """Take away everything that has not been read."""
@@ -219,45 +232,62 @@ class RdbSource:
         first = self.byte()
         if first < 0x40:
             return self.take(first)
-        if first < 0xC0:
-            return self.take(self._checked(self._long_length(first)))
-        value = self._special(first)
+        value = self._encoded(first)
         return value if isinstance(value, bytes) else b"%d" % value
 
     def string_value(self) -> bytes | int:
-        """Read the value of a key in any encoding, an integer as int; a long one commits on its way."""
-        if self._filling is not None:
-            return self._fill(self._filling)
+        """Read a string in any encoding, an integer as int."""
         first = self.byte()
-        if first < 0x40:
-            return self.take(first)
-        if first < 0xC0:
+        return self.take(first) if first < 0x40 else self._encoded(first)
+
+    def _encoded(self, first: int) -> bytes | int:
+        is_compressed = first >= 0xC0
+        if not is_compressed:
             size = stored_size = self._checked(self._long_length(first))
-            if size <= WHOLE_BYTES_MAX:
-                return self.take(size)
         elif first & 0x3F == ENCODING_LZF:
             stored_size, size = self._compressed_sizes()
-            if size <= WHOLE_BYTES_MAX:
-                return self._unpacked(stored_size, size)
         else:
-            return self._special(first)
-        self._filling = Filling(size, first >= 0xC0)
+            return self._integer(first)
+        if size > WHOLE_BYTES_MAX:
+            if self._filled is not None and self._at - self._committed in self._filled:
+                return self._filled[self._at - self._committed]
+            if self._at + stored_size > len(self._buffer) or self.offset() + size > self.pause_offset:
+                return self._fill(self._begin_filling(stored_size, size, is_compressed))
+        return self._unpacked(stored_size, size) if is_compressed else self.take(size)
+
+    def _begin_filling(self, stored_size: int, size: int, is_compressed: bool) -> Filling:
+        self._aside = self._buffer[self._committed : self._at]
         self._unfilled_bytes = stored_size
-        self._portion_bytes = PACKED_PORTION_BYTES if first >= 0xC0 else PLAIN_PORTION_BYTES
-        return self._fill(self._filling)
+        self._portion_bytes = PACKED_PORTION_BYTES if is_compressed else PLAIN_PORTION_BYTES
+        self._filling = Filling(size, is_compressed)
+        return self._filling
 
     def _fill(self, filling: Filling) -> bytes:
+        self._committed = self._at
         while self._unfilled_bytes:
-            self.commit()
+            if self.offset() >= self.pause_offset:
+                raise Pause
             present = max(1, len(self._buffer) - self._at)
             portion = self.take(min(self._unfilled_bytes, self._portion_bytes, present))
             filling.add(portion)
             self._unfilled_bytes -= len(portion)
+            self._committed = self._at
         self._filling = None
         text = filling.filled()
         if text is None:
             raise self.corrupt("a compressed string", "another size or broken data")
+        self._put_back()
+        self._filled = {**(self._filled or {}), self._at: text}
         return text
+
+    def _put_back(self) -> None:
+        """Let the step stand before the unread bytes, as if the string that it has read had taken none."""
+        self._sum_up()
+        self._origin += self._at - len(self._aside)
+        self._buffer = self._aside + self._buffer[self._at :]
+        self._at = self._summed = len(self._aside)
+        self._committed = 0
+        self._aside = b""
 
     def _long_length(self, first: int) -> int:
         if first < 0x80:
@@ -273,7 +303,7 @@ class RdbSource:
             raise self.corrupt(f"a string of at most {self.text_bytes_max} bytes", f"one of {size}")
         return size
 
-    def _special(self, first: int) -> bytes | int:
+    def _integer(self, first: int) -> int:
         encoding = first & 0x3F
         if encoding == ENCODING_INT8:
             number = self.byte()
@@ -284,9 +314,6 @@ class RdbSource:
         if encoding == ENCODING_INT32:
             number = self.byte() | self.byte() << 8 | self.byte() << 16 | self.byte() << 24
             return number if number < 1 << 31 else number - (1 << 32)
-        if encoding == ENCODING_LZF:
-            packed_size, size = self._compressed_sizes()
-            return self._unpacked(packed_size, size)
         raise self.corrupt("a string", f"the unknown encoding {encoding}")
 
     def _compressed_sizes(self) -> tuple[int, int]:

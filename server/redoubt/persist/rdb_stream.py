@@ -13,10 +13,10 @@ Source: Redis `src/rdb.c` (RDB_TYPE_STREAM_LISTPACKS, _2 and _3).
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
-from redoubt.data.frozen import Frozen
+from redoubt.data.frozen import Frozen, FrozenRow
 from redoubt.data.id_map import IdMap, Pending
 from redoubt.data.stream import Stream
 from redoubt.data.stream_group import PENDING_BYTES, READ_UNKNOWN, Consumer, Group
@@ -61,19 +61,22 @@ class StreamWriter(ValueWriter):
     def write(self, value: Value, is_compressed: bool, out: list[bytes]) -> None:
         """Append the stream."""
         assert isinstance(value, Stream)
-        for _ in _write_stream(value, Steps(is_compressed, out)):
+        nodes = zip(value.node_ids, value.packs, strict=True)
+        for _ in _write_stream(value, len(value.packs), nodes, Steps(is_compressed, out)):
             pass
 
     def write_in_steps(self, frozen: Frozen, steps: Steps) -> Iterator[None]:
         """Append the stream node by node, and what is pending by some hundreds."""
-        assert isinstance(frozen.value, Stream)
-        return _write_stream(frozen.value, steps)
+        assert isinstance(frozen, FrozenRow) and frozen.outline is not None
+        return _write_stream(frozen.outline, frozen.count, frozen.packs(), steps)
 
 
-def _write_stream(value: Stream, steps: Steps) -> Iterator[None]:
+def _write_stream(
+    value: Stream, node_count: int, nodes: Iterable[tuple[int, bytes]], steps: Steps
+) -> Iterator[None]:
     out = steps.out
-    write_length(len(value.packs), out)
-    for node_id, pack in zip(value.node_ids, value.packs, strict=True):
+    write_length(node_count, out)
+    for node_id, pack in nodes:
         write_text(node_id.to_bytes(ID_BYTES, "big"), steps.is_compressed, out)
         steps.worked(ELEMENT_WORK * live_count(pack))  # who takes a step as one batch looks at each
         if steps.text(pack):

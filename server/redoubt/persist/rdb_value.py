@@ -50,9 +50,9 @@ class ValueWriter:
 class ValueReader:
     """Turns the RDB form of one value into the value.
 
-    `read` may be interrupted anywhere by Underrun and is then called again on the same object, from the last
-    place at which it called `source.commit()`. A reader of an aggregate keeps what it has in itself and
-    commits after each element, so that a huge value costs no second pass; a stateless one never commits.
+    `read` may be interrupted anywhere by Underrun or Pause and is then called again on the same object, from
+    the last place at which it called `source.commit()`. A reader of an aggregate keeps what it has in itself
+    and commits after each element, so that a huge value costs no second pass; a stateless one never commits.
     """
 
     def begin(self) -> ValueReader:

@@ -1,7 +1,7 @@
 """Large values are written in steps, and as they were when the snapshot began."""
 
 import gc
-from itertools import count
+from itertools import count, pairwise
 from random import Random
 
 import pytest
@@ -13,10 +13,11 @@ from redoubt.persist.aof_commands import CommandWriter
 from redoubt.persist.load import DatasetLoader
 from redoubt.persist.pace import Pace
 from redoubt.persist.rdb_read import RdbReader
+from redoubt.persist.rdb_source import PLAIN_PORTION_BYTES
 from redoubt.persist.rdb_write import RdbWriter
 from redoubt.persist.snapshot import Snapshot, begin_snapshot, drained
 from tests.redoubt.harness import Harness
-from tests.redoubt.large_values import COUNT, KINDS, changing, contents, making, run
+from tests.redoubt.large_values import COUNT, KINDS, ROWS, changing, contents, making, run
 
 
 def server_with(*kinds, words=()):
@@ -52,7 +53,7 @@ def rest_of(snapshot):
 
 
 @pytest.mark.parametrize("seed", range(3))
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", KINDS + ROWS)
 def test_two_snapshots_each_hold_their_moment_whatever_changes_between_steps(kind, seed):
     random = Random(seed)
     _, client, state = server_with(kind)
@@ -83,7 +84,7 @@ def test_a_table_may_grow_and_shrink_while_it_is_read(steps_before, is_growing):
     assert loaded(chunks + rest_of(snapshot)) == expected
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", KINDS + ROWS)
 @pytest.mark.parametrize(
     "ending", ["DEL {}", "UNLINK {}", "SET {} 1", "FLUSHALL", "FLUSHALL ASYNC", "RENAME {} to"]
 )
@@ -91,7 +92,7 @@ def test_a_value_that_leaves_its_key_is_written_whole_and_freed_afterwards(kind,
     harness, client, state = server_with(kind)
     snapshot, expected = begin_snapshot(state), held_by(state)
     chunks = step(snapshot) + step(snapshot)
-    run(client, [ending.format(kind).split()])
+    run(client, [[word.format(kind) for word in ending.split()]])
     harness.advance(300)
     assert loaded(chunks + rest_of(snapshot)) == expected
     harness.advance(300)
@@ -184,7 +185,7 @@ def test_a_snapshot_that_is_given_up_lets_go_of_its_values():
 @pytest.mark.parametrize("preamble", ["yes", "no"])
 def test_a_rewrite_under_changes_makes_the_same_data(preamble):
     words = ("--appendonly", "yes", "--aof-use-rdb-preamble", preamble)
-    harness, client, state = server_with(*KINDS, words=words)
+    harness, client, state = server_with(*KINDS, *ROWS, words=words)
     state.latency.clock_us = count(0, 400).__next__
     random = Random(1)
     client.ask("BGREWRITEAOF")
@@ -192,7 +193,7 @@ def test_a_rewrite_under_changes_makes_the_same_data(preamble):
     rounds = 0
     while client.info("persistence")["aof_rewrite_in_progress"] == "1":
         harness.advance(3)
-        kind = KINDS[rounds % len(KINDS)]
+        kind = ("long list", *KINDS)[rounds % (len(KINDS) + 1)]
         if kind != "stream":  # when an entry was delivered is not in the log to the millisecond
             run(client, changing(kind, kind, random))
         rounds += 1
@@ -203,6 +204,47 @@ def test_a_rewrite_under_changes_makes_the_same_data(preamble):
 def test_reading_may_pause_after_every_element():
     _, _, state = server_with(*KINDS)
     assert loaded(rest_of(begin_snapshot(state)), portion_bytes=1) == held_by(state)
+
+
+def with_long_elements():
+    """Return the state of a server that has long strings wherever one can stand."""
+    noise, words = Random(1).randbytes(200_000), b"".join(b"%d " % number for number in range(60_000))
+    _, client, state = server_with()
+    run(client, [
+        ["SET", words, noise], ["HSET", "hash", noise, words, words, noise, "short", words],
+        ["HSET", "timed", words, noise], ["HPEXPIRE", "timed", 10**9, "FIELDS", 1, words],
+        ["SADD", "set", words, noise], ["ZADD", "zset", 1, words, 2, noise], ["RPUSH", "list", words, noise],
+        ["XADD", "stream", "1-0", words, noise], ["XGROUP", "CREATE", "stream", words, 0],
+        ["XREADGROUP", "GROUP", words, noise, "STREAMS", "stream", ">"],
+    ])  # fmt: skip
+    return state
+
+
+@pytest.mark.parametrize("piece_bytes", [1000, 150_000, 1 << 40])
+@pytest.mark.parametrize("portion_bytes", [1, 70_000, 300_000, 1 << 40])
+def test_long_elements_are_read_in_portions_however_they_arrive(piece_bytes, portion_bytes):
+    state = with_long_elements()
+    data = b"".join(rest_of(begin_snapshot(state)))
+    keyspaces = [Keyspace(database, Random(1), False) for database in range(2)]
+    reader, offsets = RdbReader("snapshot", DatasetLoader(keyspaces, 0)), [0]
+    for at in range(0, len(data), piece_bytes):
+        reader.feed(data[at : at + piece_bytes])
+        while reader.advance(portion_bytes):
+            offsets.append(reader.offset())
+        offsets.append(reader.offset())
+    reader.finish()
+    assert [contents(keyspace) for keyspace in keyspaces] == held_by(state)
+    assert offsets[-1] == len(data)
+    assert max(past - first for first, past in pairwise(offsets)) < portion_bytes + PLAIN_PORTION_BYTES + 100
+
+
+def test_a_stream_that_ends_within_a_long_key_is_not_between_entries():
+    writer = RdbWriter(is_compressed=False)
+    writer.entry(bytes(200_000), b"value", 0)
+    reader = RdbReader("a batch", DatasetLoader([Keyspace(0, Random(1), False)], 0))
+    reader.begin_without_header()
+    reader.take(writer.take()[:100_000])
+    assert not reader.is_between_entries()
 
 
 @pytest.mark.parametrize("noise_at", [0, 1, 2])
@@ -221,7 +263,7 @@ def test_a_long_string_is_about_as_small_in_blocks_as_in_one_piece(noise_at):
 @pytest.mark.parametrize("writer", [RdbWriter, CommandWriter])
 def test_a_snapshot_leaves_no_cycle_behind(writer, steps_taken):
     # A server's collector never looks at what has lived for a while.
-    _, _, state = server_with(*KINDS)
+    _, _, state = server_with(*KINDS, *ROWS)
     gc.collect()
     gc.disable()
     try:

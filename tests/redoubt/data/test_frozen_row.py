@@ -1,0 +1,84 @@
+"""A long list or stream is read as it was, wherever it changes between two packs."""
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from redoubt.data.frozen import PACKS_AT_ONCE, freeze, watchers_of
+from redoubt.data.limits import Limits
+from redoubt.data.list import TextList
+from redoubt.data.memory import size_of_bytes
+from redoubt.data.stream import Stream
+
+COUNT = PACKS_AT_ONCE + 20
+# How many packs are read, and then what is changed where.
+TURNS = st.lists(st.tuples(st.integers(0, 30), st.integers(0, 4), st.integers(-COUNT, COUNT)), max_size=25)
+
+
+def read_between(frozen, turns, change):
+    packs, read = frozen.packs(), []
+    for count, how, where in turns:
+        read += [pack for _, pack in zip(range(count), packs, strict=False)]
+        change(how, where)
+    read += packs
+    assert frozen.held_bytes == 0
+    return read
+
+
+def long_list():
+    value, limits = TextList(), Limits()
+    limits.list_elements = 1
+    for number in range(COUNT):
+        value.push(b"element %d" % number, False, limits)
+    return value, limits
+
+
+@given(TURNS)
+def test_a_list_is_read_as_it_was(turns):
+    value, limits = long_list()
+
+    def change(how, where):
+        index = where % value.count()
+        if how == 0:
+            value.push(b"pushed", where < 0, limits)
+        elif how == 1:
+            value.pop_many(index // 2, where < 0)
+        elif how == 2:
+            value.put(index, b"put", limits)
+        elif how == 3:
+            value.insert_beside(value.at(index), b"inserted", where < 0, limits)
+        elif value.count() > 1:
+            value.remove_equal(value.at(index), 1)
+
+    expected = [(0, chunk) for chunk in value.chunks]
+    assert read_between(freeze(value), turns, change) == expected
+
+
+@given(TURNS)
+def test_a_stream_is_read_as_it_was(turns):
+    value = Stream()
+    for number in range(COUNT):
+        value.take_node(number, b"node %d" % number)
+
+    def change(how, where):
+        place = where % len(value.packs)
+        if how == 0:
+            value.take_node(COUNT, b"added")
+        elif how == 1:
+            value.remove_nodes(0, place)
+        elif how == 2:
+            value.replace_node(place, b"replaced")
+        else:
+            value.remove_nodes(place, min(place + how**2, len(value.packs) - 1))
+
+    expected = list(zip(value.node_ids, value.packs, strict=True))
+    assert read_between(freeze(value), turns, change) == expected
+
+
+def test_a_long_list_is_not_copied_and_only_what_changes_is_held():
+    value, _ = long_list()
+    frozen, last = freeze(value), value.chunks[-1]
+    assert frozen.value is value and watchers_of(value) == [frozen] and frozen.held_bytes == 0
+    value.pop(False)
+    assert frozen.held_bytes == size_of_bytes(last)
+    frozen.close()
+    assert not watchers_of(value) and frozen.held_bytes == 0
