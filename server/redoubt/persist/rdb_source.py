@@ -249,9 +249,12 @@ class RdbSource:
         else:
             return self._integer(first)
         if size > WHOLE_BYTES_MAX:
-            if self._filled is not None and self._at - self._committed in self._filled:
-                return self._filled[self._at - self._committed]
-            if self._at + stored_size > len(self._buffer) or self.offset() + size > self.pause_offset:
+            place, filled = self._at - self._committed, self._filled or {}
+            if place in filled:
+                return filled[place]
+            is_late = self._at + stored_size > len(self._buffer) or self.offset() + size > self.pause_offset
+            # Before a finished string the step must be read as it was, or that one would lose its place.
+            if is_late and place > max(filled, default=0):
                 return self._fill(self._begin_filling(stored_size, size, is_compressed))
         return self._unpacked(stored_size, size) if is_compressed else self.take(size)
 

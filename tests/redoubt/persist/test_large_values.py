@@ -238,6 +238,16 @@ def test_long_elements_are_read_in_portions_however_they_arrive(piece_bytes, por
     assert max(past - first for first, past in pairwise(offsets)) < portion_bytes + PLAIN_PORTION_BYTES + 100
 
 
+@pytest.mark.parametrize("is_compressed", ["yes", "no"])
+def test_a_long_string_that_was_read_whole_is_so_again_when_its_step_is_repeated(is_compressed):
+    _, client, state = server_with(words=("--rdbcompression", is_compressed))
+    field, text = (b"".join(b"%d " % number for number in range(last)) for last in (30_000, 150_000))
+    run(client, [["HSET", "hash", field, text]])
+    chunks, expected = rest_of(begin_snapshot(state)), held_by(state)
+    for portion_bytes in range(150_000, 800_000, 17_000):
+        assert loaded(chunks, portion_bytes) == expected
+
+
 def test_a_stream_that_ends_within_a_long_key_is_not_between_entries():
     writer = RdbWriter(is_compressed=False)
     writer.entry(bytes(200_000), b"value", 0)
