@@ -167,7 +167,8 @@ class Node(LifecycleHook):
             state.keyspaces.append(keyspace)
         state.events = KeyspaceEvents(state)
         state.replication = Replication(state)
-        state.persistence = DumpFile(state)
+        self.dump = DumpFile(state)
+        state.persistence = self.dump
         self.log = AppendLog(state)
         state.log = self.log
         self.upkeep = Upkeep(state, clock_us)
@@ -319,6 +320,10 @@ class Node(LifecycleHook):
     def take_effects(self) -> list[Effect]:
         """End a loop turn: let unblocked sessions go on, then hand over what the runtime is to fulfil."""
         self.dispatcher.resume()
+        if self.dump.background is not None:
+            self.dump.background.spill()
+        if self.log.rewrite is not None:
+            self.log.rewrite.spill()
         effects = self.state.effects
         if effects:
             self.state.effects = []

@@ -48,12 +48,18 @@ class Rewrite(FileJob):
 
     def advance(self) -> None:
         """Write the next slice, if its time has come."""
-        snapshot = self.snapshot
-        if self.pace.write_slice(snapshot):
-            self.size_bytes += snapshot.pending_bytes
-            chunks = snapshot.take()
-            write = WriteFile(self, self.path, chunks, snapshot.is_done, self.syncs_early)
-            self.owner.state.effects.append(write)
+        if self.pace.write_slice(self.snapshot):
+            self._write_pending()
+
+    def spill(self) -> None:
+        """End a loop turn: write what has piled up."""
+        if self.pace.must_spill(self.snapshot):
+            self._write_pending()
+
+    def _write_pending(self) -> None:
+        self.size_bytes += self.snapshot.pending_bytes
+        write = WriteFile(self, self.path, self.snapshot.take(), self.snapshot.is_done, self.syncs_early)
+        self.owner.state.effects.append(write)
 
     def give_up(self) -> None:
         """Stop writing, and leave nothing behind."""

@@ -44,6 +44,9 @@ class BackgroundSave(ForkJob):
     def advance(self) -> None:
         """Write on, if it is this process that writes."""
 
+    def spill(self) -> None:
+        """End a loop turn: write what has piled up, if it is this process that writes."""
+
     def next_slice_ms(self) -> int:
         """Say when to write on; 0: it is not this process that writes."""
         return 0
@@ -76,11 +79,17 @@ class SlicedSave(BackgroundSave):
 
     def advance(self) -> None:
         """Write the next slice, if its time has come."""
-        snapshot = self.snapshot
-        if self.pace.write_slice(snapshot):
-            chunks = snapshot.take()
-            write = WriteFile(self, self.path, chunks, snapshot.is_done, self.syncs_early)
-            self.dump.state.effects.append(write)
+        if self.pace.write_slice(self.snapshot):
+            self._write_pending()
+
+    def spill(self) -> None:
+        """End a loop turn: write what has piled up."""
+        if self.pace.must_spill(self.snapshot):
+            self._write_pending()
+
+    def _write_pending(self) -> None:
+        write = WriteFile(self, self.path, self.snapshot.take(), self.snapshot.is_done, self.syncs_early)
+        self.dump.state.effects.append(write)
 
     def give_up(self) -> None:
         """Stop writing."""

@@ -51,3 +51,11 @@ class Pace:
             pause_ms = BUSY_PAUSE_MS * min(snapshot.pending_bytes, SLICE_BYTES) // SLICE_BYTES
         self.due_ms = state.now_ms + max(pause_ms, IDLE_PAUSE_MS)
         return True
+
+    def must_spill(self, snapshot: Snapshot) -> bool:
+        """Say whether what a turn's writes have made pending goes to the file now, and not with a slice.
+
+        A turn can add megabytes, and several pass between two slices. Other effects go first: one of them may
+        be a write that fails, and so ends the file.
+        """
+        return snapshot.pending_bytes >= SLICE_BYTES and not snapshot.is_done and not self.state.effects

@@ -171,6 +171,29 @@ def test_writes_between_two_slices_copy_no_more_than_maxmemory_leaves():
     assert loaded(rest_of(snapshot)) == expected
 
 
+@pytest.mark.parametrize("is_failing", [False, True])
+@pytest.mark.parametrize("command", ["BGSAVE", "BGREWRITEAOF"])
+def test_what_the_writes_of_a_turn_make_pending_is_written_at_its_end(command, is_failing):
+    words = ("--appendonly", "yes" if command == "BGREWRITEAOF" else "no", "--rdbcompression", "no")
+    harness, client, state = server_with(words=words)
+    run(client, [["SET", number, b"old " * 25] for number in range(6000)])
+    run(client, [["CONFIG", "SET", "maxmemory", int(client.info("memory")["used_memory"]) + 400_000]])
+    state.latency.clock_us = count(0, 10**6).__next__
+    client.ask(command)
+    harness.advance(1)
+    while not (job := harness.node.dump.background or harness.node.log.rewrite):
+        harness.advance(1)
+    before = held_by(state)
+    harness.disk_error = "No space left on device" if is_failing else ""
+    client.send(b"".join(b"SET %d new\r\n" % number for number in range(3000)))
+    assert job.snapshot.keys_written > 3000 and job.snapshot.pending_bytes == 0
+    assert job.snapshot.is_done == is_failing
+    if not is_failing:
+        harness.advance(3000)
+        expected = before if command == "BGSAVE" else held_by(state)
+        assert held_by(Harness(*words, files=harness.files).node.state) == expected
+
+
 def test_a_snapshot_that_is_given_up_lets_go_of_its_values():
     _, _, state = server_with(*KINDS)
     snapshot = begin_snapshot(state)
