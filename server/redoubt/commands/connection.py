@@ -51,7 +51,7 @@ HELLO_NEEDS_AUTH: Final = ErrorReply(
 )
 # Under an operator a process that has just started knows the password of its file only, and the others may
 # have another one by now; of users beside `default` it knows none. Until it was told, whoever comes with what
-# holds there shall try again: clients do so by themselves after this error, while WRONGPASS ends them.
+# holds there shall try again: many clients do so by themselves after this error, while WRONGPASS ends them.
 STARTED_JUST_NOW: Final = ErrorReply(
     b"LOADING Redoubt has just started and may not know the present password yet, try again"
 )
