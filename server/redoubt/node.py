@@ -323,7 +323,7 @@ class Node(LifecycleHook):
         if self.dump.background is not None:
             self.dump.background.spill()
         if self.log.rewrite is not None:
-            self.log.rewrite.spill()
+            self.log.rewrite.file.spill(self.log.rewrite)
         effects = self.state.effects
         if effects:
             self.state.effects = []

@@ -8,19 +8,16 @@ Begun and told by `redoubt.persist.append_log`. Source of the names: Redis `src/
 
 from __future__ import annotations
 
-import logging
 from typing import TYPE_CHECKING
 
-from redoubt.interfaces import FileJob, RemoveFile, WriteFile
+from redoubt.interfaces import FileJob
 from redoubt.persist.aof_commands import CommandWriter
-from redoubt.persist.pace import Pace
+from redoubt.persist.sliced_file import SlicedFile
 from redoubt.persist.snapshot import Snapshot, begin_snapshot
 
 if TYPE_CHECKING:
     from redoubt.persist.aof_manifest import ManifestEntry
     from redoubt.persist.append_log import AppendLog
-
-log = logging.getLogger("redoubt")
 
 
 def begin_base(owner: AppendLog, is_snapshot: bool) -> Snapshot:
@@ -39,34 +36,11 @@ class Rewrite(FileJob):
         self.base = base
         self.increment = increment
         self.started_ms = now_ms
-        self.path = owner.path_of(base)
-        self.size_bytes = 0
-        self.syncs_early = owner.state.config.aof_rewrite_incremental_fsync
-        self.snapshot = begin_base(owner, base.name.endswith(".rdb"))
-
-        self.pace = Pace(owner.state)
-
-    def advance(self) -> None:
-        """Write the next slice, if its time has come."""
-        if self.pace.write_slice(self.snapshot):
-            self._write_pending()
-
-    def spill(self) -> None:
-        """End a loop turn: write what has piled up."""
-        if self.pace.must_spill(self.snapshot):
-            self._write_pending()
-
-    def _write_pending(self) -> None:
-        self.size_bytes += self.snapshot.pending_bytes
-        write = WriteFile(self, self.path, self.snapshot.take(), self.snapshot.is_done, self.syncs_early)
-        self.owner.state.effects.append(write)
-
-    def give_up(self) -> None:
-        """Stop writing, and leave nothing behind."""
-        self.snapshot.give_up()
-        self.owner.state.effects.append(RemoveFile(self.path, is_temporary=True))
+        snapshot = begin_base(owner, base.name.endswith(".rdb"))
+        syncs_early = owner.state.config.aof_rewrite_incremental_fsync
+        self.file = SlicedFile(owner.state, owner.path_of(base), snapshot, syncs_early)
 
     def done(self, error: str, now_ms: int) -> None:
-        """Take note of the outcome."""
-        self.snapshot.give_up()
+        """Release the databases, and take note of the outcome."""
+        self.file.snapshot.give_up()
         self.owner.rewritten(self, error, now_ms)

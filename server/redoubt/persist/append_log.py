@@ -299,15 +299,15 @@ class AppendLog(AppendLogHook):
             self._save_manifest()
         self._sync_if_due(now_ms)
         if self.rewrite is not None:
-            self.rewrite.advance()
+            self.rewrite.file.advance(self.rewrite)
         elif self._may_rewrite(now_ms) and (self.is_scheduled or self._has_grown()):
             self._begin_rewrite(now_ms)
 
     def next_tick_ms(self) -> int:
         """Ask for the next slice of a rewrite soon."""
-        if self.rewrite is None or self.rewrite.snapshot.is_done:
+        if self.rewrite is None or self.rewrite.file.snapshot.is_done:
             return 0
-        return self.rewrite.pace.due_ms
+        return self.rewrite.file.due_ms
 
     def _sync_if_due(self, now_ms: int) -> None:
         config = self.state.config
@@ -444,7 +444,7 @@ class AppendLog(AppendLogHook):
         self.is_rewrite_ok = True
         self._is_damaged = False
         self.manifest.rebase(rewrite.base, rewrite.increment)
-        self.size = self.base_size = rewrite.size_bytes + self._at
+        self.size = self.base_size = rewrite.file.size_bytes + self._at
         if self.stage == FOUNDING:
             self._start(now_ms)
         self._save_manifest()
@@ -471,7 +471,7 @@ class AppendLog(AppendLogHook):
 
     def _give_up_rewrite(self) -> None:
         if self.rewrite is not None:
-            self.rewrite.give_up()
+            self.rewrite.file.give_up()
             self.rewrite = None
             self.is_rewriting = False
 

@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.interfaces import ForkJob, ForkSave, KillFork, RemoveFile, WriteFile
-from redoubt.persist.pace import Pace
+from redoubt.interfaces import ForkJob, ForkSave, KillFork
+from redoubt.persist.sliced_file import SlicedFile
 from redoubt.persist.snapshot import Snapshot, begin_snapshot, drained
 
 if TYPE_CHECKING:
@@ -73,44 +73,36 @@ class SlicedSave(BackgroundSave):
 
     def __init__(self, dump: DumpFile, now_ms: int) -> None:
         super().__init__(dump, now_ms)
-        self.snapshot = begin_snapshot(dump.state)
-        self.key_count = self.snapshot.key_count
-        self.pace = Pace(dump.state)
+        self.file = SlicedFile(dump.state, self.path, begin_snapshot(dump.state), self.syncs_early)
+        self.key_count = self.file.snapshot.key_count
 
     def advance(self) -> None:
         """Write the next slice, if its time has come."""
-        if self.pace.write_slice(self.snapshot):
-            self._write_pending()
+        self.file.advance(self)
 
     def spill(self) -> None:
         """End a loop turn: write what has piled up."""
-        if self.pace.must_spill(self.snapshot):
-            self._write_pending()
-
-    def _write_pending(self) -> None:
-        write = WriteFile(self, self.path, self.snapshot.take(), self.snapshot.is_done, self.syncs_early)
-        self.dump.state.effects.append(write)
+        self.file.spill(self)
 
     def give_up(self) -> None:
         """Stop writing."""
-        self.snapshot.give_up()
-        self.dump.state.effects.append(RemoveFile(self.path, is_temporary=True))
+        self.file.give_up()
 
     def keys_done(self) -> int:
         """Return how many keys have been written."""
-        return self.snapshot.keys_written
+        return self.file.snapshot.keys_written
 
     def next_slice_ms(self) -> int:
         """Say when to write on."""
-        return self.pace.due_ms
+        return self.file.due_ms
 
     def is_written(self) -> bool:
         """Say whether only the sync and the new name are left to do."""
-        return self.snapshot.is_done
+        return self.file.snapshot.is_done
 
     def done(self, error: str, now_ms: int) -> None:
         """Release the databases, and take note of the outcome."""
-        self.snapshot.give_up()
+        self.file.snapshot.give_up()
         super().done(error, now_ms)
 
 

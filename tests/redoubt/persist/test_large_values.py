@@ -8,13 +8,14 @@ import pytest
 
 from redoubt.data.frozen import watchers_of
 from redoubt.data.keyspace import Keyspace
+from redoubt.interfaces import FileJob
 from redoubt.persist import rdb_encoding, steps
 from redoubt.persist.aof_commands import CommandWriter
 from redoubt.persist.load import DatasetLoader
-from redoubt.persist.pace import Pace
 from redoubt.persist.rdb_read import RdbReader
 from redoubt.persist.rdb_source import PLAIN_PORTION_BYTES
 from redoubt.persist.rdb_write import RdbWriter
+from redoubt.persist.sliced_file import SlicedFile
 from redoubt.persist.snapshot import Snapshot, begin_snapshot, drained
 from tests.redoubt.harness import Harness
 from tests.redoubt.large_values import COUNT, KINDS, ROWS, changing, contents, making, run
@@ -153,12 +154,12 @@ def test_a_save_holds_no_more_than_maxmemory_leaves(maxmemory, held_max):
     run(client, [["SET", number, b"old " * 25_000] for number in range(38)])
     state.latency.clock_us = count(0, 10**6).__next__
     snapshot, expected = begin_snapshot(state), held_by(state)
-    pace = Pace(state)
+    file = SlicedFile(state, "file", snapshot, syncs_early=False)
     run(client, [["SET", number, b"new " * 25_000] for number in range(38)])
-    assert pace.write_slice(snapshot)
+    file.advance(FileJob())
     assert held_max * 0.7 < snapshot.held_bytes <= held_max
-    assert pace.due_ms == state.now_ms + 1
-    assert loaded(rest_of(snapshot)) == expected
+    assert file.due_ms == state.now_ms + 1
+    assert loaded(state.effects.pop().chunks + rest_of(snapshot)) == expected
 
 
 def test_writes_between_two_slices_copy_no_more_than_maxmemory_leaves():
@@ -186,8 +187,8 @@ def test_what_the_writes_of_a_turn_make_pending_is_written_at_its_end(command, i
     before = held_by(state)
     harness.disk_error = "No space left on device" if is_failing else ""
     client.send(b"".join(b"SET %d new\r\n" % number for number in range(3000)))
-    assert job.snapshot.keys_written > 3000 and job.snapshot.pending_bytes == 0
-    assert job.snapshot.is_done == is_failing
+    assert job.file.snapshot.keys_written > 3000 and job.file.snapshot.pending_bytes == 0
+    assert job.file.snapshot.is_done == is_failing
     if not is_failing:
         harness.advance(3000)
         expected = before if command == "BGSAVE" else held_by(state)

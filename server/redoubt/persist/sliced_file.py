@@ -1,4 +1,4 @@
-"""How soon the next slice of a long file follows the last one.
+"""A snapshot on its way into a file: its slices, and how soon the next one follows the last.
 
 A slice holds the loop for a millisecond at most. While nobody asks for anything the next one follows at once;
 while clients do, they get most of the time: without that, a save of 60 MB under 5,000 commands per second
@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from redoubt.interfaces import FileJob, RemoveFile, WriteFile
 from redoubt.persist.snapshot import SLICE_BYTES, Snapshot, put_off_bytes_max
 
 if TYPE_CHECKING:
@@ -24,20 +25,24 @@ IDLE_PAUSE_MS: Final = 1
 BUSY_PAUSE_MS: Final = 6
 
 
-class Pace:
-    """The pace of one file."""
+class SlicedFile:
+    """One file; see the module's docstring. Its job is named at each call: to keep it would be a cycle."""
 
-    def __init__(self, state: ServerState) -> None:
+    def __init__(self, state: ServerState, path: str, snapshot: Snapshot, syncs_early: bool) -> None:
         self.state = state
+        self.path = path
+        self.snapshot = snapshot
+        self.size_bytes = 0
         self.due_ms = state.now_ms
+        self._syncs_early = syncs_early
         self._commands = state.statistics.commands_processed
         self._was_within_bucket = False
 
-    def write_slice(self, snapshot: Snapshot) -> bool:
-        """Let the snapshot write a slice if it is time for one, and plan the next; say whether it was."""
-        state = self.state
+    def advance(self, job: FileJob) -> None:
+        """Write the next slice if its time has come, and plan the one after it."""
+        state, snapshot = self.state, self.snapshot
         if snapshot.is_done or state.now_ms < self.due_ms:
-            return False
+            return
         keys_before = snapshot.keys_written
         snapshot.write_slice(state.latency.clock_us)
         snapshot.put_off_bytes_max = put_off_bytes_max(state)
@@ -50,12 +55,26 @@ class Pace:
             self._commands = state.statistics.commands_processed
             pause_ms = BUSY_PAUSE_MS * min(snapshot.pending_bytes, SLICE_BYTES) // SLICE_BYTES
         self.due_ms = state.now_ms + max(pause_ms, IDLE_PAUSE_MS)
-        return True
+        self._write_pending(job)
 
-    def must_spill(self, snapshot: Snapshot) -> bool:
-        """Say whether what a turn's writes have made pending goes to the file now, and not with a slice.
+    def spill(self, job: FileJob) -> None:
+        """End a loop turn: write now, and not with a slice, what its commands have made pending.
 
         A turn can add megabytes, and several pass between two slices. Other effects go first: one of them may
         be a write that fails, and so ends the file.
         """
-        return snapshot.pending_bytes >= SLICE_BYTES and not snapshot.is_done and not self.state.effects
+        snapshot = self.snapshot
+        if snapshot.pending_bytes >= SLICE_BYTES and not snapshot.is_done and not self.state.effects:
+            self._write_pending(job)
+
+    def _write_pending(self, job: FileJob) -> None:
+        snapshot = self.snapshot
+        self.size_bytes += snapshot.pending_bytes
+        self.state.effects.append(
+            WriteFile(job, self.path, snapshot.take(), snapshot.is_done, self._syncs_early)
+        )
+
+    def give_up(self) -> None:
+        """Stop writing, and leave nothing behind."""
+        self.snapshot.give_up()
+        self.state.effects.append(RemoveFile(self.path, is_temporary=True))

@@ -6,7 +6,8 @@ from itertools import count
 
 import pytest
 
-from redoubt.persist.pace import Pace
+from redoubt.interfaces import FileJob
+from redoubt.persist.sliced_file import SlicedFile
 from redoubt.persist.snapshot import SLICE_BYTES, Snapshot, begin_snapshot, drained
 from redoubt.state import ServerState
 from tests.redoubt.harness import Harness
@@ -52,11 +53,13 @@ def test_short_slices_make_the_same_file() -> None:
 )
 def test_clients_get_time_by_the_bytes_of_the_slice(bucket_us: int, commands: int, pause_ms: int) -> None:
     state, snapshot = begun(bucket_us)
-    pace = Pace(state)
+    file = SlicedFile(state, "file", snapshot, syncs_early=False)
     state.statistics.commands_processed += commands
-    assert pace.write_slice(snapshot)
-    assert pace.due_ms == state.now_ms + pause_ms
-    assert not pace.write_slice(snapshot)
+    file.advance(FileJob())
+    assert file.due_ms == state.now_ms + pause_ms
+    file.advance(FileJob())
+    (write,) = state.effects
+    assert sum(map(len, write.chunks)) == file.size_bytes > 0
 
 
 def test_buckets_of_long_values_follow_each_other_without_the_long_pause() -> None:
@@ -64,14 +67,15 @@ def test_buckets_of_long_values_follow_each_other_without_the_long_pause() -> No
     for number in range(200):
         state.keyspaces[0].set(b"%d" % number, b"text " * 13_000)
     state.latency.clock_us = count(0, 100).__next__
-    snapshot, pace = begin_snapshot(state), Pace(state)
+    snapshot = begin_snapshot(state)
+    file = SlicedFile(state, "file", snapshot, syncs_early=False)
     pauses_ms = []
     while not snapshot.is_done:
-        state.now_ms = pace.due_ms
+        state.now_ms = file.due_ms
         state.statistics.commands_processed += 1
         snapshot.pending_bytes = SLICE_BYTES - 1  # as if nothing could be compressed
-        assert pace.write_slice(snapshot)
-        pauses_ms.append(pace.due_ms - state.now_ms)
+        file.advance(FileJob())
+        pauses_ms.append(file.due_ms - state.now_ms)
     assert len(state.keyspaces[0].buckets) > 2
     assert set(pauses_ms[1:]) == {1}
 
