@@ -41,8 +41,9 @@ ARCHIVED_REVISION = "revision.txt"
 
 # Modules with a second form, which Cython compiles, by path below server/redoubt.
 PACKED = (
-    "data/collector", "data/entries", "data/filling", "data/order", "data/packs", "data/pages",
-    "data/prefetch", "data/small", "data/tag_checksum", "resp/batch", "resp/bulks", "runtime/sending",
+    "data/collector", "data/entries", "data/filling", "data/growth", "data/order", "data/packs",
+    "data/pages", "data/prefetch", "data/small", "data/tag_checksum", "resp/batch", "resp/bulks",
+    "runtime/sending",
 )  # fmt: skip
 # Modules and whole packages that stay interpreted.
 INTERPRETED = {

@@ -13,6 +13,7 @@ from typing import Final
 from mypy_extensions import mypyc_attr
 
 from redoubt.data.collector import untracked
+from redoubt.data.growth import grown
 from redoubt.data.table import Bucket
 
 # Each is a miss of the caches: a fifth of a millisecond.
@@ -82,6 +83,7 @@ class BucketList:
     def _append(self, bucket: Bucket) -> None:
         bucket.place = len(self._own)
         self._own.append(bucket)
+        grown(self._own)
 
     def _part_with(self, bucket: Bucket) -> list[Bucket]:
         for part in self.joined:

@@ -17,6 +17,7 @@ from typing import Final
 
 from redoubt.data.collector import untracked
 from redoubt.data.elements import Elements
+from redoubt.data.growth import grown
 from redoubt.data.hash import Hash
 from redoubt.data.list import TextList
 from redoubt.data.memory import BUCKET_BYTES, PACKED, size_of, size_of_bytes
@@ -119,6 +120,7 @@ class FrozenTable(Frozen):
         if not self._has[place]:
             self._has[place] = 1
             self._kept.append(self._copy(self._table.buckets[place]))
+            grown(self._kept)
             self.hold(self._bucket_bytes)
 
     def divided(self, place: int) -> None:

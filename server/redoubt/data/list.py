@@ -23,6 +23,7 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.data import listpack, packs
 from redoubt.data.collector import untracked
+from redoubt.data.growth import grown
 from redoubt.data.limits import Limits
 from redoubt.data.list_chunk import compressed, is_compressed, plain
 from redoubt.data.memory import size_of_bytes
@@ -301,6 +302,9 @@ class TextList(Structure):
         if len(self.chunks) == 2:
             untracked(self.chunks)
             untracked(self.counts)
+        elif len(self.chunks) > 2:
+            grown(self.chunks)
+            grown(self.counts)
         self.bytes_of_chunks += size_of_bytes(chunk)
         self.depth = depth
         if depth:

@@ -20,7 +20,7 @@ from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport uint8_t, uint32_t
 from libc.string cimport memcmp, memcpy, memmove
 
-from redoubt.data.packing cimport fetch, rounded
+from redoubt.data.packing cimport fetch, mapped, rounded
 
 from redoubt.data.collector import untracked
 
@@ -175,8 +175,8 @@ cdef class Order:
             rows = <Row *>PyMem_RawRealloc(self.rows, (2 * self.row_places + 1) * sizeof(Row))
             if rows == NULL:
                 raise MemoryError
-            self.rows = rows
             self.row_places = 2 * self.row_places + 1
+            self.rows = <Row *>mapped(rows, self.row_places * sizeof(Row), PyMem_RawRealloc)
         memmove(self.rows + number + 1, self.rows + number, (self.row_count - number) * sizeof(Row))
         self.row_count += 1
         self.rows[number] = Row(NULL, 0, 0, 0, 0, 0, 0)

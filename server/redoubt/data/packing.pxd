@@ -11,10 +11,19 @@ instruction, which takes longer to begin than the library takes for all of it.
 cdef extern from *:
     void __builtin_prefetch(const void *address) nogil
 
+cdef extern from "<unistd.h>":
+    void *sbrk(Py_ssize_t more) nogil
+
+ctypedef void *(*Resize)(void *block, size_t size) noexcept
+
 cdef enum:
     # What malloc puts in front.
     HEADER_BYTES = 8
     CACHE_LINE_BYTES = 64
+    # A shorter block is copied within a fifth of a millisecond.
+    COPIED_BYTES_MAX = 256 << 10
+    MAPPING_BYTES_MIN = 64 << 20
+    MAPPING_ATTEMPTS = 3
 
 
 cdef inline size_t rounded(size_t size) noexcept nogil:
@@ -31,3 +40,22 @@ cdef inline void fetch(const void *first, size_t size) noexcept nogil:
     while first != NULL and line < <size_t>first + size:
         __builtin_prefetch(<const void *>line)
         line += CACHE_LINE_BYTES
+
+
+cdef inline void *mapped(void *block, size_t size, Resize resize) noexcept:
+    # Return a long block as a mapping of its own, which it stays at every later size (`growth.py` says why). It
+    # becomes one by a size for which the heap has no free stretch; those pages are never touched.
+    cdef size_t asked = MAPPING_BYTES_MIN
+    cdef void *moved
+    if size < COPIED_BYTES_MAX or <size_t>block > <size_t>sbrk(0):
+        return block
+    for _ in range(MAPPING_ATTEMPTS):
+        moved = resize(block, size + asked)
+        if moved == NULL:
+            break
+        block = moved
+        if <size_t>block > <size_t>sbrk(0):
+            break
+        asked *= 8
+    moved = resize(block, size)
+    return block if moved == NULL else moved

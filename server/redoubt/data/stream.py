@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.data import stream_node
 from redoubt.data.collector import untracked
+from redoubt.data.growth import grown
 from redoubt.data.limits import Limits
 from redoubt.data.memory import size_of_bytes
 from redoubt.data.stream_group import READ_UNKNOWN, Group, Tally
@@ -276,6 +277,8 @@ class Stream(Structure):
         """Put a whole node behind the last (also for the reader of RDB); the counters are the caller's."""
         self.node_ids.append(node_id)
         self.packs.append(pack)
+        grown(self.node_ids)
+        grown(self.packs)
         self.bytes_of_packs += size_of_bytes(pack)
 
     def replace_node(self, place: int, pack: bytes) -> None:

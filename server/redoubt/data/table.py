@@ -27,6 +27,7 @@ from mypy_extensions import i64, mypyc_attr
 
 from redoubt.data.collector import untracked
 from redoubt.data.entries import EXPIRIES, FREQUENCIES, Entries, Numbers
+from redoubt.data.growth import grown
 
 # Small enough that moving half of one goes unnoticed, large enough that the order of access within one
 # bucket is a good guess of the order within all (buckets of 16 lose up to a point of hit rate).
@@ -134,6 +135,7 @@ class Table:
         if source.frequencies is not NO_NUMBERS:
             source.frequencies.divide(half.writable_frequencies(), half.values)
         self.buckets.append(half)
+        grown(self.buckets)
         return half
 
     def reserve(self, key_count: int) -> None:

@@ -23,6 +23,7 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.data.collector import untracked
 from redoubt.data.frozen import Frozen, freeze, string_bytes_in
+from redoubt.data.growth import grown
 from redoubt.data.hash import Hash
 from redoubt.data.keyspace import ACCESS_UNORDERED, LARGE_BYTES, Keyspace
 from redoubt.data.lazy_free import Discarded
@@ -100,6 +101,7 @@ class EntryQueue:
         handed.bucket = handed.bucket.twin()
         handed.held_bytes = BUCKET_BYTES + handed.bucket.values.__sizeof__() + handed.shared_bytes
         self._copies.append(handed)
+        grown(self._copies)
         self.shared_bytes += handed.shared_bytes
         self._count_held(handed.held_bytes)
         return b""

@@ -1,0 +1,57 @@
+"""The lists that grow with the data leave the heap while they are short, and keep their items."""
+
+import ctypes
+import platform
+
+import pytest
+
+from redoubt.data.growth import grown
+from redoubt.data.memory import PACKED
+from redoubt.data.table import Table
+from tests.redoubt.harness import Harness
+from tests.redoubt.large_values import run
+
+LONG = 1 << 15
+packed_only = pytest.mark.skipif(
+    not PACKED or platform.libc_ver()[0] != "glibc", reason="only the packed form can move a list, in glibc"
+)
+
+
+def is_in_heap(items):
+    sbrk = ctypes.CDLL(None).sbrk
+    sbrk.restype = ctypes.c_size_t
+    address = ctypes.c_size_t.from_address(id(items) + 3 * ctypes.sizeof(ctypes.c_void_p)).value
+    return address < sbrk(ctypes.c_ssize_t(0))
+
+
+@pytest.fixture(autouse=True)
+def roomy_heap():
+    """Have glibc keep blocks of some megabytes in the heap, as a server's does: one free teaches it."""
+    bytes(8 << 20)
+
+
+def test_a_list_keeps_its_items_through_growing_and_shrinking():
+    items = []
+    for count in (4 * LONG + 1, 3, LONG, 0, LONG):
+        del items[count:]
+        while len(items) < count:
+            items.append(len(items))
+            grown(items)
+        assert items == list(range(count))
+
+
+@packed_only
+def test_the_lists_of_long_values_are_mappings():
+    harness = Harness("--list-max-listpack-size", "1", "--stream-node-max-entries", "1")
+    run(harness.connect(), [["RPUSH", "list", *range(LONG)], *[["XADD", "stream", "*", 1, 2]] * LONG])
+    row, stream = [harness.node.state.keyspaces[0].get(key) for key in (b"list", b"stream")]
+    assert not any(map(is_in_heap, (row.chunks, row.counts, stream.packs, stream.node_ids)))
+    assert is_in_heap(list(row.chunks))
+
+
+@packed_only
+def test_a_directory_stays_a_mapping_as_it_grows():
+    table = Table(0)
+    for _ in range(LONG + LONG // 2):
+        table.split()
+    assert not is_in_heap(table.buckets)
