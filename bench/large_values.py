@@ -4,8 +4,9 @@
 
 Timed as `bench.pauses` does it, on the processor's clock in a node without a process. Each shape is written
 command by command; then a snapshot is taken, between whose slices commands change the values; a replica loads
-that; the append-only file is rewritten as commands; the slot is moved; and all is flushed and freed. The
-longest piece of each is printed, and none may take 2 ms. Run it by the interpreter of `.venv-compiled`.
+that, after a first copy has broken off; the append-only file is rewritten as commands; the slot is moved; and
+all is flushed and freed. The longest piece of each is printed, and none may take 2 ms. Run it by the
+interpreter of `.venv-compiled`.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ from redoubt.data.slot_tables import absorb, settle
 from redoubt.interfaces import LISTEN_CLIENT
 from redoubt.persist.aof_commands import CommandWriter
 from redoubt.persist.snapshot import Snapshot, begin_snapshot
+from redoubt.replication.discard import Discard
 from redoubt.replication.transfer import Transfer
 from redoubt.resp.replies import encode_command
 from redoubt.runtime.free_pages import FreePages
@@ -138,30 +140,37 @@ def written(snapshot: Snapshot, slices: Pauses, between: Callable[[], None]) -> 
     return b"".join(chunks)
 
 
-def load(payload: bytes, steps: Pauses) -> None:
-    """Take a full copy as a replica does."""
-    data = b"$%d\r\n%s" % (len(payload), payload)
+def load(payload: bytes, steps: Pauses, is_broken_off: bool) -> None:
+    """Take a full copy as a replica does, or most of it, which is freed then."""
+    data = b"$%d\r\n%s" % (len(payload), payload[: len(payload) * 9 // 10] if is_broken_off else payload)
     transfer = Transfer(Server().state, "bench", "0" * 40, 0)
     for at in range(0, len(data), READ_BYTES):
         transfer.feed(data[at : at + READ_BYTES])
         while steps.timed(transfer.advance):
             pass
-    assert transfer.is_done
+    assert transfer.is_done != is_broken_off
+    discard = Discard()
+    steps.timed(partial(discard.add, steps.timed(transfer.abandon if is_broken_off else transfer.install)))
+    last_reference = [transfer]
+    del transfer
+    steps.timed(last_reference.clear)
+    while not discard.is_empty():
+        steps.timed(partial(discard.tick, clock_us))
 
 
 def move(server: Server, slices: Pauses) -> None:
     """Write the slot as a source does, and read it as a target does; then switch."""
-    stream, reader = SlotStream(server.state.keyspaces[0], 1 << key_slot(KEY)), EntryReader()
+    stream = SlotStream(server.state.keyspaces[0], 1 << key_slot(KEY))
     stream.send_parts()
-    arrived = []
+    reader, hidden = EntryReader(server.state.limits), Server().state.keyspaces[0]
     while not stream.is_snapshot_done:
         slices.timed(partial(stream.advance, SLICE_KEYS, SLICE_BYTES))
-        arrived += [slices.timed(partial(reader.read, batch)) for batch in stream.take_keys()]
+        for batch in stream.take_keys():
+            slices.timed(partial(reader.store, batch, hidden))
     target = Server().state.keyspaces[0]
-    slices.timed(partial(absorb, target, server.state.keyspaces[0]))
+    slices.timed(partial(absorb, target, hidden))
     while slices.timed(partial(settle, target)):
         pass
-    target.swap(server.state.keyspaces[0])
 
 
 def measure(shape: Shape) -> dict[str, Pauses]:
@@ -177,10 +186,13 @@ def measure(shape: Shape) -> dict[str, Pauses]:
         commands = [words for _ in range(CHANGES) for words in shape.commands(random.randrange(shape.parts))]
         found["write"].timed(partial(server.run, commands, Pauses()))
 
-    load(written(begin_snapshot(server.state), found["snapshot"], change), found["replica"])
-    gc.collect()  # the replica
+    payload = written(begin_snapshot(server.state), found["snapshot"], change)
+    for is_broken_off in (True, False):
+        load(payload, found["replica"], is_broken_off)
+        gc.collect()  # the replica
     written(Snapshot(keyspaces, CommandWriter(), []), found["rewrite"], change)
     move(server, found["slot move"])
+    gc.collect()  # the target
     server.run([[b"FLUSHALL"]], found["flush"])
     while found["flush"].timed(partial(release_slice, keyspaces, clock_us)):
         pass

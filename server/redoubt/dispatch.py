@@ -222,7 +222,7 @@ class ClientDispatcher(Dispatcher):
                     out_bytes += self.encode_other(ctx, reply)
                 if ctx.is_blocked or ctx.closes_after_flush or ctx.is_closed:
                     break
-                if out_bytes > TURN_OUTPUT_BYTES_MAX:
+                if out_bytes > TURN_OUTPUT_BYTES_MAX or ctx.is_interrupted:
                     ctx.is_interrupted = True
                     ctx.is_paused = True
                     self.resume_later(ctx)

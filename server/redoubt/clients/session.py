@@ -75,7 +75,7 @@ class Session(Link):
         self.is_of_scripts = False
         # What runs is not propagated: a script has switched that off (redis.set_repl).
         self.is_unpropagated = False
-        # The replies of this turn reached their bound; the rest of the pipeline runs after they are written.
+        # This turn's replies or work reached their bound; the rest of the pipeline runs after the flush.
         self.is_interrupted = False
         # What the blocking command waits for, and the command that a pause holds back; see
         # redoubt.clients.blocking.

@@ -245,6 +245,8 @@ def _heard_from_source(
         if not ctx.state.upkeep.has_room():
             arriving.fail(OUT_OF_MEMORY, now_ms)
             return
+        clock_us = ctx.state.latency.clock_us
+        began_us = clock_us()
         try:
             _apply(arriving, word, argv[4])
         except BrokenImport as broken:
@@ -252,6 +254,7 @@ def _heard_from_source(
             return
         _hand_on(ctx, argv)
         arriving.acknowledge()
+        arriving.give_way(ctx, clock_us() - began_us)
     elif word == b"CAPA" and PARTS in argv[3:]:
         arriving.take_parts()
     elif word == b"SNAPSHOT-EOF":

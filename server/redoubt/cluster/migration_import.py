@@ -26,7 +26,6 @@ from redoubt.cluster.slot_grants import SlotGrant
 from redoubt.cluster.slots import slots_of
 from redoubt.command_table.declare import TABLE, Row, find
 from redoubt.command_table.renaming import recorded
-from redoubt.data.field_deadlines import note_fields
 from redoubt.data.keyspace import Keyspace
 from redoubt.data.slot_tables import absorb
 from redoubt.persist.rdb_format import CorruptFile
@@ -44,6 +43,8 @@ KEEPALIVE_MS: Final = 1_000
 GRANT_MS_MAX: Final = 1_500
 # Our replicas have just shown that they answer; one that is silent now does not keep the slots unserved.
 COMMIT_MS_MAX: Final = 500
+# Batches that have piled up are applied in a row for so long; then clients have their turn.
+BUSY_US_MAX: Final = 400
 # Buckets of flushed data that are given back at one tick.
 BUCKETS_RELEASED: Final = 256
 OUT_OF_MEMORY: Final = "Ran out of memory (OOM) during slot import"
@@ -86,6 +87,7 @@ class Import:
         self.received_bytes = 0
         self._acknowledged_bytes = 0
         self.keys = 0
+        self._busy_us = 0
         # The attempt to switch that waits for READY, and what our replicas must have before; 0: none.
         self._attempt = 0
         self._ready_offset = 0
@@ -108,9 +110,8 @@ class Import:
 
     def take_keys(self, batch: bytes) -> None:
         """Store a batch of the snapshot. Raises BrokenImport."""
-        hidden = self.hidden
         try:
-            items = self._entries.read(batch)
+            self.keys += self._entries.store(batch, self.hidden)
         except CorruptFile as error:
             raise BrokenImport(f"Broken batch of keys: {error}") from error
         if not self._takes_parts:
@@ -119,13 +120,14 @@ class Import:
             # A replica that knows no parts overlooks the last word, and asks for a full copy in the end.
             self._has_told_of_parts = True
             self._tell_replicas(b"ABANDON", [b"Values come in parts", PARTS])
-        for key, value, expires_ms in items:
-            hidden.store(key, value)
-            note_fields(hidden, key, value)
-            if expires_ms:
-                hidden.set_expire(key, expires_ms)
-        self.keys += len(items)
         self.received_bytes += len(batch)
+
+    def give_way(self, session: Session, batch_us: int) -> None:
+        """Count the time of a batch; leave those behind it to the next turn if it is enough for one."""
+        self._busy_us += batch_us
+        if self._busy_us >= BUSY_US_MAX:
+            self._busy_us = 0
+            session.is_interrupted = session.parser.pending_bytes() > 0
 
     def take_parts(self) -> None:
         """Let the source know that its batches may end within a value."""
@@ -375,7 +377,7 @@ class Import:
     def drop(self, message: str, now_ms: int, how: str = job_state.FAILED) -> None:
         """Forget what has arrived; its memory is given back little by little."""
         self._leave_memory()
-        self._entries.give_up()
+        self._entries.give_up(self.hidden)
         self.hidden.flush(at_once=0)
         self.cluster.migrations.dropped.append(self.hidden)
         self.job.finish(how, message, now_ms)

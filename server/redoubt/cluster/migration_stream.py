@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.cluster.slots import SLOTS, ranges_of, slots_of
 from redoubt.command_table.declare import MOVABLE_KEYS, TABLE, Row, find, keys_of
 from redoubt.command_table.renaming import recorded
+from redoubt.data.field_deadlines import note_fields
 from redoubt.data.limits import Limits
 from redoubt.data.snapshot_cursor import SnapshotCursor
 from redoubt.data.table import Bucket, Table
@@ -37,8 +38,9 @@ from redoubt.resp.requests import RequestParser
 if TYPE_CHECKING:
     from redoubt.data.keyspace import Keyspace
 
-# One batch of keys: large enough that its command costs nothing, small enough to be applied within 2 ms.
-BATCH_BYTES: Final = 64 * 1024
+# One batch: large enough that its command costs nothing, small enough to be applied within a millisecond.
+BATCH_BYTES: Final = 16 * 1024
+BATCH_KEYS: Final = 64
 # Of a slice whose steps make few bytes: those of the walk, and those within large values.
 STEPS_MAX: Final = 128
 VALUE_STEPS_MAX: Final = 2
@@ -66,6 +68,7 @@ class SlotCursor(SnapshotCursor):
         self.queue.is_whole = True
         self._written: list[bytes] = []
         self._written_bytes = 0
+        self._batch_keys_end = BATCH_KEYS
 
     def take(self, bucket: Bucket) -> None:
         """Write one bucket; a bucket of another slot is of no interest."""
@@ -81,6 +84,7 @@ class SlotCursor(SnapshotCursor):
             self.advance()
         else:
             self._collect(self.queue.step())
+            self.close_batch()  # to read a step takes longer than to write it
 
     def _collect(self, data: bytes) -> None:
         if not data:
@@ -88,7 +92,7 @@ class SlotCursor(SnapshotCursor):
         self._written.append(data)
         self._written_bytes += len(data)
         self.pending_bytes += len(data)
-        if self._written_bytes >= BATCH_BYTES:
+        if self._written_bytes >= BATCH_BYTES or self.keys_written >= self._batch_keys_end:
             self.close_batch()
 
     def close_batch(self) -> None:
@@ -97,6 +101,7 @@ class SlotCursor(SnapshotCursor):
             self.batches.append(b"".join(self._written))
             self._written = []
             self._written_bytes = 0
+            self._batch_keys_end = self.keys_written + BATCH_KEYS
 
 
 class SlotStream(ChangeListener):
@@ -226,10 +231,10 @@ class EntryReader(RdbSink):
         if reader is None:
             reader = RdbReader("a slot migration", self, limits=self._limits)
             reader.begin_without_header()
-        self._reader = None
+        self._reader = reader
         reader.take(batch)
-        if not reader.is_between_entries():
-            self._reader = reader
+        if reader.is_between_entries():
+            self._reader = None
         items, self._items = self._items, []
         return items
 
@@ -237,8 +242,20 @@ class EntryReader(RdbSink):
         """Take one key from the reader."""
         self._items.append((key, value, expires_ms))
 
-    def give_up(self) -> None:
-        """Let go of an entry that will not be completed."""
+    def store(self, batch: bytes, keyspace: Keyspace) -> int:
+        """Put the entries that end in a batch into a keyspace; return how many. Raises CorruptFile."""
+        items = self.read(batch)
+        for key, value, expires_ms in items:
+            keyspace.store(key, value)
+            note_fields(keyspace, key, value)
+            if expires_ms:
+                keyspace.set_expire(key, expires_ms)
+        return len(items)
+
+    def give_up(self, keyspace: Keyspace) -> None:
+        """Let a keyspace free the entry that will not be completed."""
+        if self._reader is not None:
+            self._reader.give_up(keyspace.discarded)
         self._reader = None
 
 

@@ -34,3 +34,7 @@ class Filling:
             except ValueError:
                 return None
         return text if text is not None and len(text) == self._length else None
+
+    def unfinished(self) -> bytes:
+        """Return the memory of a string that is given up, as far as it is one piece; only to be freed."""
+        return b""

@@ -83,3 +83,6 @@ cdef class Filling:
 
     def filled(self):
         return None if self.is_broken or self.begun or self.used != self.length else self.text
+
+    def unfinished(self):
+        return self.text

@@ -24,7 +24,7 @@ CHUNK_IDS_MAX: Final = 512
 
 @mypyc_attr(acyclic=True)
 class Pending:
-    """An entry that was delivered to a consumer and not acknowledged. It never changes: copies share it."""
+    """An entry that was delivered and not acknowledged. Once loaded it never changes: copies share it."""
 
     def __init__(self, owner: bytes, delivered_ms: int, deliveries: int) -> None:
         self.owner = owner  # the consumer's name
@@ -69,33 +69,31 @@ class IdMap:
             return False
         self._ids.pop()
         self._values.pop()
+        self._lasts.pop()  # or each would keep an arena of the allocator, and all of those would go at once
         return True
 
     def get(self, entry_id: int) -> Pending | None:
         """Return what is pending under an id, or None."""
+        return self.find(entry_id)[1]
+
+    def find(self, entry_id: int) -> tuple[int, Pending | None]:
+        """Like `get`, with the id as the object that is kept here: a second map need not have another."""
+        if self._is_behind_all(entry_id):
+            return entry_id, None
         place = bisect_left(self._lasts, entry_id)
-        if place == len(self._lasts):
-            return None
         ids = self._ids[place]
         at = bisect_left(ids, entry_id)
-        return self._values[place][at] if ids[at] == entry_id else None
+        return (ids[at], self._values[place][at]) if ids[at] == entry_id else (entry_id, None)
 
     def put(self, entry_id: int, pending: Pending) -> None:
         """Let this be what is pending under an id, new or not."""
+        if self._is_behind_all(entry_id):
+            self._append(entry_id, pending)
+            return
         place = bisect_left(self._lasts, entry_id)
-        if place == len(self._lasts):
-            if place == 0 or len(self._ids[place - 1]) >= CHUNK_IDS_MAX:
-                self._ids.append(untracked([entry_id]))
-                self._values.append(untracked([pending]))
-                self._lasts.append(entry_id)
-                self._is_shared.append(False)
-                self.total += 1
-                return
-            place -= 1
-            self._lasts[place] = entry_id
         ids = self._own(place)
         at = bisect_left(ids, entry_id)
-        if at < len(ids) and ids[at] == entry_id:
+        if ids[at] == entry_id:
             self._values[place][at] = pending
             return
         self.total += 1
@@ -103,6 +101,22 @@ class IdMap:
         self._values[place].insert(at, pending)
         if len(ids) > CHUNK_IDS_MAX:
             self._halve(place)
+
+    def _is_behind_all(self, entry_id: int) -> bool:
+        return not self._lasts or entry_id > self._lasts[-1]
+
+    def _append(self, entry_id: int, pending: Pending) -> None:
+        self.total += 1
+        place = len(self._lasts) - 1
+        if place < 0 or len(self._ids[place]) >= CHUNK_IDS_MAX:
+            self._ids.append(untracked([entry_id]))
+            self._values.append(untracked([pending]))
+            self._lasts.append(entry_id)
+            self._is_shared.append(False)
+        else:
+            self._own(place).append(entry_id)
+            self._values[place].append(pending)
+            self._lasts[place] = entry_id
 
     def remove(self, entry_id: int) -> Pending | None:
         """Take an id away; return what was pending under it, or None."""

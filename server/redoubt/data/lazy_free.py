@@ -90,17 +90,18 @@ class Discarded:
                     self.later.append(value)
                 else:
                     freed_bytes += size_of(value)
-                    self._free_in_turn(value, is_lazy=False)
+                    self.free_in_turn(value, is_lazy=False)
 
     def free_frozen(self, frozen: Frozen) -> None:
         """Close a frozen value, and free what was kept only for its sake."""
         frozen.close()
         if frozen.is_abandoned or not frozen.is_watching:
-            self._free_in_turn(frozen.value, is_lazy=True)
+            self.free_in_turn(frozen.value, is_lazy=True)
         if isinstance(frozen, FrozenRow) and frozen.is_watching and frozen.outline is not None:
             self.free(frozen.outline, is_lazy=True)
 
-    def _free_in_turn(self, value: Value, is_lazy: bool) -> None:
+    def free_in_turn(self, value: Value, is_lazy: bool) -> None:
+        """Like `free`, for one of several: a long string waits behind those before it."""
         string = long_string(value)
         if string is None or watchers_of(value):
             self.free(value, is_lazy)
@@ -162,7 +163,7 @@ class Discarded:
             for value in bucket.values.objects():
                 freed_bytes += size_of(value)
                 if not is_whole:
-                    self._free_in_turn(value, is_lazy=True)
+                    self.free_in_turn(value, is_lazy=True)
             if freed_bytes > BYTES_FREED_AT_ONCE:
                 break
 

@@ -194,9 +194,10 @@ def _sound_entry_end(pack: bytes, at: int, past: int) -> int:
         return -1
     size = _content_size(pack, at)
     end = at + size + _length_behind_size(size)
-    if end > past or pack[at + size : end] != _length_behind(size):
+    if end > past:
         return -1
-    return end
+    is_right = pack[end - 1] == size if size < 128 else pack[at + size : end] == _length_behind(size)
+    return end if is_right else -1
 
 
 def _head_size(head: int) -> int:

@@ -24,6 +24,8 @@ GROUP_BYTES: Final = 700
 CONSUMER_BYTES: Final = 600
 # The id and the pending entry, two places in lists of both maps (measured).
 PENDING_BYTES: Final = 140 if PACKED else 170
+# The owner of what has been loaded before its consumer; told from a name of the same letters by identity.
+_NOBODY: Final = b"nobody"
 
 
 class Tally:
@@ -94,6 +96,22 @@ class Group:
         self.pending.put(entry_id, pending)
         consumer.pending.put(entry_id, pending)
         return pending
+
+    def load_pending(self, entry_id: int, delivered_ms: int, deliveries: int) -> bool:
+        """Let an entry be pending whose consumer a file names later; say whether it is new."""
+        total = self.pending.total
+        self.pending.put(entry_id, Pending(_NOBODY, delivered_ms, min(deliveries, INTEGER_MAX)))
+        self.tally.size_bytes += PENDING_BYTES
+        return self.pending.total > total
+
+    def load_owner(self, entry_id: int, consumer: Consumer) -> bool:
+        """Give such an entry to its consumer; say whether it was pending, and nobody's."""
+        kept_id, pending = self.pending.find(entry_id)
+        if pending is None or pending.owner is not _NOBODY:
+            return False
+        pending.owner = consumer.name
+        consumer.pending.put(kept_id, pending)
+        return True
 
     def release(self, entry_id: int) -> bool:
         """Let an entry be pending no more; say whether it was."""

@@ -152,6 +152,9 @@ class HashReader(ValueReader):
     def begin(self) -> ValueReader:
         return HashReader()
 
+    def unfinished(self) -> Value | None:
+        return self._hash
+
     def read(self, source: RdbSource) -> Value:
         """Read on; the pairs that have been read are kept."""
         if self._left < 0:

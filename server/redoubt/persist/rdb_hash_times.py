@@ -103,6 +103,9 @@ class TimedHashReader(ValueReader):
     def begin(self) -> ValueReader:
         return TimedHashReader()
 
+    def unfinished(self) -> Value | None:
+        return self._hash
+
     def read(self, source: RdbSource) -> Value:
         """Read on; the fields that have been read are kept."""
         if self._left < 0:
@@ -135,6 +138,9 @@ class OldTimedHashReader(ValueReader):
 
     def begin(self) -> ValueReader:
         return OldTimedHashReader()
+
+    def unfinished(self) -> Value | None:
+        return self._hash if self._left >= 0 else self._table.unfinished()
 
     def read(self, source: RdbSource) -> Value:
         """Read on; the fields that have been read are kept."""

@@ -71,6 +71,9 @@ class ChunkedListReader(ValueReader):
     def begin(self) -> ValueReader:
         return ChunkedListReader()
 
+    def unfinished(self) -> Value | None:
+        return self._list
+
     def read(self, source: RdbSource) -> Value:
         """Read on; the chunks that have been read are kept."""
         if self._left < 0:
@@ -132,6 +135,9 @@ class ListReader(ValueReader):
 
     def begin(self) -> ValueReader:
         return ListReader()
+
+    def unfinished(self) -> Value | None:
+        return self._list
 
     def read(self, source: RdbSource) -> Value:
         """Read on; the elements that have been read are kept."""

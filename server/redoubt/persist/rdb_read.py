@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from mypy_extensions import mypyc_attr
 
+from redoubt.data.lazy_free import Discarded
 from redoubt.data.limits import Limits
 from redoubt.data.text import Value
 from redoubt.persist.rdb_format import (
@@ -153,6 +154,15 @@ class RdbReader:
         """Take note that nothing more will be fed. Raises CorruptFile if the stream is not complete."""
         if not self.is_done:
             raise self._source.corrupt("more bytes", "the end of the file")
+
+    def give_up(self, discarded: Discarded) -> None:
+        """Read no further, and have what there is of a value freed little by little."""
+        value = None if self._value_reader is None else self._value_reader.unfinished()
+        self._value_reader = None
+        if value is not None:
+            discarded.free(value, is_lazy=True)
+        for string in self._source.give_up():
+            discarded.free_in_turn(string, is_lazy=True)
 
     def _item(self) -> None:
         if self._value_reader is not None:

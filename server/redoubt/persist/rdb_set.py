@@ -108,6 +108,9 @@ class SetReader(ValueReader):
     def begin(self) -> ValueReader:
         return SetReader()
 
+    def unfinished(self) -> Value | None:
+        return self._set
+
     def read(self, source: RdbSource) -> Value:
         """Read on; the members that have been read are kept."""
         if self._left < 0:

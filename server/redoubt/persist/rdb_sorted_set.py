@@ -120,6 +120,9 @@ class SortedSetReader(ValueReader):
     def begin(self) -> ValueReader:
         return SortedSetReader()
 
+    def unfinished(self) -> Value | None:
+        return None if self._filling is None else self._filling.filled()
+
     def read(self, source: RdbSource) -> Value:
         """Read on; the members that have been read are kept."""
         if self._left < 0:

@@ -157,6 +157,14 @@ class RdbSource:
         self._at = self._committed = self._summed = 0
         return rest
 
+    def give_up(self) -> list[bytes]:
+        """Take away the long strings of the step under way, finished or not; only to be freed."""
+        strings = list((self._filled or {}).values())
+        if self._filling is not None:
+            strings.append(self._filling.unfinished())
+        self._filled = self._filling = None
+        return strings
+
     def corrupt(self, expected: str, found: str) -> CorruptFile:
         """Make the error for the present position."""
         return CorruptFile(self.path, self.offset(), expected, found)

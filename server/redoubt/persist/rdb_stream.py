@@ -17,7 +17,6 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from redoubt.data.frozen import Frozen, FrozenRow
-from redoubt.data.id_map import IdMap, Pending
 from redoubt.data.stream import Stream
 from redoubt.data.stream_group import PENDING_BYTES, READ_UNKNOWN, Consumer, Group
 from redoubt.data.stream_id import (
@@ -134,11 +133,14 @@ class StreamReader(ValueReader):
         self._consumers_left = 0
         self._group: Group | None = None
         self._consumer: Consumer | None = None
-        # What is pending in the group and has found no consumer yet.
-        self._unowned = IdMap()
+        # How many entries are pending in the group and have found no consumer yet.
+        self._unowned = 0
 
     def begin(self) -> ValueReader:
         return StreamReader()
+
+    def unfinished(self) -> Value | None:
+        return self._stream
 
     def read(self, source: RdbSource) -> Value:
         """Read on; what has been read is kept."""
@@ -218,16 +220,17 @@ class StreamReader(ValueReader):
         self._go_on(_PENDING, source)
 
     def _read_pending(self, source: RdbSource) -> None:
+        group = self._group
+        assert group is not None
         if self._left < 0:
-            self._left = source.length()
+            self._left = self._unowned = source.length()
             source.commit()
         while self._left:
             entry_id = int.from_bytes(source.take(ID_BYTES), "big")
             delivered_ms = source.time_ms()
             deliveries = source.length()
-            if self._unowned.get(entry_id) is not None:
+            if not group.load_pending(entry_id, delivered_ms, deliveries):
                 raise source.corrupt("each pending entry once", "one twice")
-            self._unowned.put(entry_id, Pending(b"", delivered_ms, deliveries))
             self._left -= 1
             source.commit()
         self._consumers_left = source.length()
@@ -237,8 +240,8 @@ class StreamReader(ValueReader):
         group = self._group
         assert group is not None
         if self._consumers_left == 0:
-            if self._unowned.total:
-                raise source.corrupt("a consumer for each pending entry", f"{self._unowned.total} without")
+            if self._unowned:
+                raise source.corrupt("a consumer for each pending entry", f"{self._unowned} without")
             self._groups_left -= 1
             self._go_on(_GROUP, source)
             return
@@ -260,10 +263,9 @@ class StreamReader(ValueReader):
             source.commit()
         while self._left:
             entry_id = int.from_bytes(source.take(ID_BYTES), "big")
-            delivery = self._unowned.remove(entry_id)
-            if delivery is None:
+            if not group.load_owner(entry_id, consumer):
                 raise source.corrupt("a consumer's share of what is pending", "an id that is not")
-            group.assign(entry_id, consumer, delivery.delivered_ms, delivery.deliveries)
+            self._unowned -= 1
             self._left -= 1
             source.commit()
         self._consumers_left -= 1

@@ -62,3 +62,7 @@ class ValueReader:
     def read(self, source: RdbSource) -> Value:
         """Read on; return the whole value once it is complete."""
         raise AssertionError
+
+    def unfinished(self) -> Value | None:
+        """Return what has been read of a value that is given up, if it may be large; only to be freed."""
+        return None

@@ -31,8 +31,8 @@ if TYPE_CHECKING:
 log = logging.getLogger("redoubt")
 
 # Loaded between two looks at the clock, and at most between two looks at other links.
-PORTION_BYTES: Final = 4096
-PORTIONS_MAX: Final = 256
+PORTION_BYTES: Final = 2048
+PORTIONS_MAX: Final = 512
 # A client may have to wait for two steps, that of a read and that of a tick.
 STEP_US: Final = 1_000
 BUSY_STEP_US: Final = 500
@@ -132,6 +132,7 @@ class Transfer:
 
     def abandon(self) -> list[Keyspace]:
         """Give the copy up; return what has to be freed."""
+        self.reader.give_up(self.keyspaces[0].discarded)
         self._end_loading()
         return self.keyspaces + self.garbage
 

@@ -4,11 +4,12 @@ from random import Random
 
 import pytest
 
-from redoubt.cluster.migration_stream import EntryReader
-from redoubt.persist.steps import COPIED_BYTES
+from redoubt.cluster.migration_stream import BATCH_KEYS, EntryReader
+from redoubt.persist.steps import COPIED_BYTES, ELEMENT_WORK, STEP_WORK
 from tests.redoubt.cluster.movers import NAME, batch_of, keys_in
 from tests.redoubt.cluster.test_migration_source import Move
 from tests.redoubt.cluster.test_migration_target import FIRST, LAST, importing, state_of, switch
+from tests.redoubt.harness import Harness
 from tests.redoubt.large_values import KINDS, changing, content, making, run
 
 PARTS = b"*4\r\n$7\r\nCLUSTER\r\n$9\r\nSYNCSLOTS\r\n$4\r\nCAPA\r\n$5\r\nPARTS\r\n"
@@ -45,6 +46,24 @@ def test_a_value_that_changes_on_its_way_arrives_with_its_changes(kind):
     assert content(taken_over(move).get(key)) == content(move.stage.node.state.keyspaces[0].get(key))
 
 
+def test_a_batch_ends_with_the_bucket_that_fills_it():
+    move = Move()
+    run(move.client, [["SET", b"{%s}%d" % (move.keys[0], at), 1] for at in range(1000)])
+    move.begin()
+    move.run(100)
+    counts = [len(EntryReader().read(batch)) for word, _, batch in sent(move) if word == b"KEYS"]
+    assert sum(counts) == 1000 and max(counts) < 3 * BATCH_KEYS and len(counts) > 1000 / (2 * BATCH_KEYS)
+
+
+def test_a_batch_has_one_step_of_a_value():
+    move = Move()
+    run(move.client, [["SADD", move.keys[0], "text", *range(100_000, 109_000)]])
+    move.target.say(b"+OK\r\n" + PARTS)
+    move.run(100)
+    sizes = [len(batch) for word, _, batch in sent(move) if word == b"KEYS"]
+    assert sum(sizes) > 9000 * 5 and max(sizes) < 1.3 * 5 * STEP_WORK / ELEMENT_WORK
+
+
 def test_a_target_that_knows_no_parts_gets_whole_values():
     move = Move()
     run(move.client, making("zset", move.keys[0], 9000))
@@ -69,3 +88,18 @@ def test_nothing_may_come_within_a_value(then):
     source.say("KEYS", NAME, BATCH[:-1])
     source.say(*then)
     assert state_of(client) == (b"failed", b"Broken batch of keys: it ends within an entry")
+
+
+@pytest.mark.parametrize("kind", ["set", "hash", "timed", "zset", "list", "stream"])
+def test_what_has_come_of_a_value_is_freed_little_by_little_if_the_move_fails(kind):
+    maker = Harness()
+    run(maker.connect(), making(kind, KEY, 15_000))
+    batch = batch_of([(KEY, maker.node.state.keyspaces[0].get(KEY), 0)])
+    stage, source, client = importing()
+    source.say("CAPA", "PARTS")
+    source.say("KEYS", NAME, batch[:-1])
+    source.say("CANCEL", "enough")
+    (dropped,) = stage.cluster.migrations.dropped
+    assert state_of(client)[0] == b"failed" and not dropped.discarded.is_empty()
+    stage.talk(300)
+    assert dropped.discarded.is_empty()

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from itertools import count
+
+from redoubt.cluster.migration_import import BUSY_US_MAX
 from redoubt.cluster.slot_sweeper import KEYS_PER_TICK
 from redoubt.data.memory import used_memory
-from redoubt.resp.replies import ErrorReply, SimpleString
+from redoubt.resp.replies import ErrorReply, SimpleString, encode_command
 from tests.redoubt.cluster.movers import ME, NAME, OTHER, Source, batch_of, keys_in, migrations_at, stage_of
 from tests.redoubt.cluster.peers import Stage
 from tests.redoubt.harness import Client
@@ -55,6 +58,23 @@ def test_every_batch_is_acknowledged_with_the_bytes_applied_so_far() -> None:
     second = source.changes([b"SET", key, b"w"])[0]
     assert [first[2], second[2]] == [b"ACK", b"ACK"]
     assert int(second[3]) > int(first[3]) > 0
+
+
+def test_batches_that_have_piled_up_take_turns_with_the_clients() -> None:
+    stage, source, client = importing()
+    stage.node.state.latency.clock_us = count(0, BUSY_US_MAX // 2).__next__
+    (hidden,) = stage.node.state.keyspaces[0].arriving
+    batches = [batch_of([(key, b"v", 0)]) for key in keys_in(FIRST, LAST, 7)]
+    words = [b"CLUSTER", b"SYNCSLOTS", b"KEYS", NAME.encode()]
+    stage.node.received(
+        source.link, b"".join([encode_command([*words, one]) for one in batches]), stage.now_ms
+    )
+    stage.node.take_effects()
+    assert len(hidden) == 2 and stage.node.wants_turn()
+    assert client.ask("DBSIZE") == 0
+    assert source.replies()[-1][2:] == [b"ACK", b"%d" % sum(map(len, batches))]
+    switch(stage, source)
+    assert client.ask("DBSIZE") == 7
 
 
 def test_the_switch_shows_snapshot_and_changes_together() -> None:

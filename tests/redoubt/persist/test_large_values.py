@@ -8,15 +8,19 @@ import pytest
 
 from redoubt.data.frozen import watchers_of
 from redoubt.data.keyspace import Keyspace
+from redoubt.data.lazy_free import LONG_STRING_BYTES, Discarded
+from redoubt.data.memory import PACKED
 from redoubt.interfaces import FileJob
 from redoubt.persist import rdb_encoding, steps
 from redoubt.persist.aof_commands import CommandWriter
 from redoubt.persist.load import DatasetLoader
-from redoubt.persist.rdb_read import RdbReader
+from redoubt.persist.rdb_read import RdbReader, RdbSink
 from redoubt.persist.rdb_source import PLAIN_PORTION_BYTES
 from redoubt.persist.rdb_write import RdbWriter
 from redoubt.persist.sliced_file import SlicedFile
 from redoubt.persist.snapshot import Snapshot, begin_snapshot, drained
+from redoubt.replication.discard import Discard
+from redoubt.replication.transfer import Transfer
 from tests.redoubt.harness import Harness
 from tests.redoubt.large_values import COUNT, KINDS, ROWS, changing, contents, making, run
 
@@ -99,6 +103,37 @@ def test_a_value_that_leaves_its_key_is_written_whole_and_freed_afterwards(kind,
     harness.advance(300)
     assert state.keyspaces[0].discarded.is_empty()
     assert state.keyspaces[0].discarded.pending_objects == 0
+
+
+@pytest.mark.parametrize("kind", ["set", "hash", "timed", "zset", "list", "stream"])
+def test_a_full_copy_that_breaks_off_within_a_value_is_freed_little_by_little(kind):
+    _, client, state = server_with()
+    run(client, making(kind, kind, 5 * COUNT))
+    payload = b"".join(drained(begin_snapshot(state)))
+    transfer, discard = Transfer(Harness().node.state, "test", "0" * 40, 0), Discard()
+    transfer.feed(b"$%d\r\n%s" % (len(payload), payload[:-100]))
+    while transfer.advance():
+        pass
+    discard.add(transfer.abandon())
+    assert not discard.is_empty()
+    for _ in range(100):
+        discard.tick(count().__next__)
+    assert discard.is_empty()
+
+
+@pytest.mark.parametrize("is_value_begun", [False, True])
+def test_the_long_strings_of_a_step_that_breaks_off_are_freed_little_by_little(is_value_begun):
+    field = Random(1).randbytes(LONG_STRING_BYTES)
+    _, client, state = server_with(words=("--rdbcompression", "no"))
+    run(client, [["HSET", "hash", field, field]])
+    payload = b"".join(drained(begin_snapshot(state)))
+    reader, discarded = RdbReader("copy", RdbSink()), Discarded()
+    reader.feed(payload[: len(payload) * (3 if is_value_begun else 1) // 4])
+    while reader.advance(PLAIN_PORTION_BYTES):
+        pass
+    reader.give_up(discarded)
+    # Only the packed form has a string in one piece before it is complete.
+    assert list(map(len, discarded.strings)) == [len(field)] * (is_value_begun + PACKED)
 
 
 @pytest.mark.parametrize("is_compressed", ["yes", "no"])
