@@ -82,7 +82,7 @@ class Discarded:
 
     def free_values(self, buckets: list[Bucket]) -> None:
         """Take the large values out of a few buckets that are about to be freed."""
-        self._free_strings()
+        waiting = len(self.strings)
         freed_bytes = 0
         for bucket in buckets:
             for value in bucket.values.objects():
@@ -91,6 +91,8 @@ class Discarded:
                 else:
                     freed_bytes += size_of(value)
                     self.free_in_turn(value, is_lazy=False)
+        if len(self.strings) > waiting:
+            self._free_strings(waiting)
 
     def free_frozen(self, frozen: Frozen) -> None:
         """Close a frozen value, and free what was kept only for its sake."""
@@ -129,7 +131,7 @@ class Discarded:
             if parts:
                 self.flushed([], parts, 1)
         elif (string := long_string(value)) is not None:
-            self._free_strings()
+            self._free_strings(len(self.strings))
             self.strings.append(string)
 
     def free_deadlines(self, deadlines: Deadlines) -> None:
@@ -140,9 +142,9 @@ class Discarded:
         if deadlines.joined is not None:
             self.free_deadlines(deadlines.joined)
 
-    def _free_strings(self) -> None:
-        """Free those at once that still wait: commands make long strings faster than slices free them."""
-        self.strings.clear()
+    def _free_strings(self, count: int) -> None:
+        """Free the oldest at once as others come: commands make long strings faster than slices free them."""
+        del self.strings[len(self.strings) - count :]
         self.dropped_bytes = 0
 
     def release(self, bucket_limit: int, is_whole: bool = False) -> None:

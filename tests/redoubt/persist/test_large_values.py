@@ -8,13 +8,13 @@ import pytest
 
 from redoubt.data.frozen import watchers_of
 from redoubt.data.keyspace import Keyspace
-from redoubt.data.lazy_free import LONG_STRING_BYTES, Discarded
+from redoubt.data.lazy_free import LONG_STRING_BYTES
 from redoubt.data.memory import PACKED
 from redoubt.interfaces import FileJob
 from redoubt.persist import rdb_encoding, steps
 from redoubt.persist.aof_commands import CommandWriter
 from redoubt.persist.load import DatasetLoader
-from redoubt.persist.rdb_read import RdbReader, RdbSink
+from redoubt.persist.rdb_read import RdbReader
 from redoubt.persist.rdb_source import PLAIN_PORTION_BYTES
 from redoubt.persist.rdb_write import RdbWriter
 from redoubt.persist.sliced_file import SlicedFile
@@ -41,6 +41,16 @@ def loaded(chunks, portion_bytes=1 << 40):
         pass
     reader.finish()
     return [contents(keyspace) for keyspace in keyspaces]
+
+
+def broken_off(payload, size_bytes):
+    """Give up a full copy after so many bytes; return who frees it, and what waits of the first database."""
+    transfer, discard = Transfer(Harness().node.state, "test", "0" * 40, 0), Discard()
+    transfer.feed(b"$%d\r\n%s" % (len(payload), payload[:size_bytes]))
+    while transfer.advance():
+        pass
+    discard.add(transfer.abandon())
+    return discard, transfer.keyspaces[0].discarded
 
 
 def held_by(state):
@@ -110,11 +120,7 @@ def test_a_full_copy_that_breaks_off_within_a_value_is_freed_little_by_little(ki
     _, client, state = server_with()
     run(client, making(kind, kind, 5 * COUNT))
     payload = b"".join(drained(begin_snapshot(state)))
-    transfer, discard = Transfer(Harness().node.state, "test", "0" * 40, 0), Discard()
-    transfer.feed(b"$%d\r\n%s" % (len(payload), payload[:-100]))
-    while transfer.advance():
-        pass
-    discard.add(transfer.abandon())
+    discard, _ = broken_off(payload, len(payload) - 100)
     assert not discard.is_empty()
     for _ in range(100):
         discard.tick(count().__next__)
@@ -127,11 +133,7 @@ def test_the_long_strings_of_a_step_that_breaks_off_are_freed_little_by_little(i
     _, client, state = server_with(words=("--rdbcompression", "no"))
     run(client, [["HSET", "hash", field, field]])
     payload = b"".join(drained(begin_snapshot(state)))
-    reader, discarded = RdbReader("copy", RdbSink()), Discarded()
-    reader.feed(payload[: len(payload) * (3 if is_value_begun else 1) // 4])
-    while reader.advance(PLAIN_PORTION_BYTES):
-        pass
-    reader.give_up(discarded)
+    _, discarded = broken_off(payload, len(payload) * (3 if is_value_begun else 1) // 4)
     # Only the packed form has a string in one piece before it is complete.
     assert list(map(len, discarded.strings)) == [len(field)] * (is_value_begun + PACKED)
 
