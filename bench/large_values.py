@@ -1,19 +1,24 @@
 """How long large values, and many of middle size, keep clients waiting in the background: one line a shape.
 
-    python -m bench.large_values [--only WORD] [--write docs/benchmarks.md]
+    python -m bench.large_values [--only WORD] [--rounds 3] [--write docs/benchmarks.md]
 
 Timed as `bench.pauses` does it, on the processor's clock in a node without a process. Each shape is written
 command by command; then a snapshot is taken, between whose slices commands change the values; a replica loads
 that, after a first copy has broken off; the append-only file is rewritten as commands; the slot is moved; and
-all is flushed and freed. The longest piece of each is printed, and none may take 2 ms. Run it by the
-interpreter of `.venv-compiled`.
+all is flushed and freed. The longest piece of each may not take 2 ms. Run it by the interpreter of
+`.venv-compiled`.
+
+A virtual machine counts as processor time what its host takes away. To tell that from a pause of ours, the
+median of the rounds stands before the worst, and the last line times work that is always the same.
 """
 
 from __future__ import annotations
 
 import argparse
 import gc
+import hashlib
 import logging
+import statistics
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
@@ -45,6 +50,7 @@ LARGE: Final = 500_000
 READ_BYTES: Final = 256 * 1024
 # So many parts are changed between two slices, and timed together.
 CHANGES: Final = 4
+STEADY_PIECES: Final = 30_000
 # All keys are in its slot.
 KEY: Final = b"{large}"
 DUE_MS: Final = b"%d" % (START_MS + 10**9)
@@ -199,10 +205,28 @@ def measure(shape: Shape) -> dict[str, Pauses]:
     return found
 
 
+def longest_of(shape: Shape) -> dict[str, float]:
+    """Return the longest piece of each kind in one round, in milliseconds."""
+    gc.collect()  # the round before
+    return {what: max(pauses.durations_ms) for what, pauses in measure(shape).items()}
+
+
+def steadiness() -> str:
+    """Time a checksum of about a slice's length again and again, and say what came out."""
+    pieces, data = Pauses(), bytes(1 << 19)
+    for _ in range(STEADY_PIECES):
+        pieces.timed(partial(hashlib.md5, data, usedforsecurity=False))
+    median_ms, longest_ms = statistics.median(pieces.durations_ms), max(pieces.durations_ms)
+    return (
+        f"the same checksum {STEADY_PIECES:,} times: {median_ms:.1f} ms, at the longest {longest_ms:.1f} ms"
+    )
+
+
 def main() -> None:
     """Measure and print."""
     parser = argparse.ArgumentParser(description="Time what is done to large values in the background.")
     parser.add_argument("--only", default="", help="the shapes whose names have this word")
+    parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--write", type=Path, help="put the figures into this file, in the place of the last")
     options = parser.parse_args()
     report = Report(TITLE, options.write, BUILD)
@@ -211,11 +235,13 @@ def main() -> None:
     gc.set_threshold(*GC_THRESHOLDS)
     for shape in shapes():
         if options.only in shape.name:
-            gc.collect()  # the shape before
-            for what, pauses in measure(shape).items():
-                longest_ms = max(pauses.durations_ms)
-                verdict = "" if longest_ms < PAUSE_MS_MAX else ", TOO LONG"
-                report.figure(shape.name, f"{longest_ms:.1f} ms{verdict}", column=what)
+            rounds = [longest_of(shape) for _ in range(options.rounds)]
+            for what in rounds[0]:
+                longest_ms = [found[what] for found in rounds]
+                median_ms = statistics.median(longest_ms)
+                verdict = "" if max(longest_ms) < PAUSE_MS_MAX else ", TOO LONG"
+                report.figure(shape.name, f"{median_ms:.1f} ({max(longest_ms):.1f}) ms{verdict}", column=what)
+    print(steadiness())
     report.close()
 
 
