@@ -16,6 +16,7 @@ import socket
 import struct
 from collections.abc import Callable
 from fcntl import ioctl
+from termios import FIONREAD
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from redoubt.interfaces import LANE_REPLICA, Link
@@ -28,6 +29,8 @@ if TYPE_CHECKING:
 # Linux: bytes in the send queue that have never been sent. What has been sent and not acknowledged does not
 # count: it arrives without this process, and delayed acknowledgements would make it look unsent for 40 ms.
 SIOCOUTQNSD: Final = 0x894B
+# Under load something is always unread, and WAIT must get its answer.
+DELAYS_MAX: Final = 2
 # Bound once: each batch of replies is one call.
 _write: Final[Callable[[int, bytes], int]] = send
 _take_joined: Final = take_joined
@@ -45,6 +48,9 @@ class Stream:
         self.descriptor = -1
         # What a Unix socket takes is at its peer at once, and its kernel cannot be asked.
         self.is_local = False
+        # Of our link to a master: for how many more turns its output may wait behind what is unread.
+        self.is_to_master = False
+        self.delays_left = DELAYS_MAX
         # The transport holds bytes that the kernel has not taken.
         self.is_backed_up = False
         self.is_reading = True
@@ -77,6 +83,7 @@ class Stream:
             link.handle = self
             link.peer = peer
             link.local = local
+            self.is_to_master = link.lane == LANE_REPLICA
             if link.is_closed:  # given up while it was being dialled
                 self.abort()
                 return
@@ -168,6 +175,8 @@ class Stream:
         if self.is_deaf:
             out.clear()
         elif out and not self.is_ended:
+            if self.is_to_master and self.reads_first(link):
+                return
             try:
                 data = _take_joined(out)
             except MemoryError:
@@ -180,6 +189,21 @@ class Stream:
             link.is_closed = True
             self.finish()
             self.is_ended = True
+
+    def reads_first(self, link: Link) -> bool:
+        """Leave the output to the next turn if our master's socket has unread bytes; say whether it is left.
+
+        The kernel of a killed master may hold writes back until we have read these. A packet with data from
+        us makes it reset the connection instead, and drop them.
+        """
+        may_wait = self.delays_left > 0 and self.is_reading and not link.closes_after_flush
+        if may_wait and queued_bytes(self.descriptor, FIONREAD):
+            self.delays_left -= 1
+            self.runtime.begin_turn()
+            self.node.state.mark_dirty(link)
+            return True
+        self.delays_left = DELAYS_MAX
+        return False
 
     def finish(self) -> None:
         """Close once everything is written."""
@@ -228,8 +252,7 @@ class Stream:
             return
         link.unsent_bytes = self.transport.get_write_buffer_size()
         if not self.is_local:
-            queued = ioctl(self.descriptor, SIOCOUTQNSD, b"\0\0\0\0")
-            link.unsent_bytes += cast("int", struct.unpack("i", queued)[0])
+            link.unsent_bytes += queued_bytes(self.descriptor, SIOCOUTQNSD)
 
     def pause_reading(self) -> None:
         """Stop reading until the link is no longer paused."""
@@ -248,6 +271,11 @@ class Stream:
         """Close at once, dropping what is unwritten."""
         self.is_ended = True
         self.transport.abort()
+
+
+def queued_bytes(descriptor: int, queue: int) -> int:
+    """Ask the kernel how much stands in one of a socket's queues."""
+    return cast("int", struct.unpack("i", ioctl(descriptor, queue, b"\0\0\0\0"))[0])
 
 
 def tell_failure(runtime: Runtime, link: Link, is_refused: bool) -> None:

@@ -2,11 +2,16 @@
 
 import os
 import signal
+import socket
 import threading
+import time
+from termios import FIONREAD
 
 import pytest
 
 from redoubt.resp.replies import ErrorReply, SimpleString, encode_command
+from redoubt.resp.requests import RequestParser
+from redoubt.runtime.stream import SIOCOUTQNSD, queued_bytes
 from tests.differential.test_replication import NOW, caught_up, information
 from tests.redoubt.harness import server_process, until
 
@@ -62,6 +67,49 @@ def test_sigkill_loses_nothing_that_was_acknowledged(round_number):
         writer.thread.join()
         until(lambda: information(replica)["master_link_status"] == "down", "the replica notices")
         assert missing(replica, writer.acknowledged) == []
+
+
+def played_master(listener):
+    """Give a replica that has dialled an empty copy; return the connection, and what reads its requests."""
+    connection, _ = listener.accept()
+    connection.settimeout(30)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    parser = RequestParser()
+
+    def request():
+        while (argv := parser.next()) is None:
+            parser.feed(connection.recv(4096))
+        return argv
+
+    while request()[0] != b"PSYNC":
+        connection.sendall(b"+OK\r\n")
+    connection.sendall(b"+FULLRESYNC %s 0\r\n$18\r\nREDIS0009\xff%s" % (b"a" * 40, bytes(8)))
+    request()
+    return connection, request
+
+
+def test_a_replica_held_up_before_its_answer_gets_what_the_kernel_of_its_dead_master_has_not_sent():
+    asking, write = encode_command([b"REPLCONF", b"GETACK", b"*"]), encode_command([b"INCR", b"n"])
+    with (
+        server_process("--enable-debug-command", "yes") as second,
+        socket.create_server(("127.0.0.1", 0)) as listener,
+    ):
+        replica = second.connect()
+        replica.ask("REPLICAOF", "127.0.0.1", listener.getsockname()[1])
+        connection, request = played_master(listener)
+        for _ in range(50):  # as under WAIT: its kernel learns to acknowledge packets with these answers
+            connection.sendall(asking)
+            request()
+        connection.sendall(asking + encode_command([b"DEBUG", b"SLEEP", b"0.02"]))
+        time.sleep(0.003)
+        writes = 0
+        while writes < 200 and queued_bytes(connection.fileno(), SIOCOUTQNSD) < 4 * len(write):
+            writes += connection.send(write, socket.MSG_EOR) // len(write)  # a packet each
+        if unread := queued_bytes(connection.fileno(), FIONREAD):  # on a slow machine the answer is first
+            connection.recv(unread)
+        connection.close()
+        until(lambda: information(replica)["master_link_status"] == "down", "the replica notices")
+        assert replica.ask("GET", "n") == b"%d" % writes
 
 
 def test_with_min_replicas_a_frozen_replica_holds_replies_before_anything_can_be_lost():
