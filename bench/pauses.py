@@ -4,9 +4,9 @@
 
 A node without a process is filled, key by key, while every step is timed on the processor's clock, so that
 what else the machine does meanwhile does not count: single inserts while the directory of keys grows, ticks
-while hundreds of thousands of keys are due at once, collections of young objects with the thresholds of the
-real process, and the slices in which a snapshot and the metrics page are made. The longest of each kind is
-printed; none may take 2 ms. Run it by the interpreter of `.venv-compiled`.
+while hundreds of thousands of keys are due at once or to be evicted, collections of young objects with the
+thresholds of the real process, and the slices in which a snapshot and the metrics page are made. The longest
+of each kind is printed; none may take 2 ms. Run it by the interpreter of `.venv-compiled`.
 """
 
 from __future__ import annotations
@@ -17,12 +17,14 @@ import statistics
 import time
 from array import array
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Final, TypeVar
 
 from bench.hot_path import START_MS, start, take
 from bench.report import ONE_SERVER, Report
 from redoubt.build import BUILD
+from redoubt.data.memory import used_memory
 from redoubt.interfaces import LISTEN_CLIENT, Link
 from redoubt.node import Node
 from redoubt.persist.snapshot import begin_snapshot
@@ -34,6 +36,7 @@ from redoubt.runtime.loop import GC_THRESHOLDS, clock_us
 PAUSE_MS_MAX: Final = 2.0
 # The time to live of the keys that are all due at once.
 LIFETIME_MS: Final = 50_000
+BATCH: Final = 100
 
 T = TypeVar("T")
 
@@ -110,6 +113,22 @@ def expiry(node: Node) -> Pauses:
     return ticks
 
 
+def eviction(node: Node, link: Link) -> Pauses:
+    """Halve the memory under batches of writes; return how long each batch and each tick took."""
+    turns = Pauses()
+    now_ms = node.state.now_ms
+    limit = b"%d" % (used_memory(node.state.keyspaces) // 2)
+    words = [b"CONFIG", b"SET", b"maxmemory-policy", b"allkeys-lru", b"maxmemory", limit]
+    take(node, link, encode_command(words), now_ms)
+    while node.upkeep.is_behind():
+        now_ms += 1
+        keys = [b"new:%d:%d" % (now_ms, number) for number in range(BATCH)]
+        batch = b"".join([encode_command([b"SET", key, b"value"]) for key in keys])
+        turns.timed(partial(take, node, link, batch, now_ms))
+        turns.timed(partial(node.tick, now_ms))
+    return turns
+
+
 def scrape(node: Node) -> Pauses:
     """Make the metrics page a hundred times; return how long each slice took."""
     slices = Pauses()
@@ -140,6 +159,7 @@ def main() -> None:
     growth(node, link, options.keys, collections).tell("processor time of an insert, table growing", report)
     snapshot(node).tell("processor time of a slice of a snapshot", report)
     expiry(node).tell("processor time of a tick with half of the keys due at once", report)
+    eviction(node, link).tell(f"processor time of a tick, or of {BATCH} writes, maxmemory halved", report)
     scrape(node).tell("processor time of a slice of the metrics page", report)
     collections.tell("processor time of a garbage collection meanwhile", report)
     report.close()

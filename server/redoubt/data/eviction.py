@@ -21,10 +21,11 @@ maxmemory-samples scales what is looked at: 5 stands for the three buckets of LR
 and TTL, 10 for twice as many.
 
 One call takes a limited time (maxmemory-eviction-tenacity), so that lowering maxmemory by half does not stop
-the server: it then lets the command pass and says that it is behind, and the ticks go on. But writers must
-not outrun it: once the dataset is an overshoot above the limit, a call goes on until it is no larger than it
-was, whatever the time. Each victim is told to the listener, which propagates a DEL. A replica does not evict;
-it follows its master.
+the server: it then lets the command pass and says that it is behind, and the ticks go on. Meanwhile commands
+only keep pace, or a batch of a hundred would take that time a hundredfold. But writers must not outrun it:
+once the dataset is an overshoot above the limit, a call goes on until it is no larger than it was, whatever
+the time. Each victim is told to the listener, which propagates a DEL. A replica does not evict; it follows
+its master.
 
 Called by the admission of commands and by `redoubt.upkeep.dataset`. It reads no clock and sends nothing.
 Source: Redis documentation, "Key eviction"; `maxmemory-policy`.
@@ -55,6 +56,8 @@ VICTIMS_PER_READING: Final = 16
 # Where there is no clock, a victim counts so much: 1,000 victims at the usual tenacity.
 VICTIM_US: Final = 0.5
 VICTIMS_MAX: Final = 1_000
+# What a command evicts while the ticks catch up: more than it adds, where keys are alike.
+VICTIMS_KEEPING_PACE: Final = 2
 # How far the dataset may be above the limit before writers must wait for eviction: a part of the limit.
 OVERSHOOT_SHARE: Final = 64
 OVERSHOOT_BYTES_MIN: Final = 64 * 1024
@@ -81,7 +84,7 @@ class Evictor:
         self.limit_bytes = 0
         # What counts against the limit beside the dataset (clients, backlog), as last measured.
         self.buffer_bytes = 0
-        # Above this a call does not stop for time.
+        # Above this a call does not stop for time; 0 since the dataset was last within the limit.
         self.ceiling_bytes = 0
         self.time_limit_us = 0.0
         self.victims_max = 0
@@ -128,7 +131,12 @@ class Evictor:
         """Return what is compared with the limit."""
         return used_memory(self.keyspaces) + self.buffer_bytes
 
-    def make_room(self, now_ms: int) -> bool:
+    def note_measured(self, growth_bytes: int) -> None:
+        """Let what a measurement has added go in pieces, too: no writer has outrun anything by it."""
+        if self.ceiling_bytes and growth_bytes > 0:
+            self.ceiling_bytes += growth_bytes
+
+    def make_room(self, now_ms: int, is_for_command: bool = False) -> bool:
         """Bring memory below the limit; False if it is above and nothing can be freed."""
         self.is_behind = False
         limit = self.limit_bytes
@@ -140,6 +148,7 @@ class Evictor:
             return True
         if self._rank == "noeviction":
             return False
+        keeps_pace = is_for_command and self.ceiling_bytes > 0
         self.ceiling_bytes = self._ceiling(used)
         begun_us = 0 if self.clock_us is None else self.clock_us()
         victims = 0
@@ -149,7 +158,7 @@ class Evictor:
             if used <= limit:
                 self.ceiling_bytes = 0
                 return True
-            if used <= self.ceiling_bytes and self._has_taken_its_time(begun_us, victims):
+            if used <= self.ceiling_bytes and self._has_done_its_part(begun_us, victims, keeps_pace):
                 self.ceiling_bytes = self._ceiling(used)
                 self.is_behind = True
                 return True
@@ -164,9 +173,11 @@ class Evictor:
         highest = self.limit_bytes + max(self.limit_bytes // OVERSHOOT_SHARE, OVERSHOOT_BYTES_MIN)
         return max(highest, min(used, self.ceiling_bytes) if self.ceiling_bytes else used)
 
-    def _has_taken_its_time(self, begun_us: int, victims: int) -> bool:
+    def _has_done_its_part(self, begun_us: int, victims: int, keeps_pace: bool) -> bool:
         if self.tenacity >= TENACITY_ENDLESS:
             return False
+        if keeps_pace:
+            return victims >= VICTIMS_KEEPING_PACE
         if self.clock_us is None:
             return victims >= self.victims_max
         return victims % VICTIMS_PER_READING == 0 and self.clock_us() - begun_us > self.time_limit_us

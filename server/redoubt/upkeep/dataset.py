@@ -60,6 +60,8 @@ class Upkeep(UpkeepHook):
         # Where time stands still, as in simulations, victims are counted instead.
         self.evictor = Evictor(state.keyspaces, state.random, clock_us if clock_us() else None)
         self.evictor.on_evicted = self.key_evicted
+        # What clients held when room was last made.
+        self.client_bytes = 0
         for keyspace in state.keyspaces:
             keyspace.clock_ms = state.now_ms
         for name in _DIRECTIVES:
@@ -88,17 +90,19 @@ class Upkeep(UpkeepHook):
             return self.fits()
         if self.is_importing:
             return self.fits()
-        return self.make_room(self.state.now_ms)
+        return self.make_room(self.state.now_ms, is_for_command=True)
 
     def fits(self) -> bool:
         """Say whether the dataset is within its limit."""
         return self.evictor.counted_bytes() <= self.evictor.limit_bytes
 
-    def make_room(self, now_ms: int) -> bool:
+    def make_room(self, now_ms: int, is_for_command: bool) -> bool:
         """Evict if the dataset is too big; the latency monitor sees how long that takes."""
         self.evictor.buffer_bytes = counted_buffer_bytes(self.state)
+        self.evictor.note_measured(self.state.client_bytes - self.client_bytes)
+        self.client_bytes = self.state.client_bytes
         begun_us = self.state.latency.begin()
-        has_room = self.evictor.make_room(now_ms)
+        has_room = self.evictor.make_room(now_ms, is_for_command)
         self.state.latency.end(EVICTION_CYCLE, begun_us, self.state.now_ms)
         self.note_excess(not has_room or self.evictor.is_behind, now_ms)
         return has_room
@@ -116,7 +120,9 @@ class Upkeep(UpkeepHook):
         for keyspace in self.state.keyspaces:
             keyspace.clock_ms = now_ms
             if keyspace.key_count:
+                before = keyspace.table_bytes()
                 keyspace.measure()
+                self.evictor.note_measured(keyspace.table_bytes() - before)
             if keyspace.counted_buckets:
                 forget_counters(keyspace)
         self.catch_up(now_ms)
@@ -151,7 +157,7 @@ class Upkeep(UpkeepHook):
         """Go on with an eviction, or begin one that no write asks for: a lower limit, grown buffers."""
         self.evictor.is_behind = self.evictor.limit_bytes > 0
         if self.evictor.is_behind:
-            self.make_room(now_ms)
+            self.make_room(now_ms, is_for_command=False)
 
     def is_behind(self) -> bool:
         """Say whether a tick sooner than the next regular one would find work."""

@@ -6,12 +6,12 @@ from random import Random
 
 import pytest
 
-from redoubt.data.eviction import VICTIMS_MAX, Evictor, time_limit_us
+from redoubt.data.eviction import VICTIMS_KEEPING_PACE, VICTIMS_MAX, Evictor, time_limit_us
 from redoubt.data.frequency import decayed_counter
 from redoubt.data.keyspace import Keyspace
 from redoubt.data.memory import used_memory
 from redoubt.data.use import forget_counters
-from tests.redoubt.harness import Harness
+from tests.redoubt.harness import Client, Harness
 
 NOW_MS = 1_700_000_000_000
 POLICIES = (
@@ -236,6 +236,50 @@ def test_a_lowered_limit_is_reached_in_pieces() -> None:
             break
     assert sizes[:3] == [5000, 4000, 3000]
     assert used_memory([keyspace]) <= evictor.limit_bytes
+
+
+def far_behind() -> tuple[Harness, Client]:
+    """Return a server whose limit has just been lowered to a fourth of its keys, and its client."""
+    harness = Harness("--maxmemory-policy", "allkeys-random")
+    client = harness.connect()
+    fill(harness.node.state.keyspaces[0], 20_000)
+    harness.advance(100)
+    client.ask("CONFIG", "SET", "maxmemory", used_memory(harness.node.state.keyspaces) // 4)
+    harness.advance(1)
+    assert harness.node.state.statistics.evicted_keys == VICTIMS_MAX
+    return harness, client
+
+
+def test_while_the_ticks_catch_up_a_pipeline_only_keeps_pace() -> None:
+    harness, client = far_behind()
+    client.pipeline(*[f"SET new:{number} value" for number in range(100)])
+    assert harness.node.state.statistics.evicted_keys == VICTIMS_MAX + 100 * VICTIMS_KEEPING_PACE
+    harness.advance(100)
+    assert not harness.node.upkeep.is_behind()
+    assert used_memory(harness.node.state.keyspaces) <= harness.node.state.config.maxmemory
+
+
+def test_while_the_ticks_catch_up_large_writes_add_nothing_to_the_excess() -> None:
+    harness, client = far_behind()
+    before = used_memory(harness.node.state.keyspaces)
+    client.pipeline(*[f"SET new:{number} {'x' * 10_000}" for number in range(50)])
+    assert used_memory(harness.node.state.keyspaces) <= before + 2 * 10_000
+
+
+def test_what_clients_are_found_to_hold_is_evicted_in_pieces() -> None:
+    harness, client = far_behind()
+    harness.node.state.client_bytes += 500_000
+    client.ask("SET", "new", "value")
+    assert harness.node.state.statistics.evicted_keys == VICTIMS_MAX + VICTIMS_KEEPING_PACE
+
+
+def test_what_tables_are_found_to_hold_is_evicted_in_pieces() -> None:
+    harness, _ = far_behind()
+    harness.node.state.keyspaces[0].bucket_bytes -= 2000  # a sample of buckets that was far too low
+    harness.advance(1)
+    before = harness.node.state.statistics.evicted_keys
+    harness.node.upkeep.tick(harness.now_ms)
+    assert harness.node.state.statistics.evicted_keys == before + VICTIMS_MAX
 
 
 def test_tenacity_is_time() -> None:
