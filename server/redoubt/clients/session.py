@@ -165,6 +165,12 @@ class Session(Link):
             self.db.peek(key, self.now_ms)
         self.db.set(key, value)
 
+    def overwrite_until(self, key: bytes, value: Value, due_ms: int) -> None:
+        """Store as `overwrite` does, with a time at which the key expires."""
+        if self.state.event_classes:
+            self.db.peek(key, self.now_ms)
+        self.db.set_until(key, value, due_ms)
+
     def notify(self, event_class: int, event: bytes, key: bytes) -> None:
         """Publish what happened to a key of the session's database, if anybody wants such events."""
         if self.state.event_classes & event_class:

@@ -94,8 +94,7 @@ def _set_with_options(ctx: Session, key: bytes, value: bytes, options: StringOpt
 
 def _store_until(ctx: Session, key: bytes, value: bytes, due_ms: int) -> None:
     """Store a value that expires, and propagate it with its absolute time."""
-    ctx.overwrite(key, value)
-    ctx.db.set_expire(key, due_ms)
+    ctx.overwrite_until(key, value, due_ms)
     ctx.notify(EVENT_STRING, b"set", key)
     ctx.notify(EVENT_GENERIC, b"expire", key)
     ctx.rewrite([b"SET", key, value, b"PXAT", b"%d" % due_ms])

@@ -230,6 +230,13 @@ class Keyspace:
         if bucket.expiries is not NO_NUMBERS and bucket.expiries.pop(key, 0):
             self.expiring_count -= 1
 
+    def set_until(self, key: bytes, value: Value, due_ms: int) -> None:
+        """Store a value that expires. An old time is written over: dropped and added, it moves its entry."""
+        if self.access == ACCESS_FREQUENT:
+            self._count_overwriting(key)
+        self.store(key, value)
+        self.set_expire(key, due_ms)
+
     def store(self, key: bytes, value: Value) -> Bucket:
         """Store a value under `key`, new or not, keeping an expiry that the key has; return its bucket.
 

@@ -10,7 +10,7 @@ import pytest
 
 from redoubt.data.keyspace import Keyspace
 from redoubt.data.memory import PACKED, parts_of, usage_of, used_memory
-from tests.redoubt.harness import ROOT, environment
+from tests.redoubt.harness import ROOT, Harness, environment
 
 # Fills a keyspace in a fresh process and prints: growth of the resident memory, used_memory.
 PROGRAM = """
@@ -53,6 +53,19 @@ def test_used_memory_is_within_15_percent_of_the_growth_of_the_process(
     ).stdout
     growth, used = (int(word) for word in output.split())
     assert abs(used - growth) < 0.15 * growth, f"grew by {growth}, counted {used}"
+
+
+@pytest.mark.parametrize("write", ["SET key:{} value EX 100", "SETEX key:{} 100 value"])
+def test_keys_that_are_written_again_with_a_new_time_take_no_more_memory(write: str) -> None:
+    harness = Harness()
+    client = harness.connect()
+    sizes = []
+    for _ in range(3):
+        client.pipeline(*[write.format(number) for number in range(5000)])
+        harness.advance(1000)
+        sizes.append(used_memory(harness.node.state.keyspaces))
+    assert sizes == [sizes[0]] * 3
+    assert client.ask("TTL", "key:0") == 99
 
 
 def test_the_parts_add_up_to_used_memory() -> None:
