@@ -48,8 +48,8 @@ class Stream:
         self.descriptor = -1
         # What a Unix socket takes is at its peer at once, and its kernel cannot be asked.
         self.is_local = False
-        # Of our link to a master: for how many more turns its output may wait behind what is unread.
         self.is_to_master = False
+        # Of our link to a master: for how many more turns its output may wait behind what is unread.
         self.delays_left = DELAYS_MAX
         # The transport holds bytes that the kernel has not taken.
         self.is_backed_up = False

@@ -7,6 +7,7 @@ import pytest
 
 from redoubt.data.growth import grown
 from redoubt.data.memory import PACKED
+from redoubt.data.order import Order
 from redoubt.data.table import Table
 from tests.redoubt.harness import Harness
 from tests.redoubt.large_values import run
@@ -18,6 +19,7 @@ packed_only = pytest.mark.skipif(
 
 
 def is_in_heap(items):
+    """Say where the items of a list or the rows of an order lie: the fourth word of either tells."""
     sbrk = ctypes.CDLL(None).sbrk
     sbrk.restype = ctypes.c_size_t
     address = ctypes.c_size_t.from_address(id(items) + 3 * ctypes.sizeof(ctypes.c_void_p)).value
@@ -55,3 +57,14 @@ def test_a_directory_stays_a_mapping_as_it_grows():
     for _ in range(LONG + LONG // 2):
         table.split()
     assert not is_in_heap(table.buckets)
+
+
+@packed_only
+def test_the_rows_of_a_long_order_are_a_mapping_and_keep_their_entries():
+    order = Order()
+    order.add(0.0, b"")
+    assert is_in_heap(order)
+    for number in range(1, 80 * LONG):
+        order.add(float(number), b"")
+    assert not is_in_heap(order)
+    assert [order.at(rank)[1] for rank in range(0, order.count, 999)] == list(range(0, 80 * LONG, 999))

@@ -1,6 +1,7 @@
 """An acknowledged write survives the kill of the master's process: it had left for the replica before."""
 
 import os
+import select
 import signal
 import socket
 import threading
@@ -110,6 +111,24 @@ def test_a_replica_held_up_before_its_answer_gets_what_the_kernel_of_its_dead_ma
         connection.close()
         until(lambda: information(replica)["master_link_status"] == "down", "the replica notices")
         assert replica.ask("GET", "n") == b"%d" % writes
+
+
+def test_a_replica_answers_its_master_though_there_is_always_more_to_read():
+    slow = encode_command([b"DEBUG", b"SLEEP", b"0.01"])
+    with (
+        server_process("--enable-debug-command", "yes") as second,
+        socket.create_server(("127.0.0.1", 0)) as listener,
+    ):
+        second.connect().ask("REPLICAOF", "127.0.0.1", listener.getsockname()[1])
+        connection, request = played_master(listener)
+        with connection:
+            connection.sendall(encode_command([b"REPLCONF", b"GETACK", b"*"]) + slow)
+            sent = 0
+            while not select.select([connection], [], [], 0.005)[0]:
+                connection.sendall(slow)
+                sent += 1
+                assert sent < 1000, "the answer waits for a pause that never comes"
+            assert request()[:2] == [b"REPLCONF", b"ACK"]
 
 
 def test_with_min_replicas_a_frozen_replica_holds_replies_before_anything_can_be_lost():
