@@ -13,13 +13,14 @@ from __future__ import annotations
 import argparse
 import json
 import time
+from collections.abc import Callable
 from random import Random
 
 from bench.workloads import FORMS, KEYS, RANDOM, Workload, batches
 from redoubt.build import BUILD
 from redoubt.config.config import Config
 from redoubt.interfaces import LISTEN_CLIENT, Link
-from redoubt.node import Node
+from redoubt.node import Node, no_clock
 from redoubt.resp.bulks import take_joined
 from redoubt.resp.replies import encode_command
 
@@ -54,14 +55,14 @@ def main() -> None:
         print(f"{BUILD}, {options.batch} per batch, ns per command: {shown}")
 
 
-def start(options: argparse.Namespace) -> Node:
+def start(options: argparse.Namespace, clock_us: Callable[[], int] = no_clock) -> Node:
     """Make a node that waits for no file and no network."""
     config = Config()
     pairs = [("save", [""]), ("maxmemory", [options.maxmemory])]
     if options.cluster:
         pairs.append(("cluster-enabled", ["yes"]))
     config.assign(pairs, is_start=True)
-    node = Node(config, Random(1), START_MS)
+    node = Node(config, Random(1), START_MS, clock_us)
     node.start(b"", START_MS)
     for effect in node.take_effects():
         job = getattr(effect, "job", None)

@@ -149,7 +149,7 @@ def main() -> None:
     parser.add_argument("--write", type=Path, help="put the figures into this file, in the place of the last")
     options = parser.parse_args()
     report = Report(ONE_SERVER, options.write, BUILD)
-    node = start(argparse.Namespace(maxmemory="0", cluster=False))
+    node = start(argparse.Namespace(maxmemory="0", cluster=False), clock_us)
     link = node.accepted(LISTEN_CLIENT, "127.0.0.1:50000", "127.0.0.1:6379", START_MS)
     gc.collect()
     gc.freeze()

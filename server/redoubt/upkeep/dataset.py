@@ -37,15 +37,10 @@ _DIRECTIVES: Final = (
 )  # fmt: skip
 
 
-def no_clock() -> int:
-    """Stand in for the clock where time stands still."""
-    return 0
-
-
 class Upkeep(UpkeepHook):
     """The periodic work of one server on its dataset; see the module's docstring."""
 
-    def __init__(self, state: ServerState, clock_us: Callable[[], int] = no_clock) -> None:
+    def __init__(self, state: ServerState, clock_us: Callable[[], int]) -> None:
         super().__init__()
         self.state = state
         self.clock_us = clock_us

@@ -40,7 +40,7 @@ ROWS: Final[list[Directive]] = [
     Directive(
         "maxmemory-eviction-tenacity",
         Integer(0, 100),
-        "How long one command may evict: 10 is 500 us, each step more 15 % longer, 100 without end.",
+        "How long one command or tick may evict: 10 is 500 us, each step more 15 % longer, 100 without end.",
     ),
     Directive(
         "maxmemory-clients",
