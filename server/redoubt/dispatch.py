@@ -36,7 +36,7 @@ from redoubt.command_table.declare import (
     keys_of,
     wrong_arity,
 )
-from redoubt.command_table.gates import GATE_NO_TOUCH, GATE_PAUSED, GATE_TRACKING, MONITORED
+from redoubt.command_table.gates import GATE_NO_TOUCH, GATE_TRACKING, MONITORED
 from redoubt.command_time import CommandTime
 from redoubt.data.look_ahead import look_ahead
 from redoubt.hooks import Dispatcher, UsageMeter
@@ -576,13 +576,9 @@ class ClientDispatcher(Dispatcher):
         return reply
 
     def key_expired(self, database: int, key: bytes) -> bool:
-        """Decide whether an expired key is deleted: a master does and tells; a replica waits for it.
-
-        While writes are paused nothing may be propagated, so the key is only hidden then. Where data are
-        being imported (`import-mode`) their source decides.
-        """
+        """Return whether an expired key may be deleted, and if so count and propagate the deletion."""
         state, replication = self.state, self.state.replication
-        if replication.is_replica or state.upkeep.is_importing or state.gates & GATE_PAUSED:
+        if not state.may_expire():
             return False
         self.state.statistics.expired_keys += 1
         self.state.events.notify(database, EVENT_EXPIRED, b"expired", key)

@@ -10,6 +10,7 @@ from __future__ import annotations
 from random import Random
 from typing import TYPE_CHECKING
 
+from redoubt.command_table.gates import GATES_FROZEN
 from redoubt.data.limits import Limits
 from redoubt.hooks import AppendLogHook, ProcessHook, UpkeepHook
 from redoubt.interfaces import LANE_CLIENT, LANES, Close, Effect, Link
@@ -85,6 +86,14 @@ class ServerState:
         self.transfers: TransfersHook
         self.upkeep = UpkeepHook()
         self.cluster: ClusterHook | None = None
+
+    def may_expire(self) -> bool:
+        """Return whether this server may expire or evict keys and hash fields now.
+
+        Otherwise expired data is only hidden. A replica and a server in import mode leave the decision to the
+        source of their data.
+        """
+        return not (self.gates & GATES_FROZEN or self.replication.is_replica or self.upkeep.is_importing)
 
     def mark_dirty(self, link: Link) -> None:
         """Have what stands in `link.out` written at the end of this loop turn."""

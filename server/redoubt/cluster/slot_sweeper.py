@@ -14,6 +14,7 @@ from typing import Final
 
 from redoubt.cluster.slots import mask_of, slots_of
 from redoubt.cluster.topology import Topology
+from redoubt.command_table.gates import GATE_LOADING, GATES_FROZEN
 from redoubt.data.slot_tables import count_in_slot, keys_in_slot
 from redoubt.state import ServerState
 
@@ -34,6 +35,9 @@ class SlotSweeper:
         """Remove the keys of these slots from now on."""
         if not self.state.config.speaks_cluster:
             return  # the one shard has all slots, and keeps its keys whatever the map says
+        if self.state.gates & GATE_LOADING:
+            self.mask |= mask  # the keys of these slots may not be loaded yet
+            return
         tables = self.state.keyspaces[0].tables
         self.mask |= mask_of([slot for slot in slots_of(mask) if tables[slot] is not None])
 
@@ -58,6 +62,8 @@ class SlotSweeper:
         if self.state.replication.is_replica:
             self.mask = 0  # our master's DELs do it
             return
+        if self.state.gates & GATES_FROZEN:
+            return
         # What was given away may have to be taken back, also by a successor that never claimed it.
         self.mask &= ~(self.topology.myself.slots | self.topology.granted())
         left = KEYS_PER_TICK
@@ -68,8 +74,8 @@ class SlotSweeper:
                 self.mask &= ~(1 << slot)
 
     def is_busy(self) -> bool:
-        """Say whether there is more to remove."""
-        return self.mask != 0
+        """Return whether the next tick has keys to remove."""
+        return self.mask != 0 and not self.state.gates & GATES_FROZEN
 
     def _remove(self, slot: int, keys_max: int) -> int:
         """Remove keys of one slot; return how many."""

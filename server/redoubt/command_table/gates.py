@@ -29,3 +29,7 @@ GATE_PUSHES: Final = 1 << 16  # pushes wait until the reply of the command befor
 GATE_BUSY: Final = 1 << 17  # a script has been running for too long: all but what may end it
 GATE_TRACKING: Final = 1 << 18  # CLIENT TRACKING: what is read is remembered
 GATE_NO_TOUCH: Final = 1 << 19  # CLIENT NO-TOUCH: what is read does not count as used
+
+# While one of these gates is raised, no background task may change the dataset. A partly loaded dataset has
+# TTLs that later commands extend. A node without a role may become a replica. A pause freezes the offset.
+GATES_FROZEN: Final = GATE_LOADING | GATE_AWAITING | GATE_PAUSED

@@ -88,7 +88,17 @@ class DumpFile(PersistenceHook):
         self.changes_saved = self.changes_made()
         self.state.set_gate(GATE_LOADING, False)
         self.state.replication.restore(loader.fields, now_ms)
+        self._propagate_dropped(loader, now_ms)
         self.state.log.dataset_loaded(now_ms)
+
+    def _propagate_dropped(self, loader: DatasetLoader, now_ms: int) -> None:
+        """Append a DEL for each key that expired in the file, so that a partial resync stays exact."""
+        replication = self.state.replication
+        if replication.is_feeding:
+            for database, key in loader.dropped:
+                replication.feed(database, [b"DEL", key])
+            replication.before_flush(now_ms)
+        loader.dropped = []
 
     def loaded_otherwise(self, keys_loaded: int, now_ms: int) -> None:
         """Take note that the dataset has come from the append-only file."""
@@ -236,9 +246,9 @@ class Load(FileJob):
         self.has_failed = False
         self.size_bytes = 0
         state = dump.state
-        is_deciding = not state.replication.is_replica and not state.config.cluster_enabled
-        self.loader = DatasetLoader(state.keyspaces, now_ms if is_deciding else 0)
         config = state.config
+        keeps_expired = state.replication.is_replica or config.cluster_enabled or config.import_mode
+        self.loader = DatasetLoader(state.keyspaces, 0 if keeps_expired else now_ms)
         self.reader = RdbReader(
             dump.path(), self.loader, len(state.keyspaces), config.proto_max_bulk_len, state.limits
         )

@@ -35,6 +35,9 @@ class DatasetLoader(RdbSink):
         self.replaces = False
         self.keys_loaded = 0
         self.keys_expired = 0
+        # The dropped keys with their databases, if the file has a replication offset. Replicas that continue
+        # from that offset still hold these keys.
+        self.dropped: list[tuple[int, bytes]] = []
         self.keys_empty = 0
         # How the next key was used; -1: nothing was said.
         self._idle_s = -1
@@ -83,6 +86,8 @@ class DatasetLoader(RdbSink):
         self._idle_s = self._frequency = -1
         if 0 < expires_ms < self.drops_before_ms:
             self.keys_expired += 1
+            if b"repl-id" in self.fields:
+                self.dropped.append((database, key))
             return
         if database != self._database:
             self._store_gathered()

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.keyspace_events import EVENT_EVICTED
-from redoubt.command_table.gates import GATE_MEMORY, GATE_PAUSED
+from redoubt.command_table.gates import GATE_MEMORY, GATES_FROZEN
 from redoubt.data.eviction import Evictor
 from redoubt.data.expires import ActiveExpiry
 from redoubt.data.lazy_free import release_slice
@@ -83,6 +83,8 @@ class Upkeep(UpkeepHook):
                 return True  # the master evicts for its replicas
             # A replica never evicts by itself; told to mind the limit, it refuses.
             return self.fits()
+        if self.state.gates & GATES_FROZEN:
+            return True  # the gate refuses or postpones the command, which must not evict keys first
         if self.is_importing:
             return self.fits()
         return self.make_room(self.state.now_ms, is_for_command=True)
@@ -130,7 +132,7 @@ class Upkeep(UpkeepHook):
             self.idle_memory.tick(now_ms, self.is_behind())
             self.is_freeing = self.idle_memory.is_giving
         self.expiry.is_behind = self.fields.is_behind = False
-        if self.state.replication.is_replica or self.is_importing or self.state.gates & GATE_PAUSED:
+        if not self.state.may_expire():
             self.evictor.is_behind = False
             return
         if self.is_expiring:
@@ -166,7 +168,7 @@ class Upkeep(UpkeepHook):
 
         named: fields that go in any case if they are due; of the others some.
         """
-        if not 0 < found.next_due_ms() < now_ms or not self.fields.may_reap():
+        if not 0 < found.next_due_ms() < now_ms or not self.state.may_expire():
             return False
         hidden = [field for field in named if found.is_hidden(field, now_ms)]
         if hidden:

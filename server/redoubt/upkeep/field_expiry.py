@@ -16,7 +16,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.keyspace_events import EVENT_GENERIC, EVENT_HASH
-from redoubt.command_table.gates import GATE_PAUSED
 from redoubt.data.field_deadlines import note_fields
 from redoubt.data.hash import Hash
 
@@ -36,11 +35,6 @@ class FieldExpiry:
         self.state = state
         # The last call stopped at its limit although fields are due: call again soon.
         self.is_behind = False
-
-    def may_reap(self) -> bool:
-        """Say whether we are the one who decides, and may tell the replicas."""
-        state = self.state
-        return not (state.replication.is_replica or state.upkeep.is_importing or state.gates & GATE_PAUSED)
 
     def run(self, now_ms: int) -> int:
         """Remove a bounded number of fields that are due; return how many."""
