@@ -85,7 +85,7 @@ class TotalLoss:
         return [number for number, value in pairs if value != b"%d" % number]
 
     def _reach_ms(self) -> int:
-        return max((reach_of(self._store, one.name)[1] for one in backups(self._store)[0]), default=0)
+        return max((reach_of(self._store, one.name)[1] for one in backups(self._store).backups), default=0)
 
     def _reach_s(self) -> float:
         return self._reach_ms() / 1000

@@ -20,7 +20,7 @@ from devcluster.kubelet.sized_volumes import OWN_MOUNTS, why_no_sized_volumes
 from redoubt.backup import catalogue, cut
 from redoubt.backup.buckets import StoreOptions
 from redoubt.backup.errors import Reason, TransferError
-from redoubt.backup.manifest import MANIFEST
+from redoubt.backup.manifest import MANIFEST, seal, unseal
 from redoubt.backup.stores import Store
 from redoubt.cli.options import Options
 from tests.backup.clusters import CLUSTER, HOST, address, ask, backup, files, outcome
@@ -103,20 +103,20 @@ def test_a_slot_that_is_being_moved_stops_a_backup(tmp_path: Path) -> None:
 def test_damage_in_the_store_is_found_before_anything_is_restored(whole: Path, tmp_path: Path) -> None:
     store = tmp_path / "copy"
     shutil.copytree(whole, store)
-    [part] = [path for path in (store / "one").iterdir() if path.name != MANIFEST]
+    [part] = (store / "one").glob("shard-*")
     data = part.read_bytes()
     part.write_bytes(data[:1000] + bytes([data[1000] ^ 1]) + data[1001:])
     assert refusal("verify", "--store", store, "one") == f"BackupDamaged: {part} is not what was written"
     part.unlink()
     assert refusal("verify", "--store", store, "one") == f"BackupDamaged: {part} is missing"
     part.write_bytes(data)
-    manifest = json.loads((store / "one" / MANIFEST).read_text())
+    manifest = unseal((store / "one" / MANIFEST).read_bytes(), MANIFEST)
     manifest["shards"][0]["keys"] = 21
-    (store / "one" / MANIFEST).write_text(json.dumps(manifest))
+    (store / "one" / MANIFEST).write_bytes(seal(manifest))
     expected = f"BackupDamaged: {store}/one, shard 0 has 20 keys, and its manifest says 21"
     assert refusal("verify", "--store", store, "one") == expected
-    (store / "one" / MANIFEST).write_text(json.dumps({**manifest, "format": 2}))
-    assert "the manifest has format 2, and this version reads 1: use a newer one" in refusal(
+    (store / "one" / MANIFEST).write_text(json.dumps({**manifest, "format": 3}))
+    assert "the manifest has format 3, and this version reads formats 1 and 2: use a newer" in refusal(
         "verify", "--store", store, "one"
     )
 
@@ -162,20 +162,25 @@ def test_a_killed_backup_is_none_and_is_cleared_away_later(server: ServerProcess
     ]
     killed = subprocess.Popen([*command, "--name", "half", "--bandwidth", "1M"], env=environment())
     # At this rate the copy takes two seconds from here on, and its only part is written at the end.
-    until(lambda: b"connected_slaves:1" in ask(server, "INFO", "replication"), "a copy that has begun")
-    (tmp_path / "half").mkdir()
+    until((tmp_path / "half" / catalogue.MARKER).exists, "a copy that has begun")
     killed.send_signal(signal.SIGKILL)
     killed.wait()
     (tmp_path / "half" / "shard-0.rdb.zst.00000").write_bytes(b"the beginning")
     assert outcome("list", "--store", tmp_path) == {"backups": [], "unfinished": ["half"]}
     store = Store(StoreOptions(str(tmp_path)))
-    assert catalogue.remove_leftovers(store) == []  # somebody may still be at work on it
+    assert catalogue.remove_leftovers(store, print) == []  # somebody may still be at work on it
     old_s = time.time() - catalogue.LEFTOVER_AFTER.total_seconds() - timedelta(minutes=1).total_seconds()
-    os.utime(tmp_path / "half" / "shard-0.rdb.zst.00000", (old_s, old_s))
+    for path in (tmp_path / "half").iterdir():
+        os.utime(path, (old_s, old_s))
     (tmp_path / "others").write_bytes(b"a file that is none of ours")
     os.utime(tmp_path / "others", (old_s, old_s))
     outcome("create", "--store", tmp_path, "--from", address(server), "--name", "next")
-    assert files(tmp_path) == ["next/manifest.json", "next/shard-0.rdb.zst.00000", "others"]
+    assert files(tmp_path) == [
+        "next/manifest.json",
+        f"next/{catalogue.MARKER}",
+        "next/shard-0.rdb.zst.00000",
+        "others",
+    ]
 
 
 def test_asked_again_with_its_id_a_backup_is_not_made_twice(server: ServerProcess, tmp_path: Path) -> None:

@@ -206,10 +206,11 @@ class Chain:
             for shard in shards:
                 shard.history.stop()
             if not self.is_whole.is_set():
-                _forget(self._store, self.name)
+                _forget(self._store, self.name, self._say)
 
     def _copy(self, shards: list[Shard]) -> None:
         self.progress.enter("Copying")
+        catalogue.claim(self._store, self.name, self._say)
         size, recipient = part_bytes(len(shards)), self._settings.recipient
         copies = [
             one.copy(self._store, self.name, size, recipient, self.progress, self._stop) for one in shards
@@ -225,9 +226,7 @@ class Chain:
             named,
             tuple(copies),
         )
-        self._store.settle([f"{self.name}/{part.name}" for one in copies for part in one.parts])
         self._store.put(f"{self.name}/{MANIFEST}", written(manifest))
-        self._store.settle([f"{self.name}/{MANIFEST}"])
         self.is_whole.set()
         self.progress.enter("Following")
 
@@ -258,6 +257,7 @@ class Chain:
             until_ms = min(one.reached_ms for one in shards)
             if self._is_whole(shards, layout) and until_ms >= self.from_ms:
                 reach = {"fromMs": self.from_ms, "untilMs": until_ms}
+                self._store.delete([f"{self.name}/{UNTIL}"])
                 self._store.put(f"{self.name}/{UNTIL}", json.dumps(reach).encode())
                 self.until_ms = until_ms
             self.waits_for = None
@@ -352,7 +352,7 @@ class Archive:
                 self._chain = chain = successor
                 self._drop_old()
             else:
-                _forget(self._store, successor.name)  # the old one reaches as far
+                _forget(self._store, successor.name, self._say)  # the old one reaches as far
         if chain.trouble is not None and not chain.is_whole.is_set():
             raise chain.trouble
         self._say(f"{chain.name} has everything until {time_text(chain.until_ms)}")
@@ -362,10 +362,10 @@ class Archive:
         """Delete the oldest chains; other backups of the store stay."""
         store, newest = self._store, self._chain.name
         try:
-            chains = [one.name for one in catalogue.backups(store)[0] if archived_until(store, one.name)]
+            chains = [one.name for one in catalogue.backups(store).backups if archived_until(store, one.name)]
             others = [name for name in chains if name != newest]
             for name in others[: max(0, len(others) + 1 - self._settings.keep)]:
-                catalogue.delete(store, name)
+                catalogue.delete(store, name, self._say)
         except TransferError as error:
             self._say(f"old chains are not deleted: {error}")
 
@@ -382,8 +382,8 @@ def archived_until(store: Store, name: str) -> int:
     return reach_of(store, name)[1]
 
 
-def _forget(store: Store, name: str) -> None:
+def _forget(store: Store, name: str, say: Callable[[str], None]) -> None:
     try:
-        catalogue.delete(store, name)
+        catalogue.delete(store, name, say)
     except (TransferError, ClusterError):
         pass  # the next backup into the same store takes it away

@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from obstore.store import AzureConfig, ClientConfig, GCSConfig, RetryConfig, S3Config
 
 PATIENCE_S: Final = 60.0
-RETRIES_MAX: Final = 8
 FORMS: Final = "s3://BUCKET, gs://BUCKET or az://CONTAINER, each with /PREFIX if you like"
 ROLE: Final = ("AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE")
 """A role instead of keys: a token says who we are, and is exchanged for keys that are soon over."""
@@ -71,7 +70,7 @@ def is_bucket(url: str) -> bool:
     return url.partition("://")[0] in NEEDED and "://" in url
 
 
-def open_bucket(options: StoreOptions) -> Bucket:
+def open_bucket(options: StoreOptions, sends_checksums: bool = False) -> Bucket:
     """Connect to the bucket of the options; raises TransferError if they cannot be right."""
     place = urlsplit(options.url)
     if not place.netloc:
@@ -88,13 +87,11 @@ def open_bucket(options: StoreOptions) -> Bucket:
     }
     if options.ca_file:
         client["root_certificate"] = _authorities(options.ca_file)
-    retry: RetryConfig = {
-        "max_retries": RETRIES_MAX,
-        "retry_timeout": timedelta(seconds=options.patience_s),
-    }
-    connect = {"s3": _s3, "gs": _google, "az": _azure}[place.scheme]
+    retry: RetryConfig = {"max_retries": 0}  # `bucket_client.py` retries by time
     with _nothing_ambient():
-        return connect(options, place, client, retry)
+        if place.scheme == "s3":
+            return _s3(sends_checksums, options, place, client, retry)
+        return (_google if place.scheme == "gs" else _azure)(options, place, client, retry)
 
 
 def _check_credentials(options: StoreOptions, kind: str) -> None:
@@ -104,7 +101,9 @@ def _check_credentials(options: StoreOptions, kind: str) -> None:
         raise TransferError(Reason.STORE_FORBIDDEN, f"{options.url}: no credentials: {names} must be set")
 
 
-def _s3(options: StoreOptions, place: SplitResult, client: ClientConfig, retry: RetryConfig) -> Bucket:
+def _s3(
+    sends_checksums: bool, options: StoreOptions, place: SplitResult, client: ClientConfig, retry: RetryConfig
+) -> Bucket:
     given = options.credentials
     config: S3Config = {
         "region": options.region or "us-east-1",
@@ -112,6 +111,8 @@ def _s3(options: StoreOptions, place: SplitResult, client: ClientConfig, retry: 
         # A single DELETE for each object is what every such store understands.
         "disable_bulk_delete": True,
     }
+    if sends_checksums:
+        config["checksum_algorithm"] = "SHA256"
     if options.endpoint:
         config["endpoint"] = options.endpoint
     if given.get("AWS_ACCESS_KEY_ID"):

@@ -1,21 +1,22 @@
-"""Makes one backup: a cut through the cluster, every shard streamed into the store, the manifest last.
+"""Creates one backup: starts a snapshot of every shard, streams them into the store, and writes the manifest.
 
-Until the manifest is there nobody takes what lies in the store for a backup. Whatever ends the work early
-takes away what it has written; what a killed process leaves is taken away by the next backup into the same
-store, once it has been unchanged for an hour, since somebody else may still be at work on it.
+A backup that fails deletes the objects it wrote. The objects of a killed process are deleted by a later
+backup into the same store, once they have been unchanged for an hour.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from threading import Event
 from typing import Any, Final
 from uuid import uuid4
 
-from redoubt.backup.catalogue import check_name, remove_leftovers, remove_unfinished
+from redoubt.backup.catalogue import Say, check_name, claim, delete, holds_claim, remove_leftovers
 from redoubt.backup.cut import Source, take_cut
 from redoubt.backup.errors import Reason, TransferError
 from redoubt.backup.links import told
@@ -31,7 +32,7 @@ from redoubt.persist.rdb_format import CorruptFile
 from redoubt.persist.rdb_read import RdbReader, RdbSink
 from redoubt.version import REDOUBT_VERSION
 
-# What stands before the first key: fields, functions, and how many keys will come.
+# The key counts precede the first key. A first key larger than this is not parsed to its end.
 HEAD_BYTES_MAX: Final = 4 * 1024 * 1024
 
 
@@ -47,22 +48,25 @@ class Order:
     recipient: Any = None
 
 
+def log(text: str) -> None:
+    """Write one line to standard error."""
+    sys.stderr.write(f"{text}\n")
+
+
 def create(
-    store: Store, options: Options, address: str, order: Order, progress: Progress | None = None
-) -> Manifest:
-    """Back up the cluster, or the server, at HOST:PORT. Raises TransferError."""
+    store: Store, options: Options, address: str, order: Order, progress: Progress | None = None,
+    say: Say = log,
+) -> Manifest:  # fmt: skip
+    """Back up the cluster or server at HOST:PORT. `say` logs deletions. Raises TransferError."""
     progress = progress or Progress()
     name = order.name or datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
     check_name(name)
-    if (there := store.get(f"{name}/{MANIFEST}")) is not None:
-        made = read_manifest(there, f"{store.url}/{name}")
-        if order.id and made.id == order.id:
-            return made  # by an earlier attempt, whose end nobody heard of
-        raise TransferError(Reason.BACKUP_EXISTS, f"{store.url}/{name} exists: choose another name")
-    remove_unfinished(store, name)
-    remove_leftovers(store)
+    if (made := _made_earlier(store, name, order.id)) is not None:
+        return made
+    remove_leftovers(store, say)
     progress.enter("Connecting")
     sources = take_cut(options, address)
+    marker = b""
     try:
         if order.bytes_per_s and order.bytes_per_s < BYTES_PER_SHARD_MIN * len(sources):
             raise TransferError(
@@ -70,18 +74,33 @@ def create(
                 f"bandwidth: {len(sources)} shards need at least "
                 f"{BYTES_PER_SHARD_MIN * len(sources) // 1024} KiB/s, or their servers give the copies up",
             )
+        marker = claim(store, name, say)
         progress.enter("Copying")
         manifest = _copied(store, name, sources, order, progress)
-        store.settle([f"{name}/{part.name}" for shard in manifest.shards for part in shard.parts])
+        if not holds_claim(store, name, marker):
+            text = f"another process started a backup at {store.url}/{name}: choose another name"
+            raise TransferError(Reason.BACKUP_EXISTS, text)
         store.put(f"{name}/{MANIFEST}", written(manifest))
-        store.settle([f"{name}/{MANIFEST}"])
     except BaseException:
-        _clean_up(store, name)
+        if marker:
+            _clean_up(store, name, marker, say)
         raise
     finally:
         for source in sources:
             source.close()
     return manifest
+
+
+def _made_earlier(store: Store, name: str, backup_id: str) -> Manifest | None:
+    """Return the backup if an earlier attempt with this id completed it. Refuse a name that is taken."""
+    data = store.get(f"{name}/{MANIFEST}")
+    if data is None:
+        return None
+    with suppress(TransferError):  # a damaged or foreign manifest also takes the name
+        made = read_manifest(data, f"{store.url}/{name}")
+        if backup_id and made.id == backup_id:
+            return replace(made, name=name)
+    raise TransferError(Reason.BACKUP_EXISTS, f"{store.url}/{name} exists: choose another name")
 
 
 def _copied(store: Store, name: str, sources: list[Source], order: Order, progress: Progress) -> Manifest:
@@ -165,7 +184,7 @@ class Copying:
 
 
 class Head(RdbSink):
-    """Reads how many keys a server says are coming; it says so before the first one."""
+    """Reads the key counts that a snapshot announces. Redoubt announces all of them before the first key."""
 
     def __init__(self, path: str) -> None:
         self.keys = 0
@@ -177,7 +196,8 @@ class Head(RdbSink):
         """Look at the next piece, as long as the head lasts. Raises TransferError for what is no RDB."""
         if self._reader is None:
             return
-        self._seen_bytes += len(data)
+        if self.keys:  # the functions, of any size, come before the counts
+            self._seen_bytes += len(data)
         self._reader.feed(data)
         try:
             while self._reader is not None and self._reader.advance(1):
@@ -201,9 +221,10 @@ class Head(RdbSink):
         self._reader = None
 
 
-def _clean_up(store: Store, name: str) -> None:
-    """Take away what was written; a store that has failed may refuse that, too, and the next backup will."""
+def _clean_up(store: Store, name: str, marker: bytes, say: Say) -> None:
+    """Delete what a failed backup wrote, unless another process has claimed the name since."""
     try:
-        remove_unfinished(store, name)
-    except TransferError:
-        pass
+        if holds_claim(store, name, marker):
+            delete(store, name, say)
+    except TransferError as error:
+        say(f"Warning: the unfinished backup {name} was not deleted: {error}")

@@ -17,6 +17,7 @@ class Reason(StrEnum):
     STORE_FORBIDDEN = "StoreForbidden"
     STORE_UNREACHABLE = "StoreUnreachable"
     STORE_FAILED = "StoreFailed"
+    SPOOL_FULL = "SpoolFull"
     BACKUP_MISSING = "BackupMissing"
     BACKUP_EXISTS = "BackupExists"
     BACKUP_DAMAGED = "BackupDamaged"

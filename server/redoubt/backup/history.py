@@ -145,7 +145,7 @@ class History:
             try:
                 self._take_snapshot()
                 self._take_writes()
-            except (LinkError, OSError) as error:
+            except (LinkError, OSError, TransferError) as error:
                 self.trouble = " ".join(str(error).split())
             if self.snapshot is not None and not self.snapshot.is_spent(self.snapshot.end):
                 self.needs_copy = True  # it broke off

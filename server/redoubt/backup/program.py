@@ -85,7 +85,7 @@ def _replaced(store: Store, made: str, names: list[str]) -> list[str]:
     for name in names:
         try:
             if name != made:
-                catalogue.delete(store, name)
+                catalogue.delete(store, name, create.log)
                 deleted.append(name)
         except TransferError as error:
             print(f"{name} is not deleted: {error}", file=sys.stderr)
@@ -94,7 +94,10 @@ def _replaced(store: Store, made: str, names: list[str]) -> list[str]:
 
 def _list(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
     store = _store(given, environment)
-    found, unfinished = catalogue.backups(store)
+    listing = catalogue.backups(store)
+    found, unfinished = listing.backups, listing.unfinished
+    for message in listing.damaged.values():
+        create.log(f"Warning: {message}")
     until = {one.name: time_text(last) for one in found if (last := archive.archived_until(store, one.name))}
     rows = [summary(one) | ({"archivedUntil": until[one.name]} if one.name in until else {}) for one in found]
     return {"backups": rows, "unfinished": unfinished}, "\n".join(backup_lines(found, until, unfinished))
@@ -128,7 +131,7 @@ def _archive(given: argparse.Namespace, environment: Mapping[str, str]) -> Outco
 def _restore(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
     store, identity = _store(given, environment), _identity(given)
     if given.until:
-        named = [catalogue.manifest_of(store, given.name)] if given.name else catalogue.backups(store)[0]
+        named = [catalogue.manifest_of(store, given.name)] if given.name else catalogue.backups(store).backups
         manifest = replay.chain_at(store, named, given.until)
     elif given.name:
         manifest = catalogue.manifest_of(store, given.name)
@@ -162,8 +165,8 @@ def _open(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
 
 def _delete(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
     store = _store(given, environment)
-    catalogue.manifest_of(store, given.name)
-    catalogue.delete(store, given.name)
+    if not catalogue.delete(store, given.name, create.log):
+        raise TransferError(Reason.BACKUP_MISSING, f"{store.url} has no backup {given.name}")
     return {"name": given.name}, f"{given.name} is deleted"
 
 

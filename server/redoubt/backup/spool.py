@@ -16,6 +16,8 @@ from collections import deque
 from dataclasses import dataclass
 from typing import IO, Any, Final
 
+from redoubt.backup.errors import Reason, TransferError
+
 PIECE_BYTES: Final = 64 * 1024 * 1024
 
 
@@ -40,21 +42,32 @@ class Spool:
         self._has_ended = False
 
     def append(self, data: bytes) -> None:
-        """Take what follows. Raises OSError if the disk is full."""
+        """Append to the stream. Raises TransferError if the local disk does not accept the data."""
         if not data:
             return
+        try:
+            self._write(data)
+        except OSError as error:
+            # `tempfile.gettempdir` would write a probe file, which fails on a full disk.
+            directory = self._directory or tempfile.tempdir or os.environ.get("TMPDIR", "/tmp")
+            raise TransferError(
+                Reason.SPOOL_FULL,
+                f"cannot buffer the replication stream in the local directory {directory}: {error.strerror}. "
+                "Free space there, or set TMPDIR to a writable directory on a larger disk",
+            ) from None
+        with self._arrival:
+            self.end += len(data)
+            self._arrival.notify_all()
+
+    def _write(self, data: bytes) -> None:
         if not self._pieces or self._pieces[-1].size >= PIECE_BYTES:
             file = tempfile.TemporaryFile(dir=self._directory)  # noqa: SIM115 - `release` closes it
             self._pieces.append(Piece(self.end, file))
         piece = self._pieces[-1]
-        view = memoryview(data)
-        while view:
-            written = os.pwrite(piece.file.fileno(), view, piece.size)
-            piece.size += written
-            view = view[written:]
-        with self._arrival:
-            self.end += len(data)
-            self._arrival.notify_all()
+        view, written = memoryview(data), 0
+        while written < len(data):
+            written += os.pwrite(piece.file.fileno(), view[written:], piece.size + written)
+        piece.size += written  # only now: after a failed write, the next append starts at the same offset
 
     def close(self) -> None:
         """Nothing more comes; what is there can still be read."""
