@@ -12,6 +12,7 @@ which every chunk of a script runs and which holds what Redis's scripts see:
   exchange it for the Lua value that Python meant, so no script ever holds a Python object.
 - No bytecode is loaded, since vanilla Lua 5.1 trusts it; every coroutine gets the hook that counts
   instructions, so none escapes the time limit.
+- `unpack` validates its range before the function of Lua 5.1.5 sees it.
 
 The functions at the end are what `redoubt.scripting.interpreter` calls. A result goes to Python flat: a kind,
 then either one value or many in the form of `redoubt.scripting.lua_results`.
@@ -47,7 +48,7 @@ local raw_get, raw_set, raw_load, raw_insert = rawget, rawset, loadstring, table
 local raw_getmetatable, raw_setmetatable = getmetatable, setmetatable
 local raw_create, raw_resume, raw_yield = coroutine.create, coroutine.resume, coroutine.yield
 local raw_collect, unpack, byte, concat = collectgarbage, unpack, string.byte, table.concat
-local raw_setfenv = setfenv
+local raw_setfenv, tonumber, modf = setfenv, tonumber, math.modf
 local G = _G
 -- What scripts have as their table of globals. The state's own, which lupa looks into, stays empty.
 local world = {}
@@ -244,6 +245,30 @@ function lib.insert(...)
   raw_insert(...)
 end
 
+-- Convert an index as luaL_checkint does: truncate it, then wrap it to 32 bits.
+local function unpack_index(position, value)
+  local number = tonumber(value)
+  if not number then refuse_argument(position, "unpack", "number", value) end
+  if not (number > -2^63 and number < 2^63) then return 0 end
+  number = modf(number) % 2^32
+  return number < 2^31 and number or number - 2^32
+end
+
+-- The range check of unpack in Lua 5.1.5 overflows (CVE-2025-46817), so it gets only ranges that fit.
+-- Its arguments and results share the 8000 slots of a C function's stack: pass no more arguments than given.
+function lib.unpack(...)
+  local t, first, last = ...
+  local count = select("#", ...)
+  if type(t) ~= "table" then refuse_argument(1, "unpack", "table", ...) end
+  first = first == nil and 1 or unpack_index(2, first)
+  last = last == nil and #t or unpack_index(3, last)
+  if first > last then return end
+  if last - first + 1 + count > 8000 then raise("too many results to unpack") end
+  if count == 1 then return unpack(t) end
+  if count == 2 then return unpack(t, first) end
+  return unpack(t, first, last)
+end
+
 local function in_world(chunk, complaint)
   if chunk then return raw_setfenv(chunk, world) end
   return nil, complaint
@@ -340,9 +365,9 @@ for name, value in raw_pairs(host.bit) do bit_lib[name] = as_function(value) end
 local struct_lib = {}
 for name, value in raw_pairs(host.struct) do struct_lib[name] = as_function(value) end
 
-local globals = copied(G, "_VERSION assert error gcinfo ipairs rawequal select tonumber tostring type unpack")
+local globals = copied(G, "_VERSION assert error gcinfo ipairs rawequal select tonumber tostring type")
 for _, name in ipairs({"pcall", "xpcall", "next", "pairs", "rawget", "rawset", "setmetatable", "getmetatable",
-                       "loadstring", "load", "collectgarbage"}) do
+                       "loadstring", "load", "collectgarbage", "unpack"}) do
   globals[name] = lib[name]
 end
 globals._G = world

@@ -154,3 +154,40 @@ def test_the_libraries_and_the_scripts_do_not_share_a_state() -> None:
     assert client.ask("FCALL", "f", 0) == b"1.23456"
     client.ask("SCRIPT", "FLUSH")
     assert client.ask("EVAL", "return cjson.encode(1.23456)", 0) == b"1.23456"
+
+
+@pytest.mark.parametrize(
+    ("arguments", "complaint"),
+    [
+        ("{}, 0, 2^31 - 1", "too many results to unpack"),
+        ("{}, -2^31, 2^31 - 1", "too many results to unpack"),
+        ("{}, '-1', '2147483647'", "too many results to unpack"),
+        ("{1}, -2^31", "too many results to unpack"),
+        ("{}, 2^31, 2^32 + 5", "too many results to unpack"),
+        ("{}, 1, 7998", "too many results to unpack"),
+        ("", "bad argument #1 to 'unpack' (table expected, got no value)"),
+        ("{}, 'x'", "bad argument #2 to 'unpack' (number expected, got string)"),
+        ("{}, 1, false", "bad argument #3 to 'unpack' (number expected, got boolean)"),
+    ],
+)
+def test_unpack_refuses_bad_arguments_with_the_text_of_redis(arguments: str, complaint: str) -> None:
+    reply = Harness().connect().ask("EVAL", f"\nreturn {{unpack({arguments})}}", 0)
+    assert isinstance(reply, ErrorReply)
+    assert reply.text.decode().startswith(f"ERR user_script:2: {complaint} script: ")
+
+
+@pytest.mark.parametrize(
+    ("expression", "expected"),
+    [
+        ("{unpack({1, 2, 3}, 2)}", [2, 3]),
+        ("{unpack({1, 2, 3}, nil, '2')}", [1, 2]),
+        ("{unpack({1, 2, 3}, 1.9, 2^32 + 2)}", [1, 2]),
+        ("{unpack({[-1] = 7, [0] = 8}, -1.5, 0/0)}", [7, 8]),
+        ("{unpack({1}, 2^31 - 1, -2^31)}", []),
+        ("{unpack({[2^31 - 1] = 5}, 2^31 - 1, 2^31 - 1)}", [5]),
+        ("#{unpack({}, 1, 7997)}", 0),
+        ("(function(t) for i = 1, 7999 do t[i] = i end return #{unpack(t)} end)({})", 7999),
+    ],
+)
+def test_unpack_returns_every_range_that_fits(expression: str, expected: object) -> None:
+    assert Harness().connect().ask("EVAL", f"return {expression}", 0) == expected
