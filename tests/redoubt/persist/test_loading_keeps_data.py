@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import patch
+
 import pytest
 
 from redoubt.interfaces import Effect, ReadFile
@@ -26,8 +28,8 @@ class SlowDisk(Harness):
 
     def __init__(self, *words: str, files: dict[str, bytes]) -> None:
         self.reads: list[ReadFile] = []
-        super().__init__(*words, files=dict(files))
-        self.advance(10_000)
+        with patch("tests.redoubt.harness.START_MS", START_MS + 10_000):  # short TTLs in the files are past
+            super().__init__(*words, files=dict(files))
 
     def fulfil(self, effect: Effect) -> None:
         if isinstance(effect, ReadFile):
@@ -141,7 +143,7 @@ def test_import_mode_keeps_expired_hash_fields():
 
 
 def test_a_node_that_waits_for_its_role_expires_nothing():
-    files = logged(["SET {} v PX 1000"], ["APPEND {} w"]) | {"nodes.conf": NODES_CONF}
+    files = logged(["SET {} v PX 1000"], ["PEXPIRE {} 2000"]) | {"nodes.conf": NODES_CONF}
     server = SlowDisk(*AOF, "--cluster-enabled", "yes", "--await-role", "yes", files=files)
     server.load()
     offset = replication_of(server).offset
@@ -156,7 +158,7 @@ def test_a_master_propagates_the_keys_that_expired_in_its_rdb_file():
     master.connect().pipeline("SET old 1 PX 1000", "SAVE")
     network.settle()
     network.kill(1)
-    network.run(2000)
+    network.run(9500)
     restarted = SlowDisk("--port", "1", files=master.files)
     restarted.load()
     network.nodes[1] = restarted
