@@ -20,6 +20,7 @@ from redoubt.access.user import User, digest, merged
 from redoubt.clients.denials import Denials
 from redoubt.clients.pubsub import CHANNEL, PATTERN, SHARD_CHANNEL
 from redoubt.command_table.gates import GATE_ACL, GATE_AUTH
+from redoubt.config.config import is_blank
 from redoubt.resp.replies import CommandError
 
 if TYPE_CHECKING:
@@ -225,6 +226,9 @@ class Users:
         except (OSError, UnicodeDecodeError) as error:
             reason = getattr(error, "strerror", None) or str(error)
             return f"Error loading ACLs, opening file '{path}': {reason}"
+        # An empty file is fine at the start if requirepass protects the server: ACL SAVE fills it later.
+        if is_blank(text) and (asking is not None or not self.state.config.requirepass):
+            return f"The ACL file '{path}' is empty. Declare at least one user in it. {NOTHING_CHANGED}"
         users: dict[bytes, User] = {}
         errors = ""
         for number, line in enumerate(text.split("\n"), 1):
@@ -269,8 +273,7 @@ class Users:
         """Put a new set of users into force: `default` stays who it is, the sessions of others end."""
         default = users.get(DEFAULT)
         if default is None:
-            default = User(DEFAULT)
-            _open(default)
+            default = self._plain_default()
         for name, user in self.by_name.items():
             if name != DEFAULT:
                 self._close_sessions(user, asking)
@@ -286,15 +289,20 @@ class Users:
 
     def configured_lines(self) -> list[str]:
         """Return what CONFIG REWRITE writes: all users; `default` only if requirepass does not say it all."""
+        plain = self._plain_default()
+        lines = [line.decode("utf-8", "surrogateescape") for line in self.lines(for_file=True)]
+        usual = f"user default {plain.describe(for_file=True).decode('utf-8', 'surrogateescape')}"
+        return [line for line in lines if line != usual]
+
+    def _plain_default(self) -> User:
+        """Return the `default` user that applies without a rule for it: all rights, behind requirepass."""
         plain = User(DEFAULT)
         _open(plain)
         password = self.state.config.requirepass
         if password:
             plain.is_nopass = False
             plain.digests = [digest(_encoded(password))]
-        lines = [line.decode("utf-8", "surrogateescape") for line in self.lines(for_file=True)]
-        usual = f"user default {plain.describe(for_file=True).decode('utf-8', 'surrogateescape')}"
-        return [line for line in lines if line != usual]
+        return plain
 
 
 def _open(user: User) -> None:

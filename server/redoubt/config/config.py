@@ -61,6 +61,11 @@ def _no_matches(pattern: str) -> list[str]:
     return []
 
 
+def is_blank(text: str) -> bool:
+    """Return whether a file holds only whitespace, byte order marks and the NUL bytes that a crash leaves."""
+    return not text.replace("\ufeff", "").replace("\0", "").strip()
+
+
 class Config:
     """The values now in force; each attribute is one directive."""
 
@@ -385,7 +390,7 @@ class Config:
         return max(limit, CLIENTS_LIMIT_BYTES_MIN) if limit else 0
 
     def reload_secrets(self) -> None:
-        """Read the files of secrets again; raises ConfigError and keeps the old ones if one is unreadable."""
+        """Reload the password files. If one is unreadable or empty, raise ConfigError and change nothing."""
         files = [(name, [self.show(name)]) for name in SECRET_FILES if self.show(name)]
         self.assign(files)
 
@@ -402,7 +407,7 @@ class Config:
         return value
 
     def _secrets(self, values: list[tuple[Directive, Any]]) -> list[tuple[Directive, Any]]:
-        """Read the files that are being set; a trailing line break is not part of the secret."""
+        """Read the password files that are being set. A trailing line break is not part of the password."""
         found = []
         for directive, path in values:
             target = SECRET_FILES.get(directive.name)
@@ -412,5 +417,7 @@ class Config:
                 secret = self.read_text(path).rstrip("\r\n")
             except (OSError, UnicodeDecodeError) as error:
                 raise ConfigError(directive.name, f"cannot read the file: {error}") from None
+            if is_blank(secret):
+                raise ConfigError(directive.name, f"the file '{path}' is empty: write the password into it")
             found.append((DIRECTIVES[target], secret))
         return found

@@ -180,7 +180,7 @@ class Runtime:
             self.config.reload_secrets()
             log.info("The files of secrets have been read again")
         except ConfigError as error:
-            log.warning("The secrets stay as they were: %s: %s", error.name, error.text)
+            log.warning("Reload failed, the current passwords stay in use: %s: %s", error.name, error.text)
 
     # The loop turn.
 

@@ -13,14 +13,22 @@ from redoubt.config.kinds import Choice, Integer, Secret, Text
 
 ROWS: Final[list[Directive]] = [
     Directive("requirepass", Secret(), "Password of the default user; empty for none."),
-    Directive("requirepass-file", Text(), "File that holds requirepass; read again on SIGHUP and when set."),
+    Directive(
+        "requirepass-file",
+        Text(),
+        "File that holds requirepass. Must not be empty. Reloaded on SIGHUP and when set.",
+    ),
     Directive(
         "masterauth",
         Secret(),
         "Password that is sent to the master and to the nodes of the cluster.",
         alias="primaryauth",
     ),
-    Directive("masterauth-file", Text(), "File that holds masterauth; read again on SIGHUP and when set."),
+    Directive(
+        "masterauth-file",
+        Text(),
+        "File that holds masterauth. Must not be empty. Reloaded on SIGHUP and when set.",
+    ),
     Directive(
         "masteruser",
         Text(),
