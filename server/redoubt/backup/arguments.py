@@ -6,11 +6,11 @@ Used by `program.py`, which does what they say.
 from __future__ import annotations
 
 import argparse
-from datetime import UTC, datetime
 from typing import Any, Final
 
 from redoubt.backup.buckets import FORMS, PATIENCE_S
 from redoubt.backup.logins import add_login
+from redoubt.backup.times import parse_time
 from redoubt.backup.watching import add_watching
 from redoubt.version import REDOUBT_VERSION
 
@@ -64,7 +64,6 @@ def parser() -> argparse.ArgumentParser:
     back.add_argument(
         "--until",
         type=_time,
-        default=0,
         metavar="TIME",
         help="as all was at 2026-01-31T14:05:00Z, by an archive; without NAME the newest that has it",
     )
@@ -100,14 +99,10 @@ def _named(verb: argparse.ArgumentParser) -> argparse.ArgumentParser:
 
 
 def _time(word: str) -> int:
-    """Read a time, of UTC if it names no zone, as milliseconds."""
     try:
-        found = datetime.fromisoformat(word)
-    except ValueError:
-        raise argparse.ArgumentTypeError(
-            f"expected a time such as 2026-01-31T14:05:00Z, found {word!r}"
-        ) from None
-    return int((found if found.tzinfo else found.replace(tzinfo=UTC)).timestamp() * 1000)
+        return parse_time(word)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
 
 
 def _rate(word: str) -> int:

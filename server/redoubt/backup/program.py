@@ -23,12 +23,14 @@ from redoubt.backup import archive, catalogue, create, replay, restore, targets,
 from redoubt.backup.arguments import parser
 from redoubt.backup.buckets import CREDENTIALS, StoreOptions
 from redoubt.backup.errors import MAY_PASS, PASSING, Reason, TransferError
+from redoubt.backup.interrupts import Interrupted, interruptible
 from redoubt.backup.links import told
 from redoubt.backup.logins import login_of
 from redoubt.backup.manifest import Manifest
 from redoubt.backup.origins import Sources
 from redoubt.backup.packing import new_key, read_identity, read_recipient, unpack
 from redoubt.backup.progress import Progress
+from redoubt.backup.restore_point import BackupPoint, RestorePoint, check_identity
 from redoubt.backup.stores import Store
 from redoubt.backup.tables import backup_lines, size_text, time_text
 from redoubt.backup.watching import report, show
@@ -69,7 +71,8 @@ def _create(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcom
     made = create.create(store, login_of(given, environment), given.source, order, progress)
     found = summary(made)
     if given.verify:
-        found["verifiedKeys"] = verify.verify(store, made, identity, progress).keys
+        with interruptible():
+            found["verifiedKeys"] = verify.verify(BackupPoint(store, made, identity, progress), progress).keys
     if given.replaces:
         found["deleted"] = _replaced(store, made.name, given.replaces)
     return found, (
@@ -106,7 +109,9 @@ def _list(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
 def _verify(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
     store = _store(given, environment)
     manifest = catalogue.manifest_of(store, given.name)
-    verdict = verify.verify(store, manifest, _identity(given), _progress(given))
+    progress = _progress(given)
+    with interruptible():
+        verdict = verify.verify(BackupPoint(store, manifest, _identity(given), progress), progress)
     return {"name": manifest.name, "verifiedKeys": verdict.keys}, (
         f"{manifest.name}: every checksum is right, and a server loaded all {verdict.keys} keys"
     )
@@ -128,21 +133,27 @@ def _archive(given: argparse.Namespace, environment: Mapping[str, str]) -> Outco
     return {"name": last.name, "archivedUntil": time_text(last.until_ms)}, ""
 
 
-def _restore(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
-    store, identity = _store(given, environment), _identity(given)
-    if given.until:
+def _restore_point(
+    given: argparse.Namespace, store: Store, progress: Progress
+) -> tuple[Manifest, RestorePoint]:
+    """Select the restore point that NAME and --until describe, and return it with its (base) backup."""
+    identity = _identity(given)
+    if given.until is not None:
         named = [catalogue.manifest_of(store, given.name)] if given.name else catalogue.backups(store).backups
         manifest = replay.chain_at(store, named, given.until)
-    elif given.name:
-        manifest = catalogue.manifest_of(store, given.name)
-    else:
+        return manifest, replay.ArchivePoint(store, manifest, given.until, identity)
+    if not given.name:
         raise TransferError(Reason.INVALID_OPTIONS, "name the backup, or a time with --until")
-    restore.check_identity(store, manifest, identity)
+    manifest = catalogue.manifest_of(store, given.name)
+    return manifest, BackupPoint(store, manifest, identity, progress)
+
+
+def _restore(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
+    progress = _progress(given)
+    manifest, point = _restore_point(given, _store(given, environment), progress)
     target = targets.connect(login_of(given, environment), given.target)
-    if given.until:
-        counts = replay.replay(store, manifest, given.until, identity, target, _progress(given))
-    else:
-        counts = restore.restore(store, manifest, identity, target, _progress(given))
+    with interruptible():
+        counts = restore.restore(point, target, progress)
     masters = len(target.masters)
     return {"name": manifest.name, "createdAt": time_text(manifest.created_at_ms), **asdict(counts)}, (
         f"{manifest.name}: {counts.restored} keys restored to {masters} master{'s'[: masters != 1]}, "
@@ -154,7 +165,7 @@ def _open(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
     store = _store(given, environment)
     manifest = catalogue.manifest_of(store, given.name)
     identity = _identity(given)
-    restore.check_identity(store, manifest, identity)
+    check_identity(store, manifest, identity)
     if not 0 <= given.shard < len(manifest.shards):
         last = len(manifest.shards) - 1
         raise TransferError(Reason.INVALID_OPTIONS, f"{given.name} has shards 0 to {last}, not {given.shard}")
@@ -232,6 +243,8 @@ def main() -> int:
         return run(sys.argv[1:], os.environ)
     except KeyboardInterrupt:
         return 130
+    except Interrupted as interrupted:
+        return 128 + interrupted.number
     except BrokenPipeError:  # whoever read our output has enough
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 0

@@ -12,25 +12,20 @@ from __future__ import annotations
 
 import tempfile
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 from redoubt.backup.archive import reach_of
 from redoubt.backup.errors import Reason, TransferError
-from redoubt.backup.links import PatientClient
 from redoubt.backup.manifest import Manifest, ShardCopy
 from redoubt.backup.packing import unpack
-from redoubt.backup.progress import Progress
-from redoubt.backup.restore import check_identity
+from redoubt.backup.restore_point import BackupPoint, ShardData
+from redoubt.backup.scratch_server import read_dataset, scratch_server
 from redoubt.backup.segments import read_frames
-from redoubt.backup.sending import Counts, KeySender
 from redoubt.backup.stores import Store
 from redoubt.backup.tables import time_text
-from redoubt.backup.targets import Target
-from redoubt.backup.verify import throw_away_server
-from redoubt.cli import sync
-from redoubt.cli.cluster_nodes import Node
-from redoubt.persist.rdb_read import RdbReader
+from redoubt.persist.rdb_read import RdbSink
 
 DIRECTORY: Final = "appendonlydir"
 BASE: Final = "appendonly.aof.1.base.rdb"
@@ -51,25 +46,33 @@ def chain_at(store: Store, manifests: list[Manifest], until_ms: int) -> Manifest
     raise TransferError(Reason.BACKUP_MISSING, f"{store.url} has no archive of {time_text(until_ms)}: {near}")
 
 
-def replay(
-    store: Store, manifest: Manifest, until_ms: int, identity: Any, target: Target, progress: Progress
-) -> Counts:
-    """Bring the data of a time into an empty target. Raises TransferError."""
-    check_identity(store, manifest, identity)
-    counts = Counts()
-    continues = target.claim(f"{manifest.id}@{until_ms}")
-    progress.enter("Restoring")
-    for shard in manifest.shards:
+class ArchivePoint:
+    """The restore point of an archive timeline at one time."""
+
+    def __init__(self, store: Store, manifest: Manifest, until_ms: int, identity: Any) -> None:
+        self.id = f"{manifest.id}@{until_ms}"
+        self.name = manifest.name
+        self.time_ms = until_ms
+        self._store = store
+        self._manifest = manifest
+        self._identity = identity
+
+    def check(self) -> None:
+        """Verify the base backup. Raises TransferError."""
+        BackupPoint(self._store, self._manifest, self._identity).check()
+
+    def shards(self) -> Iterator[ShardData]:
+        """Yield the shards. Reading a shard replays its log."""
+        for shard in self._manifest.shards:
+            yield ShardData(shard.slots or None, partial(self._read, shard))
+
+    def _read(self, shard: ShardCopy, sink: RdbSink) -> None:
         with tempfile.TemporaryDirectory(prefix="redoubt-replay-") as directory:
             files = Path(directory, DIRECTORY)
             files.mkdir()
-            _write_files(files, store, manifest, shard, until_ms, identity)
-            with throw_away_server("--appendonly", "yes", "--dir", directory) as node:
-                sender = KeySender(target, shard.slots, counts, progress, replaces=continues)
-                _send(node, sender, progress)
-                target.finish()
-    target.release()
-    return counts
+            _write_files(files, self._store, self._manifest, shard, self.time_ms, self._identity)
+            with scratch_server("--appendonly", "yes", "--dir", directory) as node:
+                read_dataset(node, sink)
 
 
 def _write_files(
@@ -83,23 +86,3 @@ def _write_files(
                 break
             increment.write(frame.data)
     (files / "appendonly.aof.manifest").write_text(MANIFEST, encoding="ascii")
-
-
-def _send(node: Node, sender: KeySender, progress: Progress) -> None:
-    """Read everything that the server has, as a replica does."""
-    reader = RdbReader("the throw-away server", sender)
-    client = PatientClient(node.client.options)
-    client.connect()
-    for data in _snapshot(client):
-        reader.take(data)
-        progress.add(len(data))
-    reader.finish()
-    client.close()
-
-
-def _snapshot(client: PatientClient) -> Iterator[bytes]:
-    client.exchange([b"REPLCONF", b"capa", b"eof"])
-    client.exchange([b"REPLCONF", b"rdb-only", b"1"])
-    client.send([b"PSYNC", b"?", b"-1"])
-    sync.read_line(client)
-    return sync.payload(client, sync.announced(client))

@@ -13,7 +13,7 @@ from redoubt.backup.errors import Reason, TransferError
 from redoubt.backup.manifest import SlotRange
 from redoubt.backup.progress import Progress
 from redoubt.backup.targets import Target
-from redoubt.data.key_slot import key_slot
+from redoubt.data.key_slot import SLOTS, key_slot
 from redoubt.data.text import Value
 from redoubt.persist.payload import dump
 from redoubt.persist.rdb_read import RdbSink
@@ -32,6 +32,11 @@ class Counts:
     @property
     def read(self) -> int:
         return self.restored + self.expired + self.moved + self.empty
+
+
+def sender_slots(slots: tuple[SlotRange, ...] | None) -> tuple[SlotRange, ...]:
+    """Convert `ShardData.slots` for a KeySender, to which an empty tuple means all keys."""
+    return () if slots is None else slots or ((SLOTS, SLOTS),)  # No key has the slot SLOTS.
 
 
 class KeySender(RdbSink):

@@ -1,0 +1,33 @@
+"""The main module of a scratch server: a normal server that exits when the tool that started it is gone.
+
+The tool holds the write end of this process's standard input and never writes to it. The kernel closes the
+pipe however the tool ends, SIGKILL included. Unlike PR_SET_PDEATHSIG, this lets the server remove its files.
+
+Usage: python -m redoubt.backup.scratch_process DIRECTORY [--directive value ...]
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+import threading
+
+
+def main() -> int:
+    """Run the server until it exits or standard input is closed."""
+    threading.Thread(target=_exit_with_parent, args=(sys.argv.pop(1),), daemon=True).start()
+    # The import is slow, and the tool can die in the meantime.
+    from redoubt.main import main as serve
+
+    return serve()
+
+
+def _exit_with_parent(directory: str) -> None:
+    os.read(0, 1)
+    shutil.rmtree(directory, ignore_errors=True)
+    os._exit(1)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,137 @@
+"""Runs a temporary server that loads a backup for `verify` or replays an archive for `restore`.
+
+The server is a child process that listens only on a Unix socket in a private directory. It has no memory
+limit and no size limits, so it keeps every key. It never outlives the tool: see `scratch_process.py`.
+"""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+from redoubt.backup.errors import Reason, TransferError
+from redoubt.backup.links import PatientClient, fields_of
+from redoubt.cli import sync
+from redoubt.cli.cluster_nodes import ClusterError, Node
+from redoubt.cli.connection import LinkError
+from redoubt.cli.options import Options
+from redoubt.persist.rdb_read import RdbReader, RdbSink
+
+DATABASES: Final = 10000
+"""The largest value that the `databases` directive accepts."""
+VALUE_BYTES_MAX: Final = 1 << 40
+"""Larger than any value that fits in memory."""
+STALL_S_MAX: Final = 120.0
+"""A starting server that uses no CPU time for this long is stuck."""
+POLL_S: Final = 0.05
+LOG_CHARACTERS: Final = 600
+"""The end of the log must fit in a Pod's termination message."""
+_LOAD_FAILED: Final = "Fatal error loading the DB"
+_DIRECTIVES: Final = (
+    *("--port", "0", "--save", "", "--appendonly", "no", "--databases", str(DATABASES)),
+    *("--maxmemory", "0", "--maxmemory-container-percent", "0", "--maxmemory-policy", "noeviction"),
+    *("--proto-max-bulk-len", str(VALUE_BYTES_MAX), "--client-query-buffer-limit", str(VALUE_BYTES_MAX)),
+    # A slow target slows down the reader of the snapshot, and the server must wait for that reader.
+    *("--client-output-buffer-limit", "replica 0 0 0", "--repl-timeout", "86400"),
+)
+
+
+@contextmanager
+def scratch_server(*directives: str) -> Iterator[Node]:
+    """Start a server and wait until it has loaded the files that `directives` name, if any.
+
+    Raises TransferError: BackupDamaged if the server cannot load the files, otherwise TargetUnavailable.
+    """
+    with ExitStack() as stack:
+        try:
+            directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="redoubt-verify-"))
+            path, log = f"{directory}/socket", Path(directory, "log")
+            command = [sys.executable, "-u", "-m", "redoubt.backup.scratch_process", directory, *_DIRECTIVES]
+            command += ["--unixsocket", path, "--dir", directory, *directives]
+            with log.open("wb") as output:
+                # In its own session the server does not receive the terminal's signals before the tool does.
+                process = subprocess.Popen(
+                    command, stdin=subprocess.PIPE, stdout=output, stderr=output, start_new_session=True
+                )
+        except OSError as error:
+            text = f"cannot start the scratch server: {error}. Set TMPDIR to a writable directory"
+            raise TransferError(Reason.TARGET_UNAVAILABLE, text) from None
+        stack.enter_context(process)
+        stack.callback(process.wait)
+        stack.callback(process.kill)
+        node = Node(PatientClient(Options(socket_path=path)))
+        stack.callback(node.client.close)
+        try:
+            _wait_until_loaded(node, process)
+            yield node
+        except (ClusterError, LinkError) as error:
+            raise _failure(process, log, error) from None
+        except TransferError as error:
+            if error.reason is Reason.TARGET_UNAVAILABLE and path in str(error):
+                raise _failure(process, log, error) from None
+            raise
+
+
+def read_dataset(node: Node, sink: RdbSink) -> None:
+    """Stream a scratch server's dataset into a sink. Call it inside the `scratch_server` block."""
+    reader = RdbReader("the scratch server", sink, text_bytes_max=VALUE_BYTES_MAX)
+    client = PatientClient(node.client.options)
+    try:
+        client.connect()
+        client.exchange([b"REPLCONF", b"capa", b"eof"])
+        client.exchange([b"REPLCONF", b"rdb-only", b"1"])
+        client.send([b"PSYNC", b"?", b"-1"])
+        sync.read_line(client)
+        for data in sync.payload(client, sync.announced(client)):
+            reader.take(data)
+        reader.finish()
+    finally:
+        client.close()
+
+
+def _wait_until_loaded(node: Node, process: subprocess.Popen[bytes]) -> None:
+    cpu_time, progressed_s = "", time.monotonic()
+    while process.poll() is None:
+        try:
+            if fields_of(node, "persistence").get("loading") == "0":
+                return
+        except ClusterError:
+            node.client.close()
+        if (now := _cpu_time(process.pid)) != cpu_time or not now:
+            cpu_time, progressed_s = now, time.monotonic()
+        elif time.monotonic() - progressed_s > STALL_S_MAX:
+            raise ClusterError(f"no progress for {STALL_S_MAX:.0f} s")
+        time.sleep(POLL_S)
+    raise ClusterError("it did not start")
+
+
+def _cpu_time(pid: int) -> str:
+    """Return the user and system time of a process, or an empty string on a system without /proc."""
+    try:
+        return " ".join(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13])
+    except OSError:
+        return ""
+
+
+def _failure(process: subprocess.Popen[bytes], log: Path, error: Exception) -> TransferError:
+    # The socket of a dying process closes just before its exit status is available.
+    with suppress(subprocess.TimeoutExpired):
+        process.wait(1.0)
+    logged = " ".join(log.read_text(errors="replace").split())
+    if _LOAD_FAILED in logged and "MemoryError" not in logged:
+        cause = logged[logged.index(_LOAD_FAILED) :].partition("Exiting. ")[2][:LOG_CHARACTERS]
+        return TransferError(Reason.BACKUP_DAMAGED, f"the scratch server cannot load the data: {cause}")
+    if process.returncode is None:
+        what = f"failed: {' '.join(str(error).split())}"
+    elif process.returncode < 0:
+        what = f"was killed by signal {-process.returncode}. It needs enough memory for the largest shard"
+    else:
+        what = f"exited with code {process.returncode}"
+    text = f"the scratch server {what}. Its log ends with: {logged[-LOG_CHARACTERS:]}"
+    return TransferError(Reason.TARGET_UNAVAILABLE, text)
