@@ -225,6 +225,9 @@ class ReplicationHook:
         """Say whether every replica that is online has applied everything up to `offset`."""
         return True
 
+    def slot_changed(self, slot: int, is_complete: bool) -> None:
+        """Tell archivers whether this shard holds all keys of a slot after CLUSTER SETSLOT."""
+
     def mistrust_copy(self) -> None:
         """As a replica: our copy lacks something; ask our master for a full one."""
 
@@ -357,6 +360,10 @@ class ClusterHook:
     def holds_history(self) -> bool:
         """Say whether the replication must add nothing of its own: a replica waits for our final offset."""
         return False
+
+    def is_confirmed_master(self) -> bool:
+        """Return whether this node is a master and no replica can have been elected in its place."""
+        return True
 
     def is_changing_owner(self, key: bytes) -> bool:
         """Say whether nothing may change under this key: its slot is passing to another node just now."""

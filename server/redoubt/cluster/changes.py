@@ -223,6 +223,8 @@ def setslot(ctx: Session, argv: list[bytes]) -> Reply:
         _bind(ctx, cluster, slot, _master_named(cluster, argv[4], b"ERR Unknown node %s"))
     else:
         raise CommandError(SETSLOT_SYNTAX)
+    is_complete = topology.owners[slot] is topology.myself and slot not in topology.migrating
+    ctx.state.replication.slot_changed(slot, is_complete)
     topology.version += 1
     cluster.file.mark()
     cluster.settle(ctx.now_ms)

@@ -187,6 +187,10 @@ class Cluster(ClusterHook):
     def holds_history(self) -> bool:
         return self.handover.successor is not None
 
+    def is_confirmed_master(self) -> bool:
+        is_sure = self.watch.is_sure(self.state.now_ms)
+        return is_sure and self.role.is_assigned and self.topology.myself.is_master
+
     def is_changing_owner(self, key: bytes) -> bool:
         return key_slot(key) in self.routing.held
 

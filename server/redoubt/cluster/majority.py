@@ -57,6 +57,10 @@ class MajorityWatch:
     def is_in_doubt(self) -> bool:
         return self._doubt_since_ms > 0
 
+    def is_sure(self, now_ms: int) -> bool:
+        """Return whether this master can rule out that a replica was elected in its place."""
+        return not self.is_in_doubt and now_ms <= self.deadline_ms
+
     def tick(self, now_ms: int) -> None:
         """Look for a reason to doubt, ping those whose voice is needed, and move the deadline on."""
         self.doubt_if_late(now_ms)

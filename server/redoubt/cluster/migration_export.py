@@ -317,9 +317,7 @@ class Export(LinkOwner):
 
     def _may_switch(self, now_ms: int) -> bool:
         """Say whether this master knows that it still is one, and is not about to hand over."""
-        watch = self.cluster.watch
-        is_sure = not watch.is_in_doubt and now_ms <= watch.deadline_ms
-        return is_sure and not self.cluster.handover.is_under_way
+        return self.cluster.watch.is_sure(now_ms) and not self.cluster.handover.is_under_way
 
     def _go_on_paused(self, now_ms: int) -> None:
         if now_ms >= self._deadline_ms or not self._may_switch(now_ms):

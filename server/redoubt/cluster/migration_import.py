@@ -216,10 +216,8 @@ class Import:
     def _may_switch(self, now_ms: int) -> bool:
         """Say whether this node may take slots now: a master that knows that it still is one."""
         cluster = self.cluster
-        watch = cluster.watch
-        is_sure = not watch.is_in_doubt and now_ms <= watch.deadline_ms
         return (
-            is_sure
+            cluster.watch.is_sure(now_ms)
             and cluster.role.is_assigned
             and self.topology.myself.is_master
             and not cluster.is_terminating

@@ -24,7 +24,7 @@ from redoubt.interfaces import NO_SUCH_FILE, Exit, FileJob, ReadFile
 from redoubt.persist.aof_manifest import Manifest, ManifestEntry, read_manifest
 from redoubt.persist.aof_place import MARK, read_place
 from redoubt.persist.history_databases import NONE_LACKS, Databases
-from redoubt.persist.history_words import SPECIAL, announced_epoch
+from redoubt.persist.history_words import SPECIAL, TIMESTAMPS_FIELD, announced_epoch, is_timestamp
 from redoubt.persist.load import DatasetLoader
 from redoubt.persist.rdb_format import CorruptFile
 from redoubt.persist.rdb_read import RdbReader
@@ -238,10 +238,13 @@ class LogLoad(FileJob):
             self._fields = fields
             self._offset = int(fields.get(b"repl-offset", b"-1"))
 
-    def take_epoch(self, epoch: int) -> None:
-        """Take the config epoch under which what follows was written; -1: not said."""
+    def take_ping(self, ping: list[bytes]) -> None:
+        """Take what a PING announces: the config epoch of later writes, or that the stream has timestamps."""
+        epoch = announced_epoch(ping)
         if epoch >= 0:
             self._fields[b"redoubt-epoch"] = b"%d" % epoch
+        elif is_timestamp(ping):
+            self._fields[TIMESTAMPS_FIELD] = b"1"
 
     def count(self, size_bytes: int) -> None:
         """Count bytes of the history that have been applied."""
@@ -381,7 +384,7 @@ class CommandFile:
         """Take what is no change of data; say whether that is done."""
         name = argv[0].upper()
         if name == b"PING":
-            self.load.take_epoch(announced_epoch(argv))
+            self.load.take_ping(argv)
         elif name == b"MULTI":
             self._transaction = []
         elif name == b"EXEC":

@@ -4,6 +4,12 @@ MULTI and EXEC hold together what is applied whole, REPLCONF asks for an acknowl
 link awake. `PING redoubt-epoch:<n>` also says under which config epoch everything behind it was written;
 other servers ignore that.
 
+Two more PINGs are written for archivers. Each repeats its own offset, so that an archiver can find it with a
+byte search and tell it from the same bytes inside a value:
+
+    PING redoubt-time:<offset>:<last write, ms>:<now, ms>    see `redoubt.replication.timestamps`
+    PING redoubt-slot:<offset>:<slot>:<1 or 0>               after CLUSTER SETSLOT: all keys are here, or not
+
 Written by `redoubt.replication.history`. Read by `redoubt.replication.replica`, and by
 `redoubt.persist.aof_load`: an increment of the append-only file is the history, byte for byte.
 """
@@ -17,6 +23,10 @@ from redoubt.resp.replies import encode_command
 # What is not left to the dispatcher.
 SPECIAL: Final = frozenset((b"REPLCONF", b"replconf", b"PING", b"ping", b"MULTI", b"multi", b"EXEC", b"exec"))
 _EPOCH_MARK: Final = b"redoubt-epoch:"
+TIME_MARK: Final = b"redoubt-time:"
+SLOT_MARK: Final = b"redoubt-slot:"
+# The auxiliary RDB field of a server whose stream has timestamps.
+TIMESTAMPS_FIELD: Final = b"redoubt-timestamps"
 
 
 def epoch_ping(epoch: int) -> bytes:
@@ -28,3 +38,18 @@ def announced_epoch(ping: list[bytes]) -> int:
     """Return the config epoch that a PING announces; -1: none."""
     digits = ping[1].removeprefix(_EPOCH_MARK) if len(ping) > 1 and ping[1].startswith(_EPOCH_MARK) else b""
     return int(digits) if digits.isdigit() else -1
+
+
+def time_ping(offset: int, last_write_ms: int, now_ms: int) -> bytes:
+    """Return the timestamp that is written at an offset."""
+    return encode_command([b"PING", TIME_MARK + b"%d:%d:%d" % (offset, last_write_ms, now_ms)])
+
+
+def slot_ping(offset: int, slot: int, is_complete: bool) -> bytes:
+    """Return the PING that says whether this shard holds all keys of a slot from an offset on."""
+    return encode_command([b"PING", SLOT_MARK + b"%d:%d:%d" % (offset, slot, int(is_complete))])
+
+
+def is_timestamp(ping: list[bytes]) -> bool:
+    """Return whether a PING is a timestamp."""
+    return len(ping) > 1 and ping[1].startswith(TIME_MARK)

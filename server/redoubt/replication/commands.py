@@ -25,6 +25,7 @@ from redoubt.command_table.declare import (
     STALE,
     command,
 )
+from redoubt.command_table.gates import GATE_LOADING
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, integer
 from redoubt.commands.timeouts import deadline_of_ms
 from redoubt.replication.failover import Failover
@@ -51,6 +52,7 @@ WAITAOF_ON_REPLICA: Final = (
     b"local and are not propagated."
 )
 NOT_LOGGING: Final = b"ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled."
+NOT_CONFIRMED: Final = b"TRYAGAIN This server is not a confirmed master"
 # How a partial resync's request that has nothing to continue names its history.
 NO_HISTORY: Final = b"?"
 
@@ -176,7 +178,7 @@ def failover(ctx: Session, argv: list[bytes]) -> Reply:
         raise CommandError(b"ERR FAILOVER already in progress.")
     if replication.is_replica:
         raise CommandError(b"ERR FAILOVER is not valid when server is a replica.")
-    if not replication.master.peers:
+    if all(peer.is_observer for peer in replication.master.peers):
         raise CommandError(b"ERR FAILOVER requires connected replicas.")
     if is_forced and (address is None or not timeout_ms):
         raise CommandError(b"ERR FAILOVER with force option requires both a timeout and target HOST and IP.")
@@ -237,8 +239,25 @@ def replconf(ctx: Session, argv: list[bytes]) -> Reply:
             return NO_REPLY
         if option == b"getack":
             return NO_REPLY
+        if option == b"mark":
+            return _mark(replication)
         _introduce(ctx, replication, option, value)
     return reply
+
+
+def _mark(replication: Replication) -> Reply:
+    """Answer an archiver with the replication id, the offset, the time of the last write and the time now.
+
+    The reply promises that no write acknowledged so far lies beyond the offset, which only a master that is
+    sure of its role can promise.
+    """
+    state = replication.state
+    is_unsure = state.cluster is not None and not state.cluster.is_confirmed_master()
+    if replication.is_replica or is_unsure or state.gates & GATE_LOADING:
+        raise CommandError(NOT_CONFIRMED)
+    replication.want_timestamps()
+    last_write_ms = replication.timestamps.last_write_ms
+    return [replication.replid.encode(), replication.offset, last_write_ms, state.now_ms]
 
 
 def _introduce(ctx: Session, replication: Replication, option: bytes, value: bytes) -> None:
@@ -246,6 +265,9 @@ def _introduce(ctx: Session, replication: Replication, option: bytes, value: byt
     peer = replication.master.introduce(ctx)
     if option == b"listening-port":
         peer.port = integer(value)
+        peer.has_announced_port = True
+    elif option == b"observer":
+        peer.is_observer = integer(value) == 1
     elif option == b"ip-address":
         if len(value) > 255:
             raise CommandError(

@@ -18,7 +18,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
-from redoubt.replication.peer import ONLINE, Peer
+from redoubt.replication.peer import Peer
 
 if TYPE_CHECKING:
     from redoubt.replication.history import Replication
@@ -52,7 +52,7 @@ class Failover:
         replication = self.replication
         candidates = replication.master.peers if self.target is None else [self.target]
         for peer in candidates:
-            is_here = peer in replication.master.peers and peer.state == ONLINE
+            is_here = peer in replication.master.peers and peer.is_counted()
             if is_here and peer.ack_offset >= replication.offset:
                 self._hand_over(peer, now_ms)
                 return

@@ -27,13 +27,14 @@ from redoubt.command_table.gates import GATE_MIN_REPLICAS, GATE_REPLICA, GATE_ST
 from redoubt.command_table.renaming import NEW_NAMES, called
 from redoubt.hooks import ChangeListener, ReplicationHook
 from redoubt.interfaces import FindFiles, RemoveFile
-from redoubt.persist.history_words import epoch_ping
+from redoubt.persist.history_words import TIMESTAMPS_FIELD, epoch_ping, slot_ping, time_ping
 from redoubt.replication.backlog import Backlog
 from redoubt.replication.discard import Discard
 from redoubt.replication.diverged import PREFIX, DivergedCopy, KeptFiles
 from redoubt.replication.failover import Failover
 from redoubt.replication.master import Master
 from redoubt.replication.replica import MasterLink
+from redoubt.replication.timestamps import Timestamps
 from redoubt.resp.replies import encode_command
 
 if TYPE_CHECKING:
@@ -61,6 +62,7 @@ class Replication(ReplicationHook):
         self.link: MasterLink | None = None
         self.diverged_copy: DivergedCopy | None = None
         self.discard = Discard()
+        self.timestamps = Timestamps()
         self.failover: Failover | None = None
         # The database that the history is in: -1 forces the next write to say it.
         self.database = -1
@@ -95,6 +97,8 @@ class Replication(ReplicationHook):
         if self._unit_depth:
             self._unit.append((database, argv))
             return
+        if self.timestamps.is_enabled:
+            self._stamp()
         self._write(database, argv)
 
     def begin_unit(self) -> None:
@@ -110,6 +114,8 @@ class Replication(ReplicationHook):
     def _write_unit(self) -> None:
         """Append what a unit has collected: one command as it is, several as a transaction."""
         unit, self._unit = self._unit, []
+        if unit and self.timestamps.is_enabled:
+            self._stamp()
         is_several = len(unit) > 1
         if is_several:
             self._write(unit[0][0], [b"MULTI"])
@@ -117,6 +123,28 @@ class Replication(ReplicationHook):
             self._write(database, argv)
         if is_several:
             self._append(encode_command([b"EXEC"]))
+
+    def _stamp(self) -> None:
+        """Record the time of the write that follows, and append a timestamp if one is due."""
+        now_ms = self.state.now_ms
+        if self.timestamps.take_due(now_ms):
+            self._append(time_ping(self.offset, self.timestamps.last_write_ms, now_ms))
+        self.timestamps.note_write(now_ms)
+
+    def want_timestamps(self) -> None:
+        """Turn timestamps on for an archiver. The first timestamp passes the setting on to the replicas."""
+        was_enabled = self.timestamps.is_enabled
+        self.timestamps.enable(self.state.now_ms)
+        cluster = self.state.cluster
+        is_held = self.failover is not None or (cluster is not None and cluster.holds_history())
+        if self.is_feeding and not was_enabled and not is_held:
+            self._stamp()
+
+    def slot_changed(self, slot: int, is_complete: bool) -> None:
+        """Tell archivers whether this shard holds all keys of a slot after CLUSTER SETSLOT."""
+        if self.is_feeding and self.timestamps.is_enabled:
+            self._stamp()
+            self._append(slot_ping(self.offset, slot, is_complete))
 
     def _write(self, database: int, argv: list[bytes]) -> None:
         if database != self.database:
@@ -141,6 +169,7 @@ class Replication(ReplicationHook):
     def relay(self, data: bytes) -> None:
         """Hand on bytes of our master's history that have been applied here."""
         self.offset += len(data)
+        self.timestamps.note_write(self.state.now_ms)
         if self.backlog is not None:
             self.backlog.append(data)
             self.master.feed(data)
@@ -203,7 +232,7 @@ class Replication(ReplicationHook):
 
     def is_acknowledged(self, offset: int) -> bool:
         """Say whether every replica that is online has applied everything up to `offset`."""
-        return self.master.acknowledged_count(offset) >= self.master.online_count()
+        return self.master.acknowledged_count(offset) >= self.master.counted_replicas()
 
     def mistrust_copy(self) -> None:
         """As a replica: our copy lacks something; ask our master for a full one."""
@@ -212,7 +241,7 @@ class Replication(ReplicationHook):
 
     def understands_slot_moves(self) -> bool:
         """Say whether every replica knows the commands of slot migrations: a real Redis does not."""
-        return all(peer.is_redoubt for peer in self.master.peers)
+        return all(peer.is_redoubt or peer.is_observer for peer in self.master.peers)
 
     def can_continue(self, replid: str, offset: int) -> bool:
         """Say whether a copy that has `replid` up to before byte `offset` is a prefix of our history."""
@@ -375,6 +404,9 @@ class Replication(ReplicationHook):
         self.data_epoch = int(fields.get(b"redoubt-epoch", b"0"))
         self.backlog = Backlog(self.state.config.repl_backlog_size, offset)
         self.is_new = False
+        self.timestamps.note_write(self.state.now_ms)
+        if TIMESTAMPS_FIELD in fields:
+            self.timestamps.enable(self.state.now_ms)
         self.state.log.copy_ended(True)
         if self.state.cluster is not None:
             self.state.cluster.full_copy_installed()
@@ -414,12 +446,16 @@ class Replication(ReplicationHook):
             fields.append((b"redoubt-copied", b"1"))
         if self.data_epoch:
             fields.append((b"redoubt-epoch", b"%d" % self.data_epoch))
+        if self.timestamps.is_enabled:
+            fields.append((TIMESTAMPS_FIELD, b"1"))
         return fields
 
     def restore(self, fields: dict[bytes, bytes], now_ms: int) -> None:
         """Go on in the history that the loaded snapshot named: a restart needs no full sync."""
         self.data_epoch = int(fields.get(b"redoubt-epoch", b"0"))
         self.has_own_writes = b"redoubt-copied" not in fields
+        if TIMESTAMPS_FIELD in fields:
+            self.timestamps.enable(now_ms)
         replid = fields.get(b"repl-id", b"").decode("latin-1")
         offset = int(fields.get(b"repl-offset", b"-1"))
         if len(replid) != 40 or offset < 0:
@@ -445,6 +481,7 @@ class Replication(ReplicationHook):
         if not self.is_replica and self.failover is None:
             self._ping(now_ms)
             self._forget_history_when_alone(now_ms)
+            self.timestamps.expire(now_ms)
         config = self.state.config
         if self.backlog is not None and self.backlog.size_bytes_max != config.repl_backlog_size:
             self.backlog.resize(config.repl_backlog_size)
@@ -492,6 +529,7 @@ class Replication(ReplicationHook):
     def _rename_history(self) -> None:
         """Make history ourselves from here on, under a new name; the old one is valid up to here."""
         self.is_name_known = False
+        self.timestamps.promoted(self.state.now_ms)
         self.replid2 = self.replid
         self.offset2 = self.offset + 1
         self.replid = self._new_replid()

@@ -8,7 +8,7 @@ wants nothing but the snapshot.
 Every chunk of history is handed over as one immutable object: to the backlog, to the links of replicas that
 are online, and to the queues of those whose full sync is under way. Replicas acknowledge once a second and
 when asked (GETACK); acknowledgements answer WAIT and decide how many good replicas there are
-(min-replicas-to-write).
+(min-replicas-to-write). Observers (archivers and followers) receive the stream and count for neither.
 
 Part of `redoubt.replication.history`, which owns the history itself; a replica has this half, too, for its
 own replicas. Source: the replication page of the Redis documentation, Redis `src/replication.c`.
@@ -131,7 +131,9 @@ class Master:
         peer.waiting_since_ms = self.state.now_ms
         self.state.statistics.sync_full += 1
         # Who takes the snapshot alone, as a backup does, is no replica that others should wait for, or with.
-        if self.state.config.repl_diskless_sync_delay == 0 or peer.wants_snapshot_only:
+        if peer.is_observer:
+            self._begin_observer_syncs()
+        elif self.state.config.repl_diskless_sync_delay == 0 or peer.wants_snapshot_only:
             self._begin_sync([peer])
 
     def lose(self, session: Session) -> None:
@@ -176,25 +178,29 @@ class Master:
 
     def acknowledged_count(self, offset: int) -> int:
         """Count the replicas that have acknowledged everything up to `offset`."""
-        return sum(1 for peer in self.peers if peer.state == ONLINE and peer.ack_offset >= offset)
+        return sum(1 for peer in self.peers if peer.is_counted() and peer.ack_offset >= offset)
 
     def durable_count(self, offset: int) -> int:
         """Count the replicas that have made everything up to `offset` durable."""
-        return sum(1 for peer in self.peers if peer.state == ONLINE and peer.durable_offset >= offset)
+        return sum(1 for peer in self.peers if peer.is_counted() and peer.durable_offset >= offset)
 
     def good_count(self) -> int:
         """Count the replicas that have acknowledged anything within min-replicas-max-lag."""
         lag_max_s = self.state.config.min_replicas_max_lag
         now_ms = self.state.now_ms
-        return sum(1 for peer in self.peers if peer.state == ONLINE and peer.lag_s(now_ms) <= lag_max_s)
+        return sum(1 for peer in self.peers if peer.is_counted() and peer.lag_s(now_ms) <= lag_max_s)
 
     def online_count(self) -> int:
         """Count the replicas that get the history as it is made."""
         return sum(1 for peer in self.peers if peer.state == ONLINE)
 
+    def counted_replicas(self) -> int:
+        """Count the online replicas, without observers."""
+        return sum(1 for peer in self.peers if peer.is_counted())
+
     def sent_count(self) -> int:
         """Count the replicas whose kernel has taken everything that we have for them."""
-        return sum(1 for peer in self.peers if peer.state == ONLINE and peer.unsent_bytes() == 0)
+        return sum(1 for peer in self.peers if peer.is_counted() and peer.unsent_bytes() == 0)
 
     def unsent_bytes(self) -> int:
         """Sum what the links of replicas that are online hold unsent."""
@@ -220,6 +226,7 @@ class Master:
     def tick(self, now_ms: int) -> None:
         """Begin and feed full syncs, keep links alive, drop replicas that are silent or too slow."""
         self._begin_due_syncs(now_ms)
+        self._begin_observer_syncs()
         self._feed_syncs(now_ms)
         self.sync_memory.tick(self.peers, now_ms)
         config = self.state.config
@@ -257,7 +264,7 @@ class Master:
 
     def _begin_due_syncs(self, now_ms: int) -> None:
         delay_ms = self.state.config.repl_diskless_sync_delay * 1000
-        waiting = [peer for peer in self.peers if peer.state == WAITING and not peer.session.is_closed]
+        waiting = [peer for peer in self._waiting() if not peer.is_observer]
         enough = self.state.config.repl_diskless_sync_max_replicas or len(self.peers) + 1
         is_due = waiting and now_ms - min(peer.waiting_since_ms for peer in waiting) >= delay_ms
         if is_due or len(waiting) >= enough:
@@ -265,6 +272,18 @@ class Master:
                 shape = waiting[0].snapshot_shape()
                 self._begin_sync([peer for peer in waiting if peer.snapshot_shape() == shape])
                 waiting = [peer for peer in waiting if peer.snapshot_shape() != shape]
+
+    def _begin_observer_syncs(self) -> None:
+        """Give each waiting observer its own full sync, after any slot import, which a sync would abort."""
+        cluster = self.state.cluster
+        if cluster is not None and cluster.is_importing():
+            return
+        for peer in self._waiting():
+            if peer.is_observer:
+                self._begin_sync([peer])
+
+    def _waiting(self) -> list[Peer]:
+        return [peer for peer in self.peers if peer.state == WAITING and not peer.session.is_closed]
 
     def _begin_sync(self, peers: list[Peer]) -> None:
         replication = self.replication

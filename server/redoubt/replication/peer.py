@@ -34,6 +34,9 @@ class Peer:
         self.version = ""
         self.can_eof = False
         self.is_redoubt = False
+        self.has_announced_port = False
+        # An archiver or a follower. It reads the stream but can never take over, so nothing waits for it.
+        self.is_observer = False
         self.wants_snapshot_only = False
         # What the snapshot shall have in it; tools leave out what they do not need.
         self.wants_data = True
@@ -54,6 +57,10 @@ class Peer:
     def ip(self) -> str:
         """Return the address that others shall use for it."""
         return self.announced_ip or self.session.peer.rpartition(":")[0].strip("[]")
+
+    def is_counted(self) -> bool:
+        """Return whether this peer counts for WAIT, min-replicas-to-write, failovers and slot migrations."""
+        return self.state == ONLINE and not self.is_observer
 
     def snapshot_shape(self) -> tuple[bool, bool, bool]:
         """Return what decides its snapshot: replicas that agree in it can share one."""
@@ -87,6 +94,8 @@ class Peer:
 
     def enlist(self) -> None:
         """Turn the client into a replica: written before all clients, with the buffer limit of replicas."""
+        # Older archivers do not send REPLCONF OBSERVER. Unlike a Redoubt replica, they announce no port.
+        self.is_observer = self.is_observer or (self.is_redoubt and not self.has_announced_port)
         session = self.session
         session.is_replica = True
         session.lane = LANE_REPLICA

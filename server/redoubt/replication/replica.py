@@ -29,7 +29,7 @@ from redoubt.command_table.gates import GATE_LOADING
 from redoubt.command_table.renaming import recorded
 from redoubt.interfaces import LANE_REPLICA, Dial, Link, LinkOwner
 from redoubt.persist.history_databases import NONE_LACKS, Databases
-from redoubt.persist.history_words import SPECIAL, announced_epoch
+from redoubt.persist.history_words import SPECIAL, announced_epoch, is_timestamp
 from redoubt.persist.rdb_format import CorruptFile
 from redoubt.replication.diverged import DivergedCopy
 from redoubt.replication.transfer import Transfer
@@ -444,6 +444,8 @@ class MasterLink(LinkOwner):
             epoch = announced_epoch(argv)
             if epoch >= 0:
                 self.replication.data_epoch = epoch
+            elif is_timestamp(argv):
+                self.replication.timestamps.enable(self.state.now_ms)
         elif name == b"REPLCONF":
             if len(argv) > 1 and argv[1].upper() == b"GETACK":
                 self._owes_acknowledgement = True

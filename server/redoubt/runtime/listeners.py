@@ -58,7 +58,8 @@ class Listeners:
         """Listen for clients or for the bus; raises ListenError."""
         config = self.config
         if kind == LISTEN_BUS:
-            if not self.bus:
+            # A node with only a Unix socket has no address that another node could use.
+            if not self.bus and (config.port or config.tls_port or config.cluster_port):
                 sockets = network.open_sockets(config.bind, self.bus_port, config.tcp_backlog)
                 self.bus = accept_from(
                     self.runtime, sockets, StreamMaker(self.runtime, kind).make_for_bus, None
