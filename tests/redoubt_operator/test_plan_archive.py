@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from redoubt_operator.actions import CreatePod, RecordEvent
+from redoubt_operator.plan.archive import archive_lag
 from redoubt_operator.resource.spec import InvalidSpec, read_spec
 from redoubt_operator.timestamps import rfc3339
 from tests.redoubt_operator.world import World
@@ -62,7 +63,7 @@ def test_every_write_is_kept_as_soon_as_the_cluster_serves() -> None:
     assert world.status["archive"]["reason"] == "Copying" and "archivedUntil" not in world.status
     go(world)
     assert world.status["archivedUntil"] == rfc3339(world.now_s)
-    assert world.status["archive"]["message"] == "s3://backups has every write after 2 s"
+    assert world.status["archive"]["message"] == "Writes are archived to s3://backups every 2 s."
 
 
 def test_how_far_it_is_costs_one_write_a_minute() -> None:
@@ -147,7 +148,7 @@ def test_a_store_that_is_too_slow_is_told() -> None:
     [event] = [
         one for one in world.log if isinstance(one, RecordEvent) and one.reason == "ArchiveInterrupted"
     ]
-    assert event.because == "s3://backups takes writes too slowly"
+    assert event.because == "The archive in s3://backups is more than 120 s behind the cluster."
 
 
 def test_it_ends_with_the_wish_and_while_the_cluster_hibernates() -> None:
@@ -161,6 +162,122 @@ def test_it_ends_with_the_wish_and_while_the_cluster_hibernates() -> None:
     world.edit(archive=None)
     rounds(world, 3)
     assert world.archive is None and "archive" not in world.status
+
+
+def span(from_s: float, until_s: float) -> dict[str, str]:
+    return {"from": rfc3339(from_s), "until": rfc3339(until_s)}
+
+
+def test_the_pod_gets_the_identity_and_the_retention() -> None:
+    world = archived()
+    assert f"--keep 7 --source {world.observe().meta.namespace}/demo --store" in words(world)
+    world.edit(archive={"store": STORE, "retention": "30d", "pruneUnidentified": True})
+    rounds(world, 3)
+    assert "/demo --retention 2592000 --prune-unidentified --store" in words(world)
+
+
+def test_ranges_gaps_and_warnings_are_written_with_the_update_of_each_minute() -> None:
+    world = archived()
+    before, began_s = world.status, world.now_s
+    old = span(began_s - 900, began_s - 600)
+    for step in range(6):
+        assert world.status == before
+        world.now_s += 11
+        go(world, ranges=[old, span(began_s - 500, world.now_s)], warning=f"Delete {step} was refused.")
+    assert world.status["recoverable"]["ranges"] == [old, span(began_s - 500, world.now_s)]
+    assert world.status["recoverable"]["gaps"] == [span(began_s - 600, began_s - 500)]
+    [condition] = [one for one in world.status["conditions"] if one["type"] == "Archived"]
+    assert (condition["status"], condition["message"]) == (
+        "True",
+        "Writes are archived to s3://backups every 2 s. Warning: Delete 5 was refused.",
+    )
+    for warning in ("Delete 6 was refused.", ""):
+        world.now_s += 60
+        go(world, ranges=[span(began_s - 500, world.now_s)], warning=warning)
+    assert "gaps" not in world.status["recoverable"] and "warning" not in world.status["archive"]
+    events = [one for one in world.log if isinstance(one, RecordEvent) and one.reason == "ArchiveWarning"]
+    assert [one.because for one in events] == ["Delete 5 was refused."]
+
+
+def with_one_range() -> tuple[World, list[dict[str, str]]]:
+    world = archived()
+    world.now_s += 60
+    ranges = [span(world.now_s - 500, world.now_s)]
+    go(world, ranges=ranges)
+    return world, ranges
+
+
+def test_ranges_outlast_the_pod_and_hibernation() -> None:
+    world, ranges = with_one_range()
+    go(world, archivedUntil="", ranges=[], reason="StoreUnreachable", trouble="no answer")
+    assert world.status["recoverable"]["ranges"] == ranges
+    world.edit(hibernate=True)
+    rounds(world, 30)
+    assert world.archive is None and world.status["recoverable"]["ranges"] == ranges
+    world.edit(archive=None)
+    rounds(world, 3)
+    assert "recoverable" not in world.status
+
+
+def test_ranges_of_another_store_are_not_shown() -> None:
+    world, _ = with_one_range()
+    world.edit(archive={"store": {"claimName": "disk"}})
+    world.reconcile()
+    assert set(world.status["recoverable"]) == {"source", "store"} and "archivedUntil" not in world.status
+
+
+def test_an_upgrade_replaces_only_the_archive_pod_and_remembers_unidentified_timelines() -> None:
+    world = archived()
+    assert world.archive is not None
+    world.archive = replace(world.archive, revision="without --source")
+    world.status = {name: value for name, value in world.status.items() if name != "recoverable"}
+    until = world.status["archivedUntil"]
+    world.log.clear()
+    rounds(world, 5)
+    created = [one.manifest["metadata"]["name"] for one in world.log if isinstance(one, CreatePod)]
+    assert created == ["demo-archive"] and "--source " in words(world)
+    world.now_s += 8 * 86_400
+    go(world)
+    assert world.status["recoverable"]["unidentifiedUntil"] == until
+    world.edit(archive={"store": STORE, "pruneUnidentified": True})
+    world.reconcile()
+    assert "unidentifiedUntil" not in world.status["recoverable"]
+
+
+def test_a_healthy_pod_that_dies_is_replaced_within_a_second_every_time() -> None:
+    world = archived()
+    for attempt in range(2, 9):
+        assert world.archive is not None
+        world.archive = replace(world.archive, exit_code=137, progress={})
+        world.reconcile()
+        world.now_s += 1
+        world.reconcile()
+        assert world.archive is not None and world.archive.attempt == attempt
+        go(world)
+
+
+def test_the_lag_follows_the_pod_and_grows_without_it() -> None:
+    def lag() -> tuple[float, float] | None:
+        return archive_lag(read_spec({**SMALL, **ARCHIVE}), world.observe(), world.status, world.now_s)
+
+    world = archived()
+    world.now_s = float(int(world.now_s)) + 30
+    go(world, archivedUntil=rfc3339(world.now_s - 3))
+    assert lag() == (3, 2)
+    world.archive = None
+    world.now_s += 100
+    assert lag() == (130, 2)
+    world.edit(hibernate=True)
+    rounds(world, 30)
+    assert lag() is None
+
+
+def test_a_restore_names_its_source_and_may_ask_for_the_latest_time() -> None:
+    backup = {"time": "latest", "source": "shop/prod", "store": STORE}
+    world = World({**SMALL, "bootstrap": {"backup": backup}})
+    rounds(world, 12)
+    [pod] = [one.manifest for one in world.log if isinstance(one, CreatePod) and "-restore" in str(one)]
+    assert "--until latest --source=shop/prod --to" in " ".join(pod["spec"]["containers"][0]["args"])
 
 
 def test_a_pod_of_somebody_else_is_left_alone() -> None:
@@ -188,6 +305,7 @@ def test_a_new_cluster_can_begin_with_the_data_of_a_time() -> None:
     [
         ({"archive": {"store": {}}}, "spec.archive.store: expected one of s3, gcs, azure and claimName"),
         ({"archive": {"store": STORE, "every": "0s"}}, "spec.archive.every: expected at least 1s"),
+        ({"archive": {"store": STORE, "retention": "0d"}}, "spec.archive.retention: expected at least 1s"),
         ({"archive": {"store": STORE, "every": "1h", "anew": "1h"}}, "spec.archive.anew: expected more than"),
         (
             {"bootstrap": {"backup": {"store": STORE}}},

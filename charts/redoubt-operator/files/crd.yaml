@@ -833,14 +833,20 @@ spec:
                         type: string
                         minLength: 1
                         maxLength: 200
-                        description: 'Its name in the store. It may be absent with `time`: then the archive
-                          that reaches there.'
+                        description: Name of the backup in the store. Optional if `time` is set.
                       time:
                         type: string
                         minLength: 1
                         maxLength: 64
-                        description: 'A time such as 2026-01-31T14:05:00Z: the data as they were then,
-                          from the archive of a cluster with `spec.archive`.'
+                        description: Point in time to restore from an archive, such as 2026-01-31T14:05:00Z,
+                          or `latest` for the newest recoverable time. A time without a zone is UTC.
+                      source:
+                        type: string
+                        minLength: 1
+                        maxLength: 200
+                        description: 'Whose archive to restore: NAMESPACE/NAME of a RedoubtCluster, or
+                          the `--source` of `redoubt-backup archive`. Required with `time` if several
+                          sources share the prefix.'
                       store:
                         type: object
                         properties:
@@ -985,7 +991,7 @@ spec:
                             maxLength: 253
                             description: PersistentVolumeClaim that the pods of backups mount, instead
                               of a bucket.
-                        description: Where it lies.
+                        description: Store to restore from.
                         x-kubernetes-validations:
                         - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
                             one).size() == 1'
@@ -996,7 +1002,7 @@ spec:
                         type: string
                         minLength: 1
                         maxLength: 253
-                        description: Secret whose `key` opens it, if it is encrypted.
+                        description: Secret whose `key` entry decrypts the backup.
                     required:
                     - store
                     description: A backup of any number of shards. The cluster is Ready when all its data
@@ -1207,7 +1213,7 @@ spec:
                         maxLength: 253
                         description: PersistentVolumeClaim that the pods of backups mount, instead of
                           a bucket.
-                    description: Where it is written to.
+                    description: Store for the archive. Several clusters can share a prefix.
                     x-kubernetes-validations:
                     - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
                         one).size() == 1'
@@ -1218,30 +1224,44 @@ spec:
                     type: string
                     minLength: 1
                     maxLength: 253
-                    description: Secret whose `key` has the lines of `redoubt-backup key`; the public
-                      key is enough. Without it nothing is encrypted.
+                    description: Secret whose `key` entry holds the output of `redoubt-backup key`. The
+                      public key is enough. If unset, the archive is not encrypted.
                   every:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'After how long a write is in the store, such as 1s: what a cluster that
-                      is lost whole can cost. 5s without it.'
+                    description: 'Interval between uploads of new writes, such as 1s. Losing the whole
+                      cluster loses the writes since the last upload. Default: 5s.'
                   anew:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'After how long it begins with a new copy, such as 6h: a restore has
-                      to repeat what was written since the copy before. 1d without it.'
+                    description: 'Interval between base backups, such as 6h. A restore replays all writes
+                      since the preceding base backup. Default: 1d.'
                   keep:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 1000
-                    description: Copies that stay, each with what followed it.
+                    description: Retention as a number of `anew` intervals. Ignored if `retention` is
+                      set.
+                  retention:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
+                    x-kubernetes-int-or-string: true
+                    description: 'How far back a restore must be possible, such as 30d. Older timelines
+                      of this cluster are deleted. Default: `keep` times `anew`.'
+                  pruneUnidentified:
+                    type: boolean
+                    description: 'Also apply the retention to timelines that have no source identity.
+                      Enable this only if no other cluster has archived to the same prefix: its timelines
+                      would be deleted, too.'
                 required:
                 - store
                 description: Has every write kept in a store, so that the data of any second can be had
@@ -1372,7 +1392,7 @@ spec:
                     description: When the next attempt begins.
               archive:
                 type: object
-                description: How the pod is that keeps `spec.archive`.
+                description: State of the Pod that runs `spec.archive`.
                 properties:
                   phase:
                     type: string
@@ -1396,9 +1416,49 @@ spec:
                   retryAt:
                     type: string
                     description: When the next attempt begins.
+                  warning:
+                    type: string
+                    description: A problem that does not stop archiving, such as a refused delete.
               archivedUntil:
                 type: string
-                description: Up to when the data of every second can be had back, told once a minute.
+                description: Newest time to which the archive can restore. Updated once a minute.
+              recoverable:
+                type: object
+                description: Times to which the archive can restore the cluster. Updated once a minute.
+                properties:
+                  source:
+                    type: string
+                    description: Identity of the archive, for `bootstrap.backup.source`.
+                  store:
+                    type: string
+                    description: Store that holds the archive.
+                  ranges:
+                    type: array
+                    description: The newest 20 recoverable ranges, oldest first. Both ends are recoverable.
+                    items:
+                      type: object
+                      properties:
+                        from:
+                          type: string
+                          description: Start time.
+                        until:
+                          type: string
+                          description: End time.
+                  gaps:
+                    type: array
+                    description: The periods between the ranges, which cannot be restored.
+                    items:
+                      type: object
+                      properties:
+                        from:
+                          type: string
+                          description: Start time.
+                        until:
+                          type: string
+                          description: End time.
+                  unidentifiedUntil:
+                    type: string
+                    description: Timelines without a source identity may cover times up to this one.
               openSlots:
                 type: array
                 description: Slots that CLUSTER SETSLOT left open.
@@ -2515,14 +2575,20 @@ spec:
                         type: string
                         minLength: 1
                         maxLength: 200
-                        description: 'Its name in the store. It may be absent with `time`: then the archive
-                          that reaches there.'
+                        description: Name of the backup in the store. Optional if `time` is set.
                       time:
                         type: string
                         minLength: 1
                         maxLength: 64
-                        description: 'A time such as 2026-01-31T14:05:00Z: the data as they were then,
-                          from the archive of a cluster with `spec.archive`.'
+                        description: Point in time to restore from an archive, such as 2026-01-31T14:05:00Z,
+                          or `latest` for the newest recoverable time. A time without a zone is UTC.
+                      source:
+                        type: string
+                        minLength: 1
+                        maxLength: 200
+                        description: 'Whose archive to restore: NAMESPACE/NAME of a RedoubtCluster, or
+                          the `--source` of `redoubt-backup archive`. Required with `time` if several
+                          sources share the prefix.'
                       store:
                         type: object
                         properties:
@@ -2667,7 +2733,7 @@ spec:
                             maxLength: 253
                             description: PersistentVolumeClaim that the pods of backups mount, instead
                               of a bucket.
-                        description: Where it lies.
+                        description: Store to restore from.
                         x-kubernetes-validations:
                         - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
                             one).size() == 1'
@@ -2678,7 +2744,7 @@ spec:
                         type: string
                         minLength: 1
                         maxLength: 253
-                        description: Secret whose `key` opens it, if it is encrypted.
+                        description: Secret whose `key` entry decrypts the backup.
                     required:
                     - store
                     description: A backup of any number of shards. The cluster is Ready when all its data
@@ -2889,7 +2955,7 @@ spec:
                         maxLength: 253
                         description: PersistentVolumeClaim that the pods of backups mount, instead of
                           a bucket.
-                    description: Where it is written to.
+                    description: Store for the archive. Several clusters can share a prefix.
                     x-kubernetes-validations:
                     - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
                         one).size() == 1'
@@ -2900,30 +2966,44 @@ spec:
                     type: string
                     minLength: 1
                     maxLength: 253
-                    description: Secret whose `key` has the lines of `redoubt-backup key`; the public
-                      key is enough. Without it nothing is encrypted.
+                    description: Secret whose `key` entry holds the output of `redoubt-backup key`. The
+                      public key is enough. If unset, the archive is not encrypted.
                   every:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'After how long a write is in the store, such as 1s: what a cluster that
-                      is lost whole can cost. 5s without it.'
+                    description: 'Interval between uploads of new writes, such as 1s. Losing the whole
+                      cluster loses the writes since the last upload. Default: 5s.'
                   anew:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'After how long it begins with a new copy, such as 6h: a restore has
-                      to repeat what was written since the copy before. 1d without it.'
+                    description: 'Interval between base backups, such as 6h. A restore replays all writes
+                      since the preceding base backup. Default: 1d.'
                   keep:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 1000
-                    description: Copies that stay, each with what followed it.
+                    description: Retention as a number of `anew` intervals. Ignored if `retention` is
+                      set.
+                  retention:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
+                    x-kubernetes-int-or-string: true
+                    description: 'How far back a restore must be possible, such as 30d. Older timelines
+                      of this cluster are deleted. Default: `keep` times `anew`.'
+                  pruneUnidentified:
+                    type: boolean
+                    description: 'Also apply the retention to timelines that have no source identity.
+                      Enable this only if no other cluster has archived to the same prefix: its timelines
+                      would be deleted, too.'
                 required:
                 - store
                 description: Has every write kept in a store, so that the data of any second can be had
@@ -3054,7 +3134,7 @@ spec:
                     description: When the next attempt begins.
               archive:
                 type: object
-                description: How the pod is that keeps `spec.archive`.
+                description: State of the Pod that runs `spec.archive`.
                 properties:
                   phase:
                     type: string
@@ -3078,9 +3158,49 @@ spec:
                   retryAt:
                     type: string
                     description: When the next attempt begins.
+                  warning:
+                    type: string
+                    description: A problem that does not stop archiving, such as a refused delete.
               archivedUntil:
                 type: string
-                description: Up to when the data of every second can be had back, told once a minute.
+                description: Newest time to which the archive can restore. Updated once a minute.
+              recoverable:
+                type: object
+                description: Times to which the archive can restore the cluster. Updated once a minute.
+                properties:
+                  source:
+                    type: string
+                    description: Identity of the archive, for `bootstrap.backup.source`.
+                  store:
+                    type: string
+                    description: Store that holds the archive.
+                  ranges:
+                    type: array
+                    description: The newest 20 recoverable ranges, oldest first. Both ends are recoverable.
+                    items:
+                      type: object
+                      properties:
+                        from:
+                          type: string
+                          description: Start time.
+                        until:
+                          type: string
+                          description: End time.
+                  gaps:
+                    type: array
+                    description: The periods between the ranges, which cannot be restored.
+                    items:
+                      type: object
+                      properties:
+                        from:
+                          type: string
+                          description: Start time.
+                        until:
+                          type: string
+                          description: End time.
+                  unidentifiedUntil:
+                    type: string
+                    description: Timelines without a source identity may cover times up to this one.
               openSlots:
                 type: array
                 description: Slots that CLUSTER SETSLOT left open.

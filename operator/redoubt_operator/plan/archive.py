@@ -1,10 +1,10 @@
-"""`spec.archive`: one pod writes every change of the cluster into a store, for as long as the cluster runs.
+"""`spec.archive`: one Pod archives every write of the cluster for as long as the cluster runs.
 
-It is followed as pod_work.py says, with one difference: nothing ends it for good. What a person corrects
-elsewhere, such as the credentials of the store, is found at the next attempt, at most a minute later. When it
-is replaced it begins with a new copy, so that is only done where it no longer does what is wanted.
+The Pod is tracked as pod_work.py describes, except that no failure is final. The operator retries at least
+once a minute, so a corrected Secret or bucket needs no further action. A new Pod resumes the timeline only
+while the servers' backlogs still hold the missed writes, so a healthy Pod that dies is replaced at once.
 
-Called by plan; `judge_archive` is what people read.
+Called by plan. `judge_archive` returns the Archived condition.
 """
 
 from collections.abc import Mapping
@@ -12,8 +12,8 @@ from dataclasses import replace
 from typing import Any, Final
 
 from redoubt_operator import names
-from redoubt_operator.actions import CreatePod, DeletePod
-from redoubt_operator.observation import Unknown, Work
+from redoubt_operator.actions import CreatePod, DeletePod, RecordEvent
+from redoubt_operator.observation import Observation, Unknown, Work
 from redoubt_operator.plan.backup_pod import archiving_pod
 from redoubt_operator.plan.conditions import Verdict, age_s, previous, slots_covered
 from redoubt_operator.plan.draft import WAITING_S, Draft
@@ -27,12 +27,14 @@ from redoubt_operator.plan.pod_work import (
     print_journal,
     read_journal,
 )
+from redoubt_operator.plan.recoverable import carry_over, with_ranges
 from redoubt_operator.plan.view import ClusterView
-from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.archive import Archive, source_identity
+from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
 from redoubt_operator.timestamps import seconds
 
 TOLD_EVERY_S: Final = 60.0
-"""How often the status says anew up to when the store reaches: each time is a write."""
+"""Interval between updates of the recoverable ranges. Each update is a status write."""
 BEGINNING_S: Final = 3.0  # between two looks; the pod causes no event that would wake us
 GOING_S: Final = 20.0
 BEHIND_S: Final = 120.0
@@ -40,10 +42,13 @@ BEHIND_S: Final = 120.0
 LOST_S: Final = 60.0
 """After so long without a member that answers, the pod is told where they are now."""
 
+RESTART_S: Final = 1.0
+"""Delay before a Pod that was archiving is replaced, however many attempts preceded it."""
+
 ARCHIVING: Final = "Archiving"
 COPYING: Final = "Copying"
 LOST_SOURCE: Final = "SourceUnavailable"
-FIELDS: Final = ("archive", "archivedUntil")
+FIELDS: Final = ("archive", "archivedUntil", "recoverable")
 
 
 def keep_archive(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> None:
@@ -54,7 +59,9 @@ def keep_archive(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: floa
         return
     is_own = work is not None and work.owner_uid == view.seen.meta.uid
     if spec.archive is None or draft.is_hibernating:
-        draft.archive = {}
+        # The archive of a hibernating cluster can still be restored.
+        is_kept = spec.archive is not None and "recoverable" in view.seen.status
+        draft.archive = {"recoverable": view.seen.status["recoverable"]} if is_kept else {}
         if work is not None and is_own:
             why = "the cluster hibernates" if draft.is_hibernating else "no archive is wanted any more"
             _end(work, why, draft)
@@ -63,7 +70,8 @@ def keep_archive(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: floa
     before = read_journal(view.seen.status.get("archive") or {})
     if work is not None and not is_own:
         message = f"pod {work.name} belongs to somebody else: delete it"
-        _tell(replace(before, phase=Phase.PENDING, reason="NameTaken", message=message), view, draft)
+        taken = replace(before, phase=Phase.PENDING, reason="NameTaken", message=message)
+        _report(spec.archive, taken, {}, view, draft, now_s)
         return
     _follow(spec, view, draft, before, now_s)
 
@@ -82,18 +90,21 @@ def _follow(spec: ClusterSpec, view: ClusterView, draft: Draft, before: Journal,
 
     if work is not None and (why := _misfit(work, pod(0), view, now_s)):
         _end(work, why, draft)
-        _tell(replace(before, reason=COPYING, message=f"it begins with a new copy: {why}"), view, draft)
+        replaced = replace(before, reason=COPYING, message=f"The operator replaces the archive Pod: {why}.")
+        _report(archive, replaced, {}, view, draft, now_s)
         return
     if work is not None and work.exit_code is not None:
         work = replace(work, exit_code=MAY_PASS)
     after, verb = advance(before, work, _obstacle(view, before), now_s, ENDLESS)
     if work is not None and work.exit_code is None:
-        after = _read(after, work.progress, spec, now_s)
+        after = _read(after, work.progress, archive, now_s)
+    if after.retry_at_s and before.reason == ARCHIVING:
+        after = replace(after, retry_at_s=now_s + RESTART_S)
     if verb is Verb.CREATE:
         draft.do(CreatePod(pod(after.attempts), "every write is to be kept"), WAITING_S)
     elif verb is Verb.DELETE and work is not None:
         _end(work, f"it has ended: {after.reason}", draft)
-    _tell(after, view, draft, work)
+    _report(archive, after, work.progress if work is not None else {}, view, draft, now_s)
 
 
 def _obstacle(view: ClusterView, journal: Journal) -> str:
@@ -108,43 +119,59 @@ def _obstacle(view: ClusterView, journal: Journal) -> str:
 def _misfit(work: Work, wanted: Mapping[str, Any], view: ClusterView, now_s: float) -> str:
     """Say why a pod has to be replaced; empty if it may go on."""
     if work.exit_code == 0:
-        return "it was told to end"
+        return "the Pod was stopped"
     if (
         work.exit_code is None
         and work.revision != wanted["metadata"]["annotations"][names.ANNOTATION_REVISION]
     ):
-        return "the spec has changed"
+        return "the spec or the operator version has changed"
     is_lost = previous(view.seen, "Archived").get("reason") == LOST_SOURCE
     if is_lost and work.progress and age_s(view.seen, "Archived", "False", now_s) > LOST_S:
-        return "none of the members that it knows answers"
+        return "the Pod cannot reach any member"
     return ""
 
 
-def _read(journal: Journal, progress: Mapping[str, Any], spec: ClusterSpec, now_s: float) -> Journal:
-    """Write down what the pod says, in words that change seldom."""
-    assert spec.archive is not None
+def _read(journal: Journal, progress: Mapping[str, Any], archive: Archive, now_s: float) -> Journal:
+    """Summarize the Pod's progress in a message that rarely changes."""
     until_s = seconds(str(progress.get("archivedUntil") or ""))
     if not progress:
         return journal
     if progress.get("reason"):
         return replace(journal, reason=str(progress["reason"]), message=str(progress.get("trouble")))
     if until_s is None:
-        return replace(
-            journal, reason=COPYING, message=f"the first copy is on its way to {spec.archive.store}"
-        )
-    if now_s - until_s > BEHIND_S + spec.archive.every_s:
-        return replace(journal, reason="Behind", message=f"{spec.archive.store} takes writes too slowly")
-    message = f"{spec.archive.store} has every write after {spec.archive.every_s} s"
+        return replace(journal, reason=COPYING, message=f"Uploading a base backup to {archive.store}.")
+    if now_s - until_s > BEHIND_S + archive.every_s:
+        message = f"The archive in {archive.store} is more than {BEHIND_S:.0f} s behind the cluster."
+        return replace(journal, reason="Behind", message=message)
+    message = f"Writes are archived to {archive.store} every {archive.every_s} s."
     return replace(journal, reason=ARCHIVING, message=message)
 
 
-def _tell(journal: Journal, view: ClusterView, draft: Draft, work: Work | None = None) -> None:
-    before = str(view.seen.status.get("archivedUntil", ""))
-    until = str(work.progress.get("archivedUntil") or "") if work is not None else ""
-    is_due = (seconds(until) or 0.0) - (seconds(before) or 0.0) >= TOLD_EVERY_S
-    draft.archive = {"archive": print_journal(journal)}
-    if told := until if is_due else before:
-        draft.archive = {**draft.archive, "archivedUntil": told}
+def _report(
+    archive: Archive, journal: Journal, progress: Mapping[str, Any], view: ClusterView, draft: Draft,
+    now_s: float,
+) -> None:  # fmt: skip
+    """Set the status fields. Progress is taken over once a minute, or when the journal changes anyway."""
+    status, meta = view.seen.status, view.seen.meta
+    recoverable = carry_over(status, archive, source_identity(meta.namespace, meta.name), now_s)
+    is_same_store = status.get("recoverable", recoverable).get("store") == recoverable["store"]
+    until = str(status.get("archivedUntil", "")) if is_same_store else ""
+    before = dict(status.get("archive") or {})
+    warning = warned = str(before.pop("warning", ""))
+    row = print_journal(journal)
+    reported = str(progress.get("archivedUntil") or "")
+    is_due = (seconds(reported) or 0.0) - (seconds(until) or 0.0) >= TOLD_EVERY_S
+    if progress and (is_due or row != before):
+        until, warning = reported or until, str(progress.get("warning") or "")
+        recoverable = with_ranges(recoverable, progress)
+    if warning and not warned:
+        draft.do(RecordEvent("Warning", "ArchiveWarning", warning))
+    fields = {
+        "archive": row | ({"warning": warning} if warning else {}),
+        "archivedUntil": until,
+        "recoverable": recoverable,
+    }
+    draft.archive = {name: value for name, value in fields.items() if value}
     draft.look_again(GOING_S if journal.reason == ARCHIVING else BEGINNING_S)
 
 
@@ -162,8 +189,24 @@ def describe_archive(view: ClusterView, draft: Draft) -> dict[str, Any]:
 
 
 def judge_archive(spec: ClusterSpec, view: ClusterView, draft: Draft) -> tuple[Verdict, ...]:
-    """Whether every write is kept, where people want that."""
+    """Return the Archived condition, if the spec asks for an archive."""
     row = describe_archive(view, draft).get("archive")
     if spec.archive is None or row is None:
         return ()
-    return (Verdict("Archived", str(row["reason"] == ARCHIVING), row["reason"], row["message"]),)
+    message = f"{row['message']} Warning: {row['warning']}" if row.get("warning") else row["message"]
+    return (Verdict("Archived", str(row["reason"] == ARCHIVING), row["reason"], message),)
+
+
+def archive_lag(
+    spec: ClusterSpec | InvalidSpec, seen: Observation, status: Mapping[str, Any], now_s: float
+) -> tuple[float, float] | None:
+    """Return the archive's lag and upload interval in seconds, or None if no archive should be running.
+
+    Before the first base backup is complete, the lag counts from the start of the first archive Pod.
+    """
+    if isinstance(spec, InvalidSpec) or spec.archive is None or "archive" not in status:
+        return None
+    progress = seen.archive.progress if isinstance(seen.archive, Work) else {}
+    until = progress.get("archivedUntil") or status.get("archivedUntil") or status["archive"].get("startedAt")
+    until_s = seconds(until)
+    return None if until_s is None else (max(0.0, now_s - until_s), spec.archive.every_s)

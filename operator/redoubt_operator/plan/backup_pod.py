@@ -15,7 +15,7 @@ from redoubt_operator.certificates.facts import AUTHORITIES, CERTIFICATE, KEY
 from redoubt_operator.observation import Manifest
 from redoubt_operator.plan.objects import AUTH_PATH, TLS_PATH
 from redoubt_operator.plan.pods import USER_FIELDS, USER_ID
-from redoubt_operator.resource.archive import Archive
+from redoubt_operator.resource.archive import Archive, source_identity
 from redoubt_operator.resource.auth import DefaultUser
 from redoubt_operator.resource.backup import BackupSpec, Verification
 from redoubt_operator.resource.encryption import ClientAuthentication, TlsMode
@@ -79,13 +79,17 @@ def archiving_pod(
     name: str, uid: str, namespace: str, cluster: ClusterSpec, archive: Archive, sources: Sequence[str],
     attempt: int, image: str,
 ) -> Manifest:  # fmt: skip
-    """The pod that keeps every write of a cluster. sources: addresses of members.
+    """Return the Pod that archives a cluster's writes. sources: addresses of members.
 
-    Its revision is of everything but these and the attempt: members come and go while it runs.
+    The revision leaves out the addresses and the attempt, because members change while the Pod runs.
     """
     draft = PodDraft("archive")
     draft.arguments += ["--every", str(archive.every_s), "--anew", str(archive.anew_s)]
-    draft.arguments += ["--keep", str(archive.keep)]
+    draft.arguments += ["--keep", str(archive.keep), "--source", source_identity(namespace, name)]
+    if archive.retention is not None:
+        draft.arguments += ["--retention", str(archive.retention_s)]
+    if archive.prune_unidentified:
+        draft.arguments.append("--prune-unidentified")
     _use_store(draft, archive.store, archive.encryption_secret_name)
     _log_in(draft, name, cluster, names.MEMBER_USER)
     owner = _owner(names.KIND, name, uid)
@@ -105,6 +109,7 @@ def restoring_pod(
     draft = PodDraft("restore")
     draft.arguments += [wanted.name] if wanted.name is not None else []
     draft.arguments += ["--until", wanted.time] if wanted.time is not None else []
+    draft.arguments += [f"--source={wanted.source}"] if wanted.source is not None else []
     draft.arguments += ["--to", f"{target}:{names.PORT_CLIENT}"]
     _use_store(draft, wanted.store, wanted.encryption_secret_name)
     _log_in(draft, name, cluster, "")

@@ -15,6 +15,7 @@ from redoubt_operator.resource.source import FollowedSource, check_source
 from redoubt_operator.resource.stores import Store, check_store
 from redoubt_operator.timestamps import seconds
 
+LATEST: Final = "latest"
 NAME_OR_TIME: Final = "expected a name, a time or both"
 ONE_BEGINNING: Final = "expected one of backup and replicaOf"
 
@@ -97,29 +98,36 @@ class ScheduleSpec:
 
 @dataclass(frozen=True, slots=True)
 class FromBackup:
-    """The backup with which a cluster begins."""
+    """The backup or archive from which a new cluster is restored."""
 
     name: str | None = field(
         default=None,
         metadata=about(
-            "Its name in the store. It may be absent with `time`: then the archive that reaches there.",
-            min_length=1,
-            max_length=200,
+            "Name of the backup in the store. Optional if `time` is set.", min_length=1, max_length=200
         ),
     )
     time: str | None = field(
         default=None,
         metadata=about(
-            "A time such as 2026-01-31T14:05:00Z: the data as they were then, from the archive of a cluster "
-            "with `spec.archive`.",
+            "Point in time to restore from an archive, such as 2026-01-31T14:05:00Z, or `latest` for the "
+            "newest recoverable time. A time without a zone is UTC.",
             min_length=1,
             max_length=64,
         ),
     )
-    store: Store = field(default_factory=Store, metadata=about("Where it lies.", required=True))
+    source: str | None = field(
+        default=None,
+        metadata=about(
+            "Whose archive to restore: NAMESPACE/NAME of a RedoubtCluster, or the `--source` of "
+            "`redoubt-backup archive`. Required with `time` if several sources share the prefix.",
+            min_length=1,
+            max_length=200,
+        ),
+    )
+    store: Store = field(default_factory=Store, metadata=about("Store to restore from.", required=True))
     encryption_secret_name: str | None = field(
         default=None,
-        metadata=about("Secret whose `key` opens it, if it is encrypted.", min_length=1, max_length=253),
+        metadata=about("Secret whose `key` entry decrypts the backup.", min_length=1, max_length=253),
     )
 
 
@@ -154,8 +162,11 @@ def _check_backup(backup: FromBackup, where: str, faults: list[str]) -> None:
     check_store(backup.store, f"{where}.store", faults)
     if backup.name is None and backup.time is None:
         faults.append(f"{where}: {NAME_OR_TIME}")
-    if backup.time is not None and seconds(backup.time) is None:
-        faults.append(f"{where}.time: expected a time such as 2026-01-31T14:05:00Z, found {backup.time!r}")
+    if backup.time not in (None, LATEST) and seconds(backup.time) is None:
+        faults.append(
+            f"{where}.time: expected a time such as 2026-01-31T14:05:00Z, found {backup.time!r}. "
+            f"Use `{LATEST}` for the newest recoverable time"
+        )
 
 
 def check_schedule(spec: ScheduleSpec, faults: list[str]) -> None:

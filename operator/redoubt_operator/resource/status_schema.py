@@ -42,8 +42,9 @@ def status_schema() -> Schema:
             "targetShards": _count("Number of shards that `moves` lead to."),
             "moves": _moves_schema(),
             "restore": journal_schema("How far the restore of `spec.bootstrap` is."),
-            "archive": journal_schema("How the pod is that keeps `spec.archive`."),
-            "archivedUntil": text("Up to when the data of every second can be had back, told once a minute."),
+            "archive": _archive_schema(),
+            "archivedUntil": text("Newest time to which the archive can restore. Updated once a minute."),
+            "recoverable": _recoverable_schema(),
             "openSlots": _open_slots_schema(),
             "lastRebalance": _last_rebalance_schema(),
             "autoscaling": _autoscaling_schema(),
@@ -130,6 +131,32 @@ def journal_schema(description: str) -> Schema:
             "startedAt": text("When the first attempt began."),
             "finishedAt": text("When it was over."),
             "retryAt": text("When the next attempt begins."),
+        },
+    }
+
+
+def _archive_schema() -> Schema:
+    schema = journal_schema("State of the Pod that runs `spec.archive`.")
+    schema["properties"]["warning"] = text(
+        "A problem that does not stop archiving, such as a refused delete."
+    )
+    return schema
+
+
+def _recoverable_schema() -> Schema:
+    def spans(description: str) -> Schema:
+        row = {"type": "object", "properties": {"from": text("Start time."), "until": text("End time.")}}
+        return {"type": "array", "description": description, "items": row}
+
+    return {
+        "type": "object",
+        "description": "Times to which the archive can restore the cluster. Updated once a minute.",
+        "properties": {
+            "source": text("Identity of the archive, for `bootstrap.backup.source`."),
+            "store": text("Store that holds the archive."),
+            "ranges": spans("The newest 20 recoverable ranges, oldest first. Both ends are recoverable."),
+            "gaps": spans("The periods between the ranges, which cannot be restored."),
+            "unidentifiedUntil": text("Timelines without a source identity may cover times up to this one."),
         },
     }
 

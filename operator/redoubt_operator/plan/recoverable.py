@@ -1,0 +1,43 @@
+"""`status.recoverable`: the time ranges to which a cluster's archive can restore it.
+
+The archive Pod reports the ranges, and archive.py decides when the status takes them over. `kubectl redoubt`
+reads the field to list the ranges and to check a restore time. Pure.
+"""
+
+from collections.abc import Mapping
+from itertools import pairwise
+from typing import Any, Final
+
+from redoubt_operator.resource.archive import Archive
+from redoubt_operator.timestamps import seconds
+
+RANGES_MAX: Final = 20
+"""The archive Pod reports only this many ranges, the newest ones."""
+
+Recoverable = dict[str, Any]
+
+
+def carry_over(status: Mapping[str, Any], archive: Archive, source: str, now_s: float) -> Recoverable:
+    """Return the part of the previous `status.recoverable` that is still true for this spec."""
+    empty = {"source": source, "store": str(archive.store)}
+    before = status.get("recoverable")
+    if before is None:
+        # An operator that wrote archivedUntil without this field also wrote timelines without a source.
+        return empty | ({"unidentifiedUntil": status["archivedUntil"]} if "archivedUntil" in status else {})
+    if before.get("store") != empty["store"]:
+        return empty
+    kept = dict(before)
+    unidentified_s = seconds(kept.get("unidentifiedUntil"))
+    if archive.prune_unidentified and unidentified_s and now_s - unidentified_s > archive.retention_s:
+        del kept["unidentifiedUntil"]
+    return kept
+
+
+def with_ranges(before: Recoverable, progress: Mapping[str, Any]) -> Recoverable:
+    """Take over the ranges that the archive Pod reports. A Pod that has not read the store reports none."""
+    ranges = [{"from": str(one["from"]), "until": str(one["until"])} for one in progress.get("ranges") or ()]
+    if not ranges:
+        return before
+    gaps = [{"from": older["until"], "until": newer["from"]} for older, newer in pairwise(ranges)]
+    rest = {name: value for name, value in before.items() if name != "gaps"}
+    return rest | {"ranges": ranges} | ({"gaps": gaps} if gaps else {})
