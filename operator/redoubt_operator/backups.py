@@ -19,15 +19,17 @@ from typing import Any, Final
 from redoubt_operator import names
 from redoubt_operator.act.events import Recorder
 from redoubt_operator.kube import BACKUPS, CLUSTERS, PODS, SCHEDULES, ApiError, Json, Kube, Resource
+from redoubt_operator.metrics import BackupHealth
 from redoubt_operator.observation import ContainerState, Manifest, Work
 from redoubt_operator.observe import projection
 from redoubt_operator.observe.progress import progress_of
 from redoubt_operator.plan.backup import Source, Step, next_step
-from redoubt_operator.plan.backup_schedule import next_schedule_step, outdated
-from redoubt_operator.plan.pod_work import read_journal
+from redoubt_operator.plan.backup_schedule import is_current, next_schedule_step, outdated, overdue_s
+from redoubt_operator.plan.pod_work import Phase, read_journal
 from redoubt_operator.resource.backup import BackupSpec, ScheduleSpec, check_schedule
 from redoubt_operator.resource.spec import InvalidSpec, read_object, read_spec
 from redoubt_operator.resource.stores import check_store
+from redoubt_operator.timestamps import seconds
 
 log = logging.getLogger(__name__)
 
@@ -82,7 +84,7 @@ class BackupKeeper:
             meta = backup["metadata"]
             work = pods.get((meta["namespace"], names.backup_pod_name(meta["name"])))
             owner = (meta["namespace"], (meta.get("labels") or {}).get(names.LABEL_SCHEDULE, ""))
-            replaces = self._replaced(by_name.get(owner), backups)
+            replaces = replaced_by(backup, by_name.get(owner), backups, time.time())
             await self._guarded(names.BACKUP_KIND, self._backup, backup, work, replaces)
 
     async def _guarded(self, kind: str, step: Callable[..., Any], resource: Json, *rest: Any) -> None:
@@ -110,12 +112,6 @@ class BackupKeeper:
             meta = one["metadata"]
             await self._kube.delete(BACKUPS, meta["namespace"], meta["name"], meta["uid"])
         await self._write(SCHEDULES, schedule, step.status)
-
-    def _replaced(self, schedule: Json | None, backups: list[Json]) -> tuple[str, ...]:
-        spec = None if schedule is None else read_schedule(schedule)
-        if schedule is None or spec is None or isinstance(spec, InvalidSpec):
-            return ()
-        return outdated(schedule, spec, _made_by(schedule, backups), time.time())
 
     async def _backup(self, backup: Json, work: Work | None, replaces: tuple[str, ...]) -> None:
         spec = read_backup(backup)
@@ -167,6 +163,53 @@ class BackupKeeper:
         if not ready:
             return Source(missing=f"no member of {cluster} is ready")
         return Source(spec, min(ready))
+
+
+def replaced_by(backup: Json, schedule: Json | None, backups: list[Json], now_s: float) -> tuple[str, ...]:
+    """Return the names that this backup's Pod deletes from its store after it has succeeded."""
+    if schedule is None or not is_current(schedule, backup):
+        return ()
+    spec = read_schedule(schedule)
+    if isinstance(spec, InvalidSpec):
+        return ()
+    return outdated(schedule, spec, _made_by(schedule, backups), now_s)
+
+
+def backup_health(schedules: list[Json], backups: list[Json], now_s: float) -> list[BackupHealth]:
+    """Return one row for each schedule, and one for each cluster that has backups outside any schedule."""
+    rows = [_schedule_health(one, _made_by(one, backups), now_s) for one in schedules]
+    scheduled = {_key(one) for schedule in schedules for one in _made_by(schedule, backups)}
+    by_cluster: dict[tuple[str, str], list[Json]] = {}
+    for one in backups:
+        by_cluster.setdefault((one["metadata"]["namespace"], one["spec"]["clusterName"]), []).append(one)
+    for (namespace, cluster), own in by_cluster.items():
+        if manual := [one for one in own if _key(one) not in scheduled]:
+            # Nobody may repeat a manual backup, so any later backup of the cluster clears its failure.
+            is_failed = _newest_s(manual, Phase.FAILED) > _newest_s(own, Phase.COMPLETE)
+            rows.append(BackupHealth(namespace, cluster, "", is_failed, _newest_s(manual, Phase.COMPLETE)))
+    return rows
+
+
+def _schedule_health(schedule: Json, backups: list[Json], now_s: float) -> BackupHealth:
+    namespace, name = _key(schedule)
+    cluster, spec = schedule["spec"]["backup"]["clusterName"], read_schedule(schedule)
+    succeeded_s = seconds((schedule.get("status") or {}).get("lastSuccessfulAt")) or 0.0
+    if isinstance(spec, InvalidSpec):
+        return BackupHealth(namespace, cluster, name, True, succeeded_s)
+    is_failed = _newest_s(backups, Phase.FAILED) > _newest_s(backups, Phase.COMPLETE)
+    return BackupHealth(namespace, cluster, name, is_failed, succeeded_s, overdue_s(schedule, spec, now_s))
+
+
+def _newest_s(backups: list[Json], phase: Phase) -> float:
+    """Return when the newest backup in this phase finished, or 0. An invalid backup never started."""
+    return max(
+        (
+            journal.finished_at_s or seconds(one["metadata"].get("creationTimestamp")) or 0.0
+            for one in backups
+            if (journal := read_journal(one.get("status") or {})).phase is phase
+        ),
+        default=0.0,
+    )
 
 
 def read_backup(resource: Manifest) -> BackupSpec | InvalidSpec:

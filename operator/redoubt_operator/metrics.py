@@ -37,6 +37,19 @@ class PodFigures:
     sample: Sample
 
 
+@dataclass(frozen=True, slots=True)
+class BackupHealth:
+    """The state of one schedule's backups, or of a cluster's manual backups if `schedule` is empty."""
+
+    namespace: str
+    cluster: str
+    schedule: str
+    is_failed: bool
+    succeeded_at_s: float
+    """0 if no backup has completed."""
+    overdue_s: float | None = None
+
+
 class Metrics:
     """The metrics of one operator process."""
 
@@ -92,11 +105,11 @@ class Metrics:
         )
         noted = "1 from a loss of data until a person has taken note of it, else 0."
         self.data_lost = self._gauge("data_lost", noted, SHARD_LABELS[:2])
-        self.archived = self._gauge(
-            "archived",
-            "1 while every write of the cluster is kept, where people want that.",
-            SHARD_LABELS[:2],
+        self.archived, self.archive_lag, self.archive_interval = (
+            self._gauge(name, doc, SHARD_LABELS[:2]) for name, doc in _ARCHIVE_GAUGES
         )
+        self._backups = _BackupCollector()
+        self.registry.register(self._backups)
         self.namespace_served = self._gauge(
             "namespace_served",
             "1 while a namespace of --watch-namespaces is served, 0 while it refuses us.",
@@ -139,6 +152,19 @@ class Metrics:
             else:
                 with suppress(KeyError):
                     gauge.remove(key.namespace, key.name)
+
+    def tell_archive(self, key: Key, lag: tuple[float, float] | None) -> None:
+        """Set a cluster's archive lag and upload interval in seconds. None removes both series."""
+        for index, gauge in enumerate((self.archive_lag, self.archive_interval)):
+            if lag is not None:
+                gauge.labels(key.namespace, key.name).set(lag[index])
+            else:
+                with suppress(KeyError):
+                    gauge.remove(key.namespace, key.name)
+
+    def tell_backups(self, rows: Iterable[BackupHealth]) -> None:
+        """Replace all backup series."""
+        self._backups.rows = tuple(rows)
 
     def tell_outage(self, key: Key, shard: int, elapsed_s: float, ended_at_s: float) -> None:
         """Keep the newest outage of a shard; the same may be told again."""
@@ -198,6 +224,37 @@ class _Families(Collector):
 
     def collect(self) -> list[Metric]:
         return self._families
+
+
+_ARCHIVE_GAUGES: Final = (
+    ("archived", "1 while the cluster's writes are being archived, else 0."),
+    ("archive_lag_seconds", "Age of the newest recoverable time of the cluster's archive."),
+    ("archive_interval_seconds", "Configured interval between archive uploads (spec.archive.every)."),
+)
+_BACKUP_GAUGES: Final[tuple[tuple[str, str, Callable[[BackupHealth], float | None]], ...]] = (
+    ("failed", "1 if the latest backup failed or the schedule is invalid.", lambda row: row.is_failed),
+    (
+        "last_success_timestamp_seconds",
+        "When the latest successful backup finished, in Unix seconds.",
+        lambda row: row.succeeded_at_s or None,
+    ),
+    ("overdue_seconds", "Time since a scheduled backup was due, 0 if none is.", lambda row: row.overdue_s),
+)
+
+
+class _BackupCollector(Collector):
+    def __init__(self) -> None:
+        self.rows: tuple[BackupHealth, ...] = ()
+
+    def collect(self) -> Iterator[GaugeMetricFamily]:
+        for name, doc, read in _BACKUP_GAUGES:
+            family = GaugeMetricFamily(
+                f"redoubt_operator_backup_{name}", doc, labels=["namespace", "cluster", "schedule"]
+            )
+            for row in self.rows:
+                if (value := read(row)) is not None:
+                    family.add_metric([row.namespace, row.cluster, row.schedule], value)
+            yield family
 
 
 _POD_FIGURES: Final[tuple[tuple[str, str, Callable[[Sample], float | None]], ...]] = (

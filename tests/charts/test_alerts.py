@@ -38,6 +38,11 @@ SCRAPES = "redoubt_operator_scrapes_total"
 OUTAGE = "redoubt_operator_last_outage_seconds"
 OUTAGES = "redoubt_operator_outage_seconds_total"
 ENDED = "redoubt_operator_last_outage_timestamp_seconds"
+CLUSTER = 'namespace="shop",cluster="cache"'
+LAG = f"redoubt_operator_archive_lag_seconds{{{CLUSTER}}}"
+INTERVAL = f"redoubt_operator_archive_interval_seconds{{{CLUSTER}}}"
+FAILED = f'redoubt_operator_backup_failed{{{CLUSTER},schedule="nightly"}}'
+OVERDUE = f'redoubt_operator_backup_overdue_seconds{{{CLUSTER},schedule="nightly"}}'
 CASES = {
     "no operator leads": Case(
         "RedoubtOperatorWithoutLeader", {'redoubt_operator_leader{pod="a"}': "0x9"}, 5, True
@@ -129,6 +134,20 @@ CASES = {
         {'redoubt_operator_archived{namespace="shop",cluster="cache"}': "1 0x5 1x9"},
         9,
         False,
+    ),
+    "an archive stands still": Case("RedoubtArchiveLags", {LAG: "5+60x12", INTERVAL: "5x12"}, 8, True),
+    "an archive catches up after two minutes": Case(
+        "RedoubtArchiveLags", {LAG: "5 65 125 5x9", INTERVAL: "5x12"}, 8, False
+    ),
+    "an archive uploads once an hour, as configured": Case(
+        "RedoubtArchiveLags", {LAG: "0+60x59", INTERVAL: "3600x59"}, 59, False
+    ),
+    "a backup failed": Case("RedoubtBackupFailed", {FAILED: "0 1x9"}, 1, True),
+    "the next backup succeeded": Case("RedoubtBackupFailed", {FAILED: "1 1 0x9"}, 3, False),
+    "no backup completes": Case("RedoubtBackupOverdue", {OVERDUE: "0+60x90"}, 80, True),
+    "a backup takes fifty minutes": Case("RedoubtBackupOverdue", {OVERDUE: "0+60x50 0x40"}, 50, False),
+    "a schedule is resumed after a week and its backup takes ten minutes": Case(
+        "RedoubtBackupOverdue", {OVERDUE: "0 600000+60x10 0x9"}, 10, False
     ),
     "a watched namespace was deleted": Case(
         "RedoubtNamespaceNotServed", {'redoubt_operator_namespace_served{namespace="shop"}': "1 0x9"}, 8, True

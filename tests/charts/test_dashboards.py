@@ -22,7 +22,7 @@ from grafana_foundation_sdk.models.dashboard import Dashboard
 from prometheus_client.parser import text_string_to_metric_families
 
 from redoubt.reports import metrics
-from redoubt_operator.metrics import Metrics, PodFigures
+from redoubt_operator.metrics import BackupHealth, Metrics, PodFigures
 from redoubt_operator.observation import Sample
 from redoubt_operator.workqueue import Key
 from tests.charts.installation import OPERATOR_CHART, Json
@@ -69,6 +69,8 @@ def of_operator() -> Iterator[Series]:
     cache = Key("shop", "cache")
     told.tell_shards(cache, {0: True, 1: False})
     told.tell_outage(cache, 0, 0.1, 1_700_000_000)
+    told.tell_archive(cache, (4.0, 5))
+    told.tell_backups([BackupHealth("shop", "cache", "nightly", False, 1_700_000_000, 0)])
     told.actions.labels("CreatePod", "failed").inc()
     sample = Sample(0.0, 1, 2, hit_ratio=0.5, replica_lag_bytes=1)
     pods = [PodFigures(cache, 0, f"cache-0-{role}", role, sample) for role in ("master", "replica")]

@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 
 from redoubt_operator.actions import CreatePod
-from redoubt_operator.backups import read_backup, read_schedule
+from redoubt_operator.backups import backup_health, read_backup, read_schedule, replaced_by
+from redoubt_operator.metrics import BackupHealth, Metrics
 from redoubt_operator.observation import Work
 from redoubt_operator.observe import projection
 from redoubt_operator.plan.backup import Source, Step, next_step
@@ -264,6 +265,73 @@ def test_backups_in_an_earlier_store_are_left_to_people() -> None:
     spec = read_schedule(resource)
     assert isinstance(spec, ScheduleSpec)
     assert outdated(resource, spec, [made(1), made(2)], NOW_S) == ()
+
+
+def test_a_schedule_that_now_names_another_cluster_keeps_the_backups_of_the_former() -> None:
+    resource = schedule(keepLast=1, backup=SPEC | {"clusterName": "staging"})
+    spec = read_schedule(resource)
+    assert isinstance(spec, ScheduleSpec)
+    assert outdated(resource, spec, [made(1), made(2)], at("2024-01-08T03:00:00")) == ()
+
+
+def scheduled(day: int, phase: str = "Complete", name: str = "nightly") -> dict[str, Any]:
+    one = made(day, phase)
+    one["metadata"]["labels"] = {"redoubt.dev/schedule": name}
+    return one
+
+
+def test_a_backup_deletes_only_backups_of_its_own_schedule_cluster_and_store() -> None:
+    backups = [scheduled(1), scheduled(2, name="weekly"), made(3)]
+    now_s, new = at("2024-01-08T03:00:00"), scheduled(8, "Pending")
+    assert replaced_by(new, schedule(keepLast=1), backups, now_s) == ("nightly-01",)
+    for other in ({"store": {"claimName": "disk"}}, {"clusterName": "staging"}):
+        assert replaced_by(new | {"spec": SPEC | other}, schedule(keepLast=1), backups, now_s) == ()
+
+
+@pytest.mark.parametrize(
+    ("newest", "spec", "now", "is_failed", "overdue_s"),
+    [
+        ([], {}, "2024-01-03T02:59:00", False, 0),
+        ([scheduled(3, "Pending")], {}, "2024-01-03T05:00:00", False, 7200),
+        ([scheduled(3, "Failed")], {}, "2024-01-04T04:00:00", True, 90_000),
+        ([], {"suspend": True}, "2024-01-09T00:00:00", False, 0),
+        ([], {"timeZone": "Mars/Base"}, "2024-01-03T00:00:00", True, None),
+    ],
+)
+def test_a_schedule_reports_failed_and_overdue_backups(
+    newest: list[dict[str, Any]], spec: dict[str, Any], now: str, is_failed: bool, overdue_s: float | None
+) -> None:
+    resource = schedule({"lastSuccessfulAt": "2024-01-02T03:00:00Z"}, **spec)
+    found = backup_health([resource], [scheduled(1, "Failed"), scheduled(2), *newest], at(now))
+    assert found == [BackupHealth("shop", "cache", "nightly", is_failed, at("2024-01-02T03:00"), overdue_s)]
+
+
+def test_a_schedule_that_never_succeeded_is_overdue_from_its_first_time() -> None:
+    found = backup_health([schedule()], [], at("2024-01-01T04:00:00"))
+    assert found == [BackupHealth("shop", "cache", "nightly", False, 0, 3600)]
+
+
+def test_any_later_backup_clears_the_failure_of_a_manual_one() -> None:
+    for day, is_failed in ((1, True), (3, False)):
+        found = backup_health([schedule()], [made(2, "Failed"), scheduled(day)], NOW_S)
+        assert found[1:] == [BackupHealth("shop", "cache", "", is_failed, 0)]
+
+
+def test_backup_series_are_exported_until_their_resources_are_gone() -> None:
+    def series() -> list[str]:
+        lines = metrics.render().decode().splitlines()
+        return [line.removeprefix("redoubt_operator_backup_") for line in lines if "schedule=" in line]
+
+    metrics = Metrics()
+    metrics.tell_backups([BackupHealth("a", "b", "c", False, 17, 5), BackupHealth("a", "b", "", True, 0)])
+    assert series() == [
+        'failed{cluster="b",namespace="a",schedule="c"} 0.0',
+        'failed{cluster="b",namespace="a",schedule=""} 1.0',
+        'last_success_timestamp_seconds{cluster="b",namespace="a",schedule="c"} 17.0',
+        'overdue_seconds{cluster="b",namespace="a",schedule="c"} 5.0',
+    ]
+    metrics.tell_backups([])
+    assert series() == []
 
 
 def test_resources_of_deleted_backups_go_and_a_failure_is_told() -> None:

@@ -54,8 +54,31 @@
   labels:
     severity: warning
   annotations:
-    summary: Writes to {{ $labels.namespace }}/{{ $labels.cluster }} are not kept in its archive
-    description: What is written now could not be had back. Condition Archived of the resource has the reason.
+    summary: Writes to {{ $labels.namespace }}/{{ $labels.cluster }} are not being archived
+    description: Current writes cannot be restored. The Archived condition of the RedoubtCluster has the reason.
+- alert: RedoubtArchiveLags
+  expr: redoubt_operator_archive_lag_seconds > redoubt_operator_archive_interval_seconds + 60
+  for: 5m
+  labels:
+    severity: warning
+  annotations:
+    summary: The archive of {{ $labels.namespace }}/{{ $labels.cluster }} is {{ $value | humanizeDuration }} behind
+    description: Losing the whole cluster now would lose the writes of that period. Check the log of the archive Pod.
+- alert: RedoubtBackupFailed
+  expr: redoubt_operator_backup_failed > 0
+  labels:
+    severity: warning
+  annotations:
+    summary: The latest backup of {{ $labels.namespace }}/{{ $labels.cluster }} failed
+    description: The operator does not retry it. The status of the RedoubtBackup or its schedule has the reason.
+- alert: RedoubtBackupOverdue
+  expr: redoubt_operator_backup_overdue_seconds > 3600
+  for: 15m
+  labels:
+    severity: warning
+  annotations:
+    summary: A scheduled backup of {{ $labels.namespace }}/{{ $labels.cluster }} is overdue
+    description: Schedule {{ $labels.schedule }} was due {{ $value | humanizeDuration }} ago, and no backup has completed since.
 - alert: RedoubtMemoryNearlyFull
   expr: redoubt_pod_memory_share > 0.9 unless redoubt_pod_evicted_per_second > 0
   for: 5m

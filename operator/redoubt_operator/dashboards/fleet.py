@@ -36,7 +36,7 @@ def fleet() -> Json:
         "Redoubt / Fleet",
         "All clusters of all operators that Prometheus scrapes.",
         [variable("namespace", "redoubt_operator_shard_serving", is_many=True)],
-        [_figures(), _since_when(), _members(), _work()],
+        [_figures(), _since_when(), _members(), _backups(), _work()],
         outages=CHOSEN,
     )
 
@@ -124,6 +124,34 @@ def _members() -> list[Json]:
             "The one furthest behind its master, in bytes of history.",
             {f"max by (namespace, cluster) (redoubt_pod_replica_lag_bytes{{{CHOSEN}}})": EACH},
             unit="bytes",
+            link=TO_CLUSTER,
+        ),
+    ]
+
+
+def _backups() -> list[Json]:
+    def worst(metric: str) -> dict[str, str]:
+        return {f"max by (namespace, cluster) (redoubt_operator_{metric}{{{CHOSEN}}})": EACH}
+
+    return [
+        graph(
+            "Which archive lags?",
+            "Age of the newest recoverable time. Losing the whole cluster loses the writes since then.",
+            worst("archive_lag_seconds"),
+            unit="s",
+            link=TO_CLUSTER,
+        ),
+        graph(
+            "Which backup is overdue?",
+            "Time since a scheduled backup was due without one completing.",
+            worst("backup_overdue_seconds"),
+            unit="s",
+            link=TO_CLUSTER,
+        ),
+        graph(
+            "Which backup failed?",
+            "1 from a failed backup until the next successful one.",
+            worst("backup_failed"),
             link=TO_CLUSTER,
         ),
     ]

@@ -82,16 +82,15 @@ def due_times(spec: ScheduleSpec, last_s: float, now_s: float) -> tuple[float, f
 def outdated(
     resource: Manifest, spec: ScheduleSpec, backups: Sequence[Manifest], now_s: float
 ) -> tuple[str, ...]:
-    """Names of the backups that the next one replaces: beyond `keepLast`, counting it, and `keepFor`.
+    """Return the names of the backups beyond `keepLast`, counting the next backup, and beyond `keepFor`.
 
-    It finds only those that lie in its own store; what a schedule has in an earlier one is left to people.
+    If the schedule was edited, its backups of another cluster or in another store are never deleted.
     """
-    store = resource["spec"]["backup"]["store"]
     done = sorted(
         (
             one
             for one in backups
-            if (one.get("status") or {}).get("phase") == Phase.COMPLETE and one["spec"]["store"] == store
+            if (one.get("status") or {}).get("phase") == Phase.COMPLETE and is_current(resource, one)
         ),
         key=_created_s,
         reverse=True,
@@ -99,6 +98,22 @@ def outdated(
     keep_s = duration.seconds_of(spec.keep_for) if spec.keep_for is not None else 0
     old = [one for one in done[spec.keep_last - 1 :] if now_s - _created_s(one) > (keep_s or 0)]
     return tuple(sorted(str(one["metadata"]["name"]) for one in old))
+
+
+def is_current(schedule: Manifest, backup: Manifest) -> bool:
+    """Return whether a backup is of the cluster and in the store that its schedule names now."""
+    wanted = schedule["spec"]["backup"]
+    return all(backup["spec"].get(name) == wanted.get(name) for name in ("clusterName", "store"))
+
+
+def overdue_s(resource: Manifest, spec: ScheduleSpec, now_s: float) -> float:
+    """Return for how long a backup has been due without one completing, or 0."""
+    if spec.suspend:
+        return 0.0
+    succeeded_s = seconds((resource.get("status") or {}).get("lastSuccessfulAt"))
+    since_s = succeeded_s or seconds(resource["metadata"]["creationTimestamp"]) or now_s
+    due_s = due_times(spec, since_s, since_s)[1]
+    return max(0.0, now_s - due_s) if due_s else 0.0
 
 
 def gone(spec: ScheduleSpec, backups: Sequence[Manifest], now_s: float) -> tuple[Manifest, ...]:
