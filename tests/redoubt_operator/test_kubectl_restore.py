@@ -13,6 +13,7 @@ from tests.redoubt_operator.kubectl_command import command
 
 API = "/apis/redoubt.dev/v1alpha1/namespaces/shop"
 STORE = {"claimName": "backups"}
+ARCHIVE = {"source": "shop/cache", "store": STORE, "encryptionSecretName": "key"}
 OLD = {
     "shards": 3,
     "replicasPerShard": 2,
@@ -65,9 +66,12 @@ def serve_soon(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
         (("--backup", "night-0", "--shards", "5"), {"name": "night-0", "store": STORE}, 5),
         (
             ("--time", "2026-01-31T14:05:00Z"),
-            {"time": "2026-01-31T14:05:00Z", "store": STORE, "encryptionSecretName": "key"},
+            {"time": "2026-01-31T14:05:00Z", **ARCHIVE},
             3,
         ),
+        (("--time", "2026-01-31 15:05 +01:00"), {"time": "2026-01-31T14:05:00Z", **ARCHIVE}, 3),
+        (("--time", "2026-01-31 14:05"), {"time": "2026-01-31T14:05:00Z", **ARCHIVE}, 3),
+        (("--time", "latest"), {"time": "latest", **ARCHIVE}, 3),
     ],
 )
 def test_a_new_cluster_is_as_the_old_one_and_begins_with_its_data(
@@ -82,7 +86,10 @@ def test_a_new_cluster_is_as_the_old_one_and_begins_with_its_data(
     serve_soon(api, monkeypatch)
     ended = command(api, tmp_path, capsys, "restore", "cache", "again", *words)
     assert (ended.status, ended.output) == (0, "again: all 16384 slots are served\n")
-    assert ended.errors == "again: the data of the backup are being restored\n"
+    *notes, progress = ended.errors.splitlines()
+    assert progress == "again: the data of the backup are being restored"
+    omitted = "The archive has later writes, up to 2026-01-31T14:05:12Z."
+    assert [omitted in one for one in notes] == ([True] if "name" in source else [])
     spec = api.objects[f"{API}/redoubtclusters/again"]["spec"]
     assert spec == {"shards": shards, "replicasPerShard": 2, "bootstrap": {"backup": source}}
 
@@ -95,9 +102,8 @@ def test_the_old_cluster_may_be_gone(
     assert command(api, tmp_path, capsys, "restore", "cache", "again").status == 0
     assert api.objects[f"{API}/redoubtclusters/again"]["spec"]["shards"] == 3
     ended = command(api, tmp_path, capsys, "restore", "cache", "other", "--time", "2026-01-31T14:05:00Z")
-    assert (
-        ended.status == 1 and "no RedoubtCluster cache says by `archive` where its writes are" in ended.errors
-    )
+    assert ended.status == 1 and "there is no RedoubtCluster cache with spec.archive" in ended.errors
+    assert ended.errors.endswith(".source: shop/cache")
 
 
 def test_a_restore_never_writes_over_data(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -138,3 +144,87 @@ def test_backups_are_listed_with_the_archive(tmp_path: Path, capsys: pytest.Capt
     assert (
         "there are no backups of nobody" in command(FakeApi(), tmp_path, capsys, "backups", "nobody").errors
     )
+
+
+RECOVERABLE = {
+    "ranges": [
+        {"from": "2026-01-10T00:00:00Z", "until": "2026-01-20T00:00:00Z"},
+        {"from": "2026-01-21T00:00:00Z", "until": "2026-01-31T00:00:00Z"},
+    ],
+    "gaps": [{"from": "2026-01-20T00:00:00Z", "until": "2026-01-21T00:00:00Z"}],
+}
+LEGACY = {"unidentifiedUntil": "2026-01-09T00:00:00Z"}
+
+
+def api_with_ranges(archived: str = "True", **recoverable: Any) -> FakeApi:
+    api = FakeApi()
+    conditions = [{"type": "Archived", "status": archived}]
+    status = {"recoverable": RECOVERABLE | recoverable, "conditions": conditions}
+    api.put(f"{API}/redoubtclusters/cache", {"spec": OLD, "status": status})
+    return api
+
+
+@pytest.mark.parametrize(
+    ("time", "archived", "recoverable", "why"),
+    [
+        ("2026-01-20T00:00:00Z", "True", {}, ""),
+        ("2026-01-21T00:00:00Z", "True", {}, ""),
+        ("2026-01-20T00:00:01Z", "True", {}, "a gap from 2026-01-20T00:00:00Z to 2026-01-21T00:00:00Z"),
+        ("2026-01-08T00:00:00Z", "True", {}, "the archive starts at 2026-01-10T00:00:00Z"),
+        ("2026-01-08T00:00:00Z", "True", LEGACY, ""),
+        ("2026-01-09T12:00:00Z", "True", LEGACY, "the archive starts at 2026-01-10T00:00:00Z"),
+        ("2026-01-08T00:00:00Z", "True", {"ranges": RECOVERABLE["ranges"] * 10}, ""),
+        ("2026-01-31T00:10:00Z", "True", {}, ""),
+        ("2026-01-31T00:01:00Z", "False", {}, ""),
+        ("2026-01-31T00:10:00Z", "False", {}, "the archive ends at 2026-01-31T00:00:00Z"),
+        ("2999-01-01T00:00:00Z", "True", {}, "that time is in the future"),
+    ],
+)
+def test_a_time_that_the_status_rules_out_creates_no_cluster(
+    time: str,
+    archived: str,
+    recoverable: dict[str, Any],
+    why: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    api = api_with_ranges(archived, **recoverable)
+    serve_soon(api, monkeypatch)
+    words = ("restore", "cache", "again", "--time", time)
+    ended = command(api, tmp_path, capsys, *words)
+    if why:
+        assert ended.status == 1 and f"cannot restore cache to {time}: " in ended.errors
+        assert why in ended.errors and f"{API}/redoubtclusters/again" not in api.objects
+        ended = command(api, tmp_path, capsys, *words, "--unchecked")
+    assert ended.status == 0
+    assert api.objects[f"{API}/redoubtclusters/again"]["spec"]["bootstrap"]["backup"]["time"] == time
+
+
+def test_an_ambiguous_time_is_a_usage_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    ended = command(api_with(**OLD), tmp_path, capsys, "restore", "cache", "again", "--time", "01/02/2026")
+    assert ended.status == 2 and "YYYY-MM-DD" in ended.errors
+
+
+def test_a_spec_that_the_operator_rejects_ends_the_wait(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    api = api_with(**OLD)
+
+    async def reject() -> None:
+        if (new := api.objects.get(f"{API}/redoubtclusters/again")) is not None:
+            new["status"] = {"phase": "Invalid", "message": "spec.shards: too many"}
+
+    api.gate = reject
+    ended = command(api, tmp_path, capsys, "restore", "cache", "again")
+    assert ended.status == 1 and ended.errors.endswith("again: spec.shards: too many")
+
+
+def test_ranges_and_gaps_are_listed_in_order(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    ended = command(api_with_ranges(**LEGACY), tmp_path, capsys, "backups", "cache")
+    assert [" ".join(line.split()) for line in ended.output.splitlines()[1:]] == [
+        "unidentified 2026-01-09T00:00:00Z timelines without a source may cover earlier times",
+        "archive 2026-01-20T00:00:00Z recoverable from 2026-01-10T00:00:00Z to 2026-01-20T00:00:00Z",
+        "gap 2026-01-21T00:00:00Z not recoverable from 2026-01-20T00:00:00Z to 2026-01-21T00:00:00Z",
+        "archive 2026-01-31T00:00:00Z recoverable from 2026-01-21T00:00:00Z to 2026-01-31T00:00:00Z",
+    ]

@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 from typing import Final
 
+from redoubt.backup.times import parse_time
 from redoubt_operator.kubectl.rotation import DEFAULT
 from redoubt_operator.kubectl.top import ORDERS as ORDERS_OF_TOP
 
@@ -23,8 +24,8 @@ VERBS: Final = {
     "switchover": "give a shard another master, and wait for it",
     "rebalance": "balance the slots by bytes and load, and wait for it",
     "backup": "make a backup now, as the schedule does, and wait for it",
-    "backups": "list the backups of a cluster, and how far its archive reaches",
-    "restore": "make a new cluster with the data of a backup, or of any second, and wait for it",
+    "backups": "list the backups of a cluster, and the recoverable ranges of its archive",
+    "restore": "restore a backup or a point in time into a new cluster, and wait for it",
     "cutover": "have a cluster take the place of the server that it follows",
     "rotate": "give a user a new password, and wait until every member accepts it",
 }
@@ -99,8 +100,13 @@ def _add_own(verb: str, added: argparse.ArgumentParser) -> None:
         added.add_argument("new", metavar="NEW", help="name of the new cluster")
         of_what = added.add_mutually_exclusive_group()
         of_what.add_argument("--backup", metavar="NAME", help="a RedoubtBackup; the newest by default")
-        about = "the data as they were then, such as 2026-01-31T14:05:00Z, from the archive"
-        of_what.add_argument("--time", metavar="TIME", help=about)
+        about = (
+            "point in time to restore from the archive, such as 2026-01-31T14:05:00Z, "
+            "'2026-01-31 15:05 +01:00' or latest. A time without a zone is UTC"
+        )
+        of_what.add_argument("--time", type=_time, metavar="TIME", help=about)
+        about = "do not check --time against the recoverable ranges in the cluster's status"
+        added.add_argument("--unchecked", action="store_true", help=about)
         added.add_argument("--shards", type=int, metavar="N", help="as many as the old one by default")
     if verb == "cutover":
         about = "how long writers of the source may have to wait (5)"
@@ -121,3 +127,10 @@ def _add_own(verb: str, added: argparse.ArgumentParser) -> None:
     if verb == "rotate":
         about = "one of spec.users; without it the user default"
         added.add_argument("user", metavar="USER", nargs="?", default=DEFAULT, help=about)
+
+
+def _time(text: str) -> int:
+    try:
+        return parse_time(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None

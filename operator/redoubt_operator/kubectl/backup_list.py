@@ -1,10 +1,10 @@
-"""`kubectl redoubt backups CLUSTER`: what there is to begin a new cluster with, the newest last.
+"""`kubectl redoubt backups CLUSTER`: lists a cluster's backups and recoverable ranges, the newest last.
 
     BACKUP            TAKEN                 SHARDS     KEYS      SIZE  MESSAGE
     nightly-20260130  2026-01-30T02:00:04Z       3  1204011  81.4 MiB  1204011 keys of 3 shards
-    archive           2026-01-31T14:05:12Z                             any second until then
+    archive           2026-01-31T14:05:12Z                             recoverable from ... to ...
 
-Pure but for the reading; a cluster that is gone has its backups all the same.
+For the archive, TAKEN is the end of a range. The backups of a deleted cluster are listed, too.
 """
 
 from __future__ import annotations
@@ -38,8 +38,28 @@ async def read_backups(kube: Kube, namespace: str, cluster: str) -> list[Row]:
     )
     own = [one for one in readable(found) if one["spec"].get("clusterName") == cluster]
     rows = sorted((_row(one) for one in own), key=lambda row: row.cells[1])
-    until = str(((manifest or {}).get("status") or {}).get("archivedUntil", ""))
-    return [*rows, *([Row(["archive", until, "", "", "", "any second until then"])] if until else [])]
+    return [*rows, *_archive_rows(readable((manifest or {}).get("status") or {}))]
+
+
+def _archive_rows(status: Json) -> list[Row]:
+    def row(name: str, until: str, message: str, style: str = "") -> Row:
+        return Row([name, until, "", "", "", message], style)
+
+    recoverable = status.get("recoverable") or {}
+    rows = [
+        row(name, one["until"], f"{what} from {one['from']} to {one['until']}", style)
+        for field, name, what, style in (
+            ("ranges", "archive", "recoverable", ""),
+            ("gaps", "gap", "not recoverable", "yellow"),
+        )
+        for one in recoverable.get(field) or ()
+    ]
+    if not rows and status.get("archivedUntil"):
+        rows.append(row("archive", status["archivedUntil"], "recoverable up to this time"))
+    elif until := recoverable.get("unidentifiedUntil"):
+        rows.append(row("unidentified", until, "timelines without a source may cover earlier times"))
+    # A gap comes before the range that follows it, even if that range lasts a single second.
+    return sorted(rows, key=lambda one: (one.cells[1], one.cells[0] != "gap"))
 
 
 def _row(backup: Json) -> Row:

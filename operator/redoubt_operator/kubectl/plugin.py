@@ -36,7 +36,7 @@ from redoubt_operator.kubectl.event_log import FOLLOW_EVERY_S, read_events, show
 from redoubt_operator.kubectl.explanation import explain
 from redoubt_operator.kubectl.kubeconfig import KubeconfigError, connect
 from redoubt_operator.kubectl.orders import Outcome, Refused
-from redoubt_operator.kubectl.restoring import begin_restore, follow_restore
+from redoubt_operator.kubectl.restoring import Wanted, begin_restore, follow_restore
 from redoubt_operator.kubectl.terminal import open_console, print_lines, readable, width_of
 from redoubt_operator.kubectl.through import client_words, cutover_words, kubectl, show_console
 from redoubt_operator.kubectl.top import Scraper, show_top
@@ -188,8 +188,8 @@ async def _give(kube: Kube, namespace: str, chosen: argparse.Namespace, console:
 
 async def _restore(kube: Kube, namespace: str, chosen: argparse.Namespace) -> Outcome:
     check_names(namespace, chosen.new)
-    about = (chosen.backup, chosen.time, chosen.shards)
-    await begin_restore(kube, namespace, chosen.name, chosen.new, *about)
+    wanted = Wanted(chosen.backup, chosen.time, chosen.shards, chosen.unchecked)
+    await begin_restore(kube, namespace, chosen.name, chosen.new, wanted, _tell)
     return await follow_restore(kube, namespace, chosen.new, _tell)
 
 

@@ -1,45 +1,62 @@
-"""`kubectl redoubt restore CLUSTER NEW`: a new cluster with the data of one that has, or had, backups.
+"""`kubectl redoubt restore CLUSTER NEW`: restores a cluster's backup or archive into a new cluster.
 
-The new one gets the spec of the old one, if that still exists, and begins with its newest backup, with a
-named one, or with the data of any second from its archive. A name that is taken is refused: a restore never
-writes over data. It needs `get` and `create` on RedoubtClusters and `list` on RedoubtBackups.
+The new cluster gets the spec of the old one, if that still exists. It starts from the newest backup, from a
+named backup, or from a point in time. A name that is taken is refused, so a restore never overwrites data.
+The command needs `get` and `create` on RedoubtClusters and `list` on RedoubtBackups.
 """
 
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any, Final
 
 from redoubt_operator.kube import BACKUPS, CLUSTERS, ApiError, Json, Kube
 from redoubt_operator.kubectl.orders import Outcome, Refused
+from redoubt_operator.kubectl.restore_time import check_time, time_field
 from redoubt_operator.names import API_VERSION, KIND
 from redoubt_operator.plan.pod_work import Phase
+from redoubt_operator.resource.archive import source_identity
 
 LOOK_EVERY_S: Final = 0.5
 OF_THE_OLD_ONE: Final = ("bootstrap", "archive", "hibernate", "hibernationSchedule")
-"""Not taken over. Two clusters that write into one archive would take each other's copies away."""
+"""Fields that the new cluster does not inherit."""
+
+
+@dataclass(frozen=True, slots=True)
+class Wanted:
+    """The options of the command."""
+
+    backup: str | None
+    time_ms: int | None
+    shards: int | None
+    is_unchecked: bool
 
 
 async def begin_restore(
-    kube: Kube, namespace: str, cluster: str, new: str, backup: str | None, time: str | None,
-    shards: int | None,
-) -> None:  # fmt: skip
-    """Create the new cluster. Raises ApiError, and Refused if there is nothing to begin with."""
+    kube: Kube, namespace: str, cluster: str, new: str, wanted: Wanted, tell: Callable[[str], None]
+) -> None:
+    """Create the new cluster. Raises ApiError, and Refused if there is nothing to restore."""
     old, found = await asyncio.gather(
         kube.get(CLUSTERS, namespace, cluster), kube.list_objects(BACKUPS, namespace, {})
     )
     known: Json = (old or {}).get("spec") or {}
-    if time is None:
-        chosen = _chosen(found, cluster, backup)
+    shards, identity, note = wanted.shards, source_identity(namespace, cluster), ""
+    if wanted.time_ms is None:
+        chosen = _chosen(found, cluster, wanted.backup, has_archive="archive" in known)
         source = _named(chosen)
         shards = shards or (None if old else chosen["status"].get("shards"))
-    elif "archive" in known:
-        source = {"time": time, **_place(known["archive"])}
+        note = _omitted(chosen, old or {})
+    elif old is not None and "archive" in known:
+        if not wanted.is_unchecked:
+            check_time(old, wanted.time_ms, time.time())
+        source = {"time": time_field(wanted.time_ms), "source": identity, **_place(known["archive"])}
     else:
         raise Refused(
-            f"no RedoubtCluster {cluster} says by `archive` where its writes are: write the new resource "
-            "yourself, with bootstrap.backup.time"
+            f"there is no RedoubtCluster {cluster} with spec.archive, so the store is unknown. Create the "
+            f"new cluster with a manifest that sets bootstrap.backup.store, .time and .source: {identity}"
         )
     spec = {name: value for name, value in known.items() if name not in OF_THE_OLD_ONE}
     spec |= {"bootstrap": {"backup": source}} | ({"shards": shards} if shards else {})
@@ -52,9 +69,23 @@ async def begin_restore(
             text = f"there is a RedoubtCluster {new}, and a restore never writes over data"
             raise Refused(f"{text}: choose another name") from error
         raise
+    if note:
+        tell(note)
 
 
-def _chosen(found: list[Json], cluster: str, name: str | None) -> Json:
+def _omitted(backup: Json, cluster: Json) -> str:
+    """Return a note if the cluster's archive has later writes than the backup."""
+    taken = str(backup["status"].get("createdAt", ""))
+    until = str((cluster.get("status") or {}).get("archivedUntil", ""))
+    if until <= taken:
+        return ""
+    return (
+        f"Restoring backup {backup['metadata']['name']} from {taken}. The archive has later writes, up to "
+        f"{until}. To restore those, too, use --time latest."
+    )
+
+
+def _chosen(found: list[Json], cluster: str, name: str | None, *, has_archive: bool) -> Json:
     whole = [
         one
         for one in found
@@ -64,7 +95,9 @@ def _chosen(found: list[Json], cluster: str, name: str | None) -> Json:
     ]
     if not whole:
         which = "complete backup" if name is None else f"complete backup {name}"
-        raise Refused(f"there is no {which} of {cluster}; `kubectl redoubt backups {cluster}` lists them")
+        hint = " To restore from the archive, use --time latest." if has_archive else ""
+        listing = f"`kubectl redoubt backups {cluster}` lists the backups"
+        raise Refused(f"there is no {which} of {cluster}. {listing}.{hint}")
     return max(whole, key=lambda one: str(one["status"].get("createdAt", "")))
 
 
@@ -86,7 +119,9 @@ async def follow_restore(kube: Kube, namespace: str, name: str, tell: Callable[[
         status: dict[str, Any] = found.get("status") or {}
         held = {one["type"]: one for one in status.get("conditions") or ()}
         if held.get("Ready", {}).get("status") == "True":
-            return Outcome(f"{name}: {held['Ready']['message']}", True)
+            return Outcome(f"{name}: {held.get('DataRestored', held['Ready'])['message']}", True)
+        if status.get("phase") == "Invalid":
+            return Outcome(f"{name}: {status.get('message')}", False)
         if (status.get("restore") or {}).get("phase") == Phase.FAILED:
             return Outcome(f"{name}: {status['restore']['reason']}: {status['restore']['message']}", False)
         message = str(status.get("message", ""))
