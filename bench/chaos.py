@@ -19,6 +19,7 @@ from random import Random, randrange
 from typing import Final
 
 from bench.clusters import platform
+from bench.total_loss import archive_store
 from devcluster.chaos import Chaos
 from devcluster.deployment import Deployment
 
@@ -42,7 +43,7 @@ def main() -> int:
             print(f"never {fault}: {reason}")
         deployment = Deployment(ground, "chaos")
         deployment.delete()
-        chaos = Chaos(deployment, Random(options.seed), options.pictures)
+        chaos = Chaos(deployment, Random(options.seed), archive_store(resources, ground), options.pictures)
         try:
             chaos.run(options.minutes * 60, lambda line: print(line, flush=True), options.first_round)
         except BaseException as error:
@@ -51,6 +52,7 @@ def main() -> int:
         if not chaos.broken:
             deployment.delete()
     print(f"{chaos.attempts} answers judged, {len(chaos.broken)} promises broken, seed {options.seed}")
+    print(f"{chaos.restores.exact} restores were exact, {len(chaos.restores.refusals)} were refused")
     for one in chaos.broken:
         print(f"BROKEN: {one}")
     if chaos.broken:

@@ -19,10 +19,10 @@ from typing import Final
 
 from bench.clusters import platform, read_options
 from bench.report import CLUSTERS, Report, where
-from devcluster.deployment import Deployment
+from devcluster.archive_store import ArchiveStore
+from devcluster.deployment import Deployment, Platform
+from devcluster.realnode import Realnode
 from devcluster.total_loss import TotalLoss
-from redoubt.backup.buckets import StoreOptions
-from redoubt.backup.stores import Store
 from tests.backup.s3 import CREDENTIALS, s3_server
 
 RESOURCES: Final = {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "1Gi"}}
@@ -37,15 +37,8 @@ def main() -> int:
     options = read_options(parser)
     report = Report(CLUSTERS, options.write, where())
     with ExitStack() as resources:
-        directory = Path(resources.enter_context(tempfile.TemporaryDirectory()), "s3")
-        (directory / "backups").mkdir(parents=True)
-        endpoint = resources.enter_context(s3_server(directory))
         installed = platform(resources)
-        words = [f"--from-literal={name}={value}" for name, value in CREDENTIALS.items()]
-        installed.kubectl("create", "secret", "generic", "store", *words)
-        place = {"bucket": "backups", "endpoint": endpoint, "credentialsSecretName": "store"}
-        store = Store(StoreOptions("s3://backups", endpoint=endpoint, credentials=CREDENTIALS))
-        loss = TotalLoss(Deployment(installed, "lost"), {"s3": place}, store, options.keys)
+        loss = TotalLoss(Deployment(installed, "lost"), archive_store(resources, installed), options.keys)
         restored = Deployment(installed, "restored")
         shape = {"shards": options.shards, "replicasPerShard": 1, "resources": RESOURCES}
         found = loss.run(restored, options.shards, {"every": options.every}, **shape)
@@ -58,6 +51,14 @@ def main() -> int:
     report.say(f"missing though older than the time that was asked for: {found.missing}")
     report.close()
     return 1 if found.missing else 0
+
+
+def archive_store(resources: ExitStack, installed: Platform) -> ArchiveStore:
+    """Start an S3 server that the Pods can reach. The Pods of a real node have their own loopback."""
+    directory = Path(resources.enter_context(tempfile.TemporaryDirectory()), "s3")
+    (directory / "backups").mkdir(parents=True)
+    host = installed.address if isinstance(installed, Realnode) else "127.0.0.1"
+    return ArchiveStore(resources.enter_context(s3_server(directory, host)), CREDENTIALS)
 
 
 if __name__ == "__main__":

@@ -8,6 +8,9 @@ What clients were promised differs: a write that a replica has confirmed (WAIT) 
 was only acknowledged survives those that leave its master's machine alone. Other keys are used in each round,
 and those of careful clients are read once more at the end.
 
+The cluster keeps an archive. After each round it is restored to a random recoverable time of that round, and
+at the end to random times of the whole run. restores.py checks the results.
+
 One seed draws all rounds. Each has random numbers of its own, so that what a round met does not change what
 is done in the next, and a run can begin with the round at which another one ended.
 """
@@ -22,13 +25,17 @@ from pathlib import Path
 from random import Random
 from typing import Final
 
+from devcluster.archive_store import ArchiveStore
 from devcluster.attempts import Address, Attempts
 from devcluster.deeds import SETTLE_LIMIT_S, Deeds
 from devcluster.deployment import Deployment
+from devcluster.ledger import Ledger
 from devcluster.registers import Operation, RegisterClient, judge, unanswered
+from devcluster.restores import Restores
 
 CLIENTS: Final = 4  # of each kind
 KEYS: Final = 12  # of each kind, at a time
+FINAL_RESTORES: Final = 2
 WARMUP_S: Final = 1.0
 LOOK_EVERY_S: Final = 0.5
 PASSING: Final = (RuntimeError, OSError, KeyError)
@@ -38,12 +45,16 @@ PASSING: Final = (RuntimeError, OSError, KeyError)
 class Chaos:
     """One cluster and what is done to it; `broken` has every promise that did not hold."""
 
-    def __init__(self, deployment: Deployment, random: Random, pictures: Path | None = None) -> None:
+    def __init__(
+        self, deployment: Deployment, random: Random, store: ArchiveStore, pictures: Path | None = None
+    ) -> None:
         """pictures: a folder for pages about histories that cannot be explained."""
         self._deployment = deployment
         self._random = random
         self._pictures = pictures
+        self._store = store
         self._deeds = Deeds(deployment)
+        self.restores = Restores(deployment, store)
         self._members: tuple[Address, ...] = ()
         self._password = ""
         self._clients: list[RegisterClient] = []
@@ -59,13 +70,15 @@ class Chaos:
 
         first_round: the rounds before it are drawn and left out.
         """
-        tell(f"     0 s  persistence: {self._deeds.create(self._random)}")
+        self._store.install(self._deployment)
+        tell(f"     0 s  persistence: {self._deeds.create(self._random, self._store.spec)}")
         self._deployment.wait_ready()
         self._deployment.wait_settled(SETTLE_LIMIT_S)
+        self._store.wait_past(self._deployment, time.time(), SETTLE_LIMIT_S)
         self._look()
         looking = threading.Thread(target=self._go_on_looking, daemon=True)
         looking.start()
-        began = time.monotonic()
+        began, began_s = time.monotonic(), time.time()
         try:
             while time.monotonic() - began < duration_s and not self.broken:
                 self.round += 1
@@ -75,6 +88,8 @@ class Chaos:
                     tell(f"{at_s:6.0f} s  round {self.round}: {self._one_round(random)}")
             if not self.broken:
                 self._read_again()
+                for _ in range(FINAL_RESTORES):
+                    tell(f"whole run: {self._check_restore(self._random, began_s, time.time())}")
         except TimeoutError as error:
             self.broken.append(str(error))
         finally:
@@ -85,23 +100,36 @@ class Chaos:
     def _one_round(self, random: Random) -> str:
         self._deployment.forget_password()  # the round before may have changed it
         deeds = self._deeds.draw(self.round, random)
-        began = time.monotonic()
+        began, began_s = time.monotonic(), time.time()
         self._start_clients(random)
+        attempts = Attempts(lambda: self._members, lambda: self._password)
         try:
-            time.sleep(WARMUP_S)
-            story = [f"{deed.name}: {deed.do()}" for deed in deeds]
-            self._deployment.wait_until(self._is_settled, SETTLE_LIMIT_S, "it has settled")
-            took_s = time.monotonic() - began - WARMUP_S
-            time.sleep(WARMUP_S)
+            with Ledger(f"ledger:{self.round}", attempts, is_careful=True) as ledger:
+                time.sleep(WARMUP_S)
+                story = [f"{deed.name}: {deed.do()}" for deed in deeds]
+                self._deployment.wait_until(self._is_settled, SETTLE_LIMIT_S, "it has settled")
+                took_s = time.monotonic() - began - WARMUP_S
+                time.sleep(WARMUP_S)
         except TimeoutError as error:
             self.broken.append(f"{', '.join(deed.name for deed in deeds)}: {error}")
             return self.broken[-1]
         finally:
             for client in self._clients:
                 client.stop()
+        ended_s = time.time()
         is_all_kept = all(deed.keeps_acknowledged for deed in deeds)
         count = self._judge(" and ".join(deed.name for deed in deeds), is_all_kept)
-        return f"{'; '.join(story)}; settled after {took_s:.1f} s, {count} answers"
+        self.restores.record(ledger.history, is_kept=True)
+        restored = self._check_restore(random, began_s, ended_s)
+        return f"{'; '.join(story)}; settled after {took_s:.1f} s, {count} answers; {restored}"
+
+    def _check_restore(self, random: Random, from_s: float, until_s: float) -> str:
+        """Wait until the archive has passed a period, and check a restore to a time in that period."""
+        self._store.wait_past(self._deployment, until_s, SETTLE_LIMIT_S)
+        known = len(self.restores.broken)
+        summary = self.restores.check(random, from_s, until_s)
+        self.broken += self.restores.broken[known:]
+        return summary
 
     def _is_settled(self) -> bool:
         try:
@@ -141,6 +169,11 @@ class Chaos:
         self._unanswered |= unanswered(history)
         self.attempts += len(history)
         judged = [one for one in history if is_all_kept or one.key.startswith("confirmed")]
+        self.restores.record(judged, is_kept=True)
+        if not is_all_kept:
+            self.restores.record(
+                (one for one in history if one.key.startswith("acknowledged")), is_kept=False
+            )
         self.broken += [f"{label}: {finding}" for finding in judge(judged, self._pictures)]
         return len(history)
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from random import Random
 from typing import Any, Final, NamedTuple
@@ -31,6 +31,7 @@ SPEC: Final[dict[str, Any]] = {
 STORAGE: Final = {"size": "64Mi", "className": SIZED_CLASS, "reclaim": "Delete"}
 SHARDS: Final = (3, 4)
 MODES: Final = ("none", "rdb", "aof")  # of persistence
+BASE_BACKUP_EVERY: Final = "5m"  # A run of an hour starts new timelines and prunes old ones.
 SETTLE_LIMIT_S: Final = 240
 TOLD_LIMIT_S: Final = 60  # the operator looks every 5 s, and shares a busy machine
 SLOW_BYTES_PER_S: Final = 100_000
@@ -89,16 +90,40 @@ class Deeds:
             Deed("a new certificate", self._renew_certificate),
         )
 
-    def create(self, random: Random) -> str:
-        """Apply the resource; return how it persists its data."""
+    @property
+    def archiver_faults(self) -> tuple[Deed, ...]:
+        """What happens to the archive Pod."""
+        pod, namespace = f"{self._deployment.name}-archive", self._deployment.namespace
+
+        def after_a_pause(fault: Callable[[str, str], None]) -> str:
+            self._wait(2.0)
+            return f"{pod} {_tried(lambda: fault(pod, namespace))}".strip()
+
+        return (
+            Deed("a killed archiver", lambda: after_a_pause(self._faults.kill), Fault.KILL),
+            Deed("a deleted archiver", lambda: after_a_pause(self._faults.delete), Fault.DELETE),
+            Deed("a frozen archiver", lambda: f"{pod} {self._frozen(pod, namespace, 8.0)}", Fault.FREEZE),
+        )
+
+    def create(self, random: Random, store: Mapping[str, Any] | None = None) -> str:
+        """Apply the resource, with an archive in `store` if given. Return the persistence mode."""
+        if store is not None:
+            self._spec["archive"] = {"store": store, "anew": BASE_BACKUP_EVERY}
         mode = random.choice(MODES)
         storage = {} if Fault.FULL_DISK in self._faults.lacking else {"storage": STORAGE}
         self._apply(shards=SHARDS[0], persistence={"mode": mode}, **storage)
         return mode
 
     def draw(self, number: int, random: Random) -> list[Deed]:
-        """Draw what is done in a round: something breaks, or is changed, or breaks while it is changed."""
+        """Draw a fault, a change or both. One round in three also has a fault of the archive Pod."""
         self._round, self._random, self.goals = number, random, []
+        deeds = self._draw_for_servers(random)
+        if "archive" in self._spec and random.randrange(3) == 0:
+            deed = random.choice(self.archiver_faults)
+            deeds += [] if deed.needs in self._faults.lacking else [deed]
+        return deeds
+
+    def _draw_for_servers(self, random: Random) -> list[Deed]:
         match random.randrange(3):
             case 0:
                 return [self._draw_fault(random)]

@@ -14,18 +14,13 @@ from typing import Any, Final
 
 from redis.cluster import RedisCluster
 
+from devcluster.archive_store import ArchiveStore, source_of
 from devcluster.dataset import Dataset, reader
 from devcluster.deployment import Deployment
 from devcluster.writer import Writer
-from redoubt.backup.archive import reach_of
-from redoubt.backup.catalogue import backups
-from redoubt.backup.stores import Store
-from redoubt.backup.tables import time_text
 
 VALUE_BYTES: Final = 1000
 LOADED_S: Final = 3600.0
-EXACT_S: Final = 0.5
-"""The archive looks at what has come a few times a second."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,34 +38,32 @@ class Outcome:
 class TotalLoss:
     """One such loss."""
 
-    def __init__(self, deployment: Deployment, where: Mapping[str, Any], store: Store, keys: int) -> None:
-        """where: the store as a spec names it; store: the same for us; keys: of one KB."""
+    def __init__(self, deployment: Deployment, store: ArchiveStore, keys: int) -> None:
+        """keys: how many keys of 1 KB the cluster holds."""
         self._lost = deployment
-        self._where = dict(where)
         self._store = store
         self._dataset = Dataset(keys, VALUE_BYTES)
 
     def run(self, restored: Deployment, shards_then: int, archive: Mapping[str, Any], **spec: Any) -> Outcome:
         """Fill a cluster, lose it, and have it back with this number of shards."""
-        self._lost.apply(**spec, archive={**archive, "store": self._where})
+        self._store.install(self._lost)
+        self._lost.apply(**spec, archive={**archive, "store": self._store.spec})
         self._lost.wait_ready()
         client = self._lost.cluster_client()
         self._dataset.write(client)
         client.close()
         with self._lost.cluster_writer() as writer:
-            self._lost.wait_until(lambda: self._reach_s() > time.time() - 30, LOADED_S, "an archive")
-            began_s = time.time()
-            self._lost.wait_until(lambda: self._reach_s() > began_s, 120, "the archive to go on")
+            self._store.wait_past(self._lost, time.time(), LOADED_S)
             lost_s = self._lose()
-        moment_s = self._reach_ms() // 1000
+        moment_s = self._store.until_s(self._lost)
         began_s = time.monotonic()
-        backup = {"time": time_text(moment_s * 1000), "store": self._where}
+        backup = {"time": "latest", "source": source_of(self._lost), "store": self._store.spec}
         restored.apply(**{**spec, "shards": shards_then}, bootstrap={"backup": backup})
         restored.wait_ready(LOADED_S)
         restored_s = time.monotonic() - began_s
         client = restored.cluster_client()
         lost = [writer.acknowledged[-1] + 1, *self._lost_writes(writer, client)]
-        promised_s = moment_s - time.time() + time.monotonic() - EXACT_S
+        promised_s = moment_s - time.time() + time.monotonic()
         times_s = dict(zip(writer.acknowledged, writer.journal.times_s, strict=True))
         missing = sum(times_s.get(number, lost_s) < promised_s for number in lost)
         first_s = min(times_s.get(number, lost_s) for number in lost)
@@ -83,12 +76,6 @@ class TotalLoss:
         values = reader(client)(writer.keys())
         pairs = zip(writer.acknowledged, values, strict=True)
         return [number for number, value in pairs if value != b"%d" % number]
-
-    def _reach_ms(self) -> int:
-        return max((reach_of(self._store, one.name)[1] for one in backups(self._store).backups), default=0)
-
-    def _reach_s(self) -> float:
-        return self._reach_ms() / 1000
 
     def _lose(self) -> float:
         """Kill everything at once; return when (monotonic)."""

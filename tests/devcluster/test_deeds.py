@@ -144,3 +144,14 @@ def test_what_the_platform_lacks_is_never_drawn() -> None:
     deeds = deeds_on(Ground(lacking={fault: "none here" for fault in Fault if fault != Fault.DELETE}))
     names = {one.name for number in range(100) for one in deeds.draw(number, Random(number))}
     assert names == {"a deleted pod"} | {one.name for one in deeds.changes}
+
+
+def test_the_archive_pod_is_among_the_victims_of_a_cluster_with_an_archive() -> None:
+    ground = Ground()
+    in_force: list[set[str]] = []
+    deeds = deeds_on(ground, lambda _: in_force.append(set(ground.in_force)))
+    deeds.create(Random(1), {"claimName": "backups"})
+    drawn = {one.name: one for number in range(100) for one in deeds.draw(number, Random(number))}
+    assert {"a killed archiver", "a deleted archiver", "a frozen archiver"} <= set(drawn)
+    drawn["a frozen archiver"].do()
+    assert in_force == [{"frozen chaos-archive"}] and not ground.in_force

@@ -14,11 +14,12 @@ from pathlib import Path
 
 import pytest
 
+from devcluster.archive_store import SECRET, ArchiveStore
 from devcluster.cluster import DevCluster
 from devcluster.deployment import Deployment, Platform
 from devcluster.faults import Fault
 from devcluster.realnode import Realnode
-from tests.backup.s3 import s3_server
+from tests.backup.s3 import CREDENTIALS, s3_server
 
 RESOURCES = {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "256Mi"}}
 
@@ -94,3 +95,12 @@ def endpoint(platform: Platform, tmp_path: Path) -> Iterator[str]:
         pytest.skip(f"versitygw cannot be had: {error}")
     yield address
     serving.__exit__(None, None, None)
+
+
+@pytest.fixture
+def archive_store(platform: Platform, endpoint: str) -> Iterator[ArchiveStore]:
+    """A prefix of that bucket, with its credentials in a Secret."""
+    store = ArchiveStore(endpoint, CREDENTIALS)
+    store.install(Deployment(platform))
+    yield store
+    Deployment(platform).delete_secret(SECRET)

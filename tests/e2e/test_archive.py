@@ -1,49 +1,106 @@
-"""A cluster that keeps an archive, by the manifests of docs/backup.md, and is lost with everything it had."""
+"""Two clusters archive to one prefix with default settings, and each is restored with its own data."""
 
 from __future__ import annotations
 
 import re
+import subprocess
+import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import yaml
 
+from devcluster.archive_store import ArchiveStore, source_of, unix_s
+from devcluster.attempts import Attempts
+from devcluster.dataset import read_many
 from devcluster.deployment import Deployment, Platform
+from devcluster.ledger import Ledger
+from devcluster.restores import violations, writes_of
 from devcluster.total_loss import TotalLoss
-from redoubt.backup.buckets import StoreOptions
-from redoubt.backup.stores import Store
-from tests.backup.s3 import CREDENTIALS
 from tests.e2e.conftest import RESOURCES
 
 pytestmark = pytest.mark.cluster
 MANIFEST = re.compile(r"^```yaml\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "backup.md"
+DOCS = Path(__file__).resolve().parents[2] / "docs"
+SHAPE = {"replicasPerShard": 0, "resources": RESOURCES}
+LIMIT_S = 240
 
 
 @pytest.fixture
-def credentials(platform: Platform) -> Iterator[None]:
-    words = [f"--from-literal={name}={value}" for name, value in CREDENTIALS.items()]
-    platform.kubectl("create", "secret", "generic", "store", *words)
-    yield
-    platform.kubectl("delete", "secret", "store")
+def clusters(platform: Platform) -> Iterator[list[Deployment]]:
+    made = [Deployment(platform, name) for name in ("prod", "prod-then", "staging", "staging-again")]
+    yield made
+    for one in made:
+        one.delete()
 
 
-def test_a_cluster_comes_back_when_nothing_is_left_but_its_archive(
-    deployment: Deployment, endpoint: str, credentials: None
+def plugin(platform: Platform, *arguments: str) -> str:
+    command = [sys.executable, "-m", "redoubt_operator.kubectl.plugin", *arguments]
+    done = subprocess.run(command, env=platform.environment, capture_output=True, text=True, timeout=LIMIT_S)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def check_documented_stores(store: ArchiveStore) -> None:
+    """The manifests of the documentation name the store that this test uses."""
+    pages = "".join(page.read_text() for page in DOCS.glob("*.md"))
+    texts = [
+        one for one in MANIFEST.findall(pages) if "kind: RedoubtCluster\n" in one and "s3.example" in one
+    ]
+    specs = [yaml.safe_load(one.replace("https://s3.example.com", store.endpoint))["spec"] for one in texts]
+    assert store.spec in [one["archive"]["store"] for one in specs if "archive" in one]
+    backups = [one.get("bootstrap", {}).get("backup", {}) for one in specs]
+    assert store.spec in [one["store"] for one in backups if "time" in one]
+
+
+def add_shard(prod: Deployment, store: ArchiveStore) -> tuple[Ledger, int]:
+    """Add a shard under writes. Return the writes and a second between the first and the last migration."""
+    addresses, password = prod.addresses(), prod.password
+    moving_s = []
+
+    def is_resharded() -> bool:
+        status = prod.resource()["status"]
+        assert not any(one.get("failures") for one in status.get("moves", ())), status["moves"]
+        if any(one["state"] != "Waiting" for one in status.get("moves", ())):
+            moving_s.append(time.time())
+        return bool(status["currentShards"] == 3 and not status.get("moves") and prod.is_settled())
+
+    with Ledger("order", Attempts(lambda: addresses, lambda: password), is_careful=False) as ledger:
+        prod.apply(shards=3, archive={"store": store.spec}, **SHAPE)
+        prod.wait_until(is_resharded, LIMIT_S, "the third shard has its slots")
+        store.wait_past(prod, time.time() + 2, LIMIT_S)
+    return ledger, round(moving_s[len(moving_s) // 2])
+
+
+@pytest.mark.timeout(900)
+def test_two_clusters_on_one_prefix_are_restored_after_resharding_and_after_a_total_loss(
+    platform: Platform, clusters: list[Deployment], archive_store: ArchiveStore
 ) -> None:
-    text = PAGE.read_text().partition("## Any second on Kubernetes")[2]
-    text = text.replace("https://s3.example.com", endpoint)
-    kept, begun = (yaml.safe_load(one)["spec"] for one in MANIFEST.findall(text)[:2])
-    where = kept["archive"]["store"]
-    assert begun["bootstrap"]["backup"]["store"] == where
-    store = Store(StoreOptions("s3://backups/demo", endpoint=endpoint, credentials=CREDENTIALS))
-    restored = Deployment(deployment.platform, "as-it-was")
-    try:
-        loss = TotalLoss(deployment, where, store, keys=2000)
-        shape = {"shards": 3, "replicasPerShard": 0, "resources": RESOURCES}
-        found = loss.run(restored, 5, {"every": "1s"}, **shape)
-        assert found.missing == 0
-        assert restored.condition("DataRestored") == "True"
-    finally:
-        restored.delete()
+    prod, prod_then, staging, staging_again = clusters
+    check_documented_stores(archive_store)
+    prod.apply(shards=2, archive={"store": archive_store.spec}, **SHAPE)
+    prod.wait_until(lambda: prod.condition("Archived") == "True", LIMIT_S, "prod is archived")
+    ledger, time_s = add_shard(prod, archive_store)
+    [(first_s, _)] = archive_store.ranges(prod)  # Resharding leaves no gap.
+
+    found = TotalLoss(staging, archive_store, keys=2000).run(staging_again, 3, {}, shards=2, **SHAPE)
+    assert found.missing == 0
+    with staging_again.cluster_client() as client:
+        assert read_many(client, [one.key for one in ledger.history]).count(None) == len(ledger.history)
+    staging_again.delete()
+
+    recoverable = prod.status("recoverable")
+    assert recoverable["source"] == source_of(prod) and "gaps" not in recoverable
+    assert [unix_s(one["from"]) for one in recoverable["ranges"]] == [first_s]
+    assert recoverable["ranges"][0]["from"] in plugin(platform, "backups", "prod")
+    output = plugin(platform, "restore", "prod", "prod-then", "--time", f"@{time_s}", "--shards", "1")
+    writes = writes_of(ledger.history, is_kept=True)
+    with prod_then.client(*prod_then.addresses()[0]) as target:
+        restored = {key.decode(): target.get(key).decode() for key in target.scan_iter()}
+    assert list(violations(writes, restored, time_s)) == []
+    assert set() < set(restored) < set(writes)
+    as_of = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time_s))
+    message = f"Restored {len(restored):,} keys from the archive of default/prod as of {as_of}."
+    assert prod_then.condition_and_message("DataRestored") == ("True", message) and message in output

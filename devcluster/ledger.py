@@ -1,0 +1,48 @@
+"""A client that writes each key once, so that no later write can hide a lost one.
+
+The register clients overwrite a few keys, which shows only the last write. Used to check restores.
+"""
+
+from __future__ import annotations
+
+import itertools
+import threading
+from random import Random
+from typing import Final, Self
+
+from devcluster.attempts import Attempts
+from devcluster.registers import STOP_LIMIT_S, Operation, RegisterClient
+
+PAUSE_S: Final = 0.05  # 72,000 keys an hour fit into the smallest test cluster.
+
+
+class Ledger(threading.Thread):
+    """Writes the keys PREFIX:0, PREFIX:1, ... inside a `with` block."""
+
+    def __init__(self, prefix: str, attempts: Attempts, *, is_careful: bool) -> None:
+        """is_careful: a write counts as acknowledged only when a replica has confirmed it."""
+        super().__init__(daemon=True, name=f"ledger-{prefix}")
+        self._prefix = prefix
+        self._client = RegisterClient(0, list, attempts, Random(0), is_careful=is_careful)
+        self._stopping = threading.Event()
+
+    @property
+    def history(self) -> list[Operation]:
+        """The writes that may have been applied."""
+        return self._client.history
+
+    def run(self) -> None:
+        """Write until the block ends."""
+        for number in itertools.count():
+            self._client.write(f"{self._prefix}:{number}")
+            if self._stopping.wait(PAUSE_S):
+                return
+
+    def __enter__(self) -> Self:
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stopping.set()
+        self.join(STOP_LIMIT_S)
+        self._client.stop()
