@@ -14,7 +14,8 @@ from typing import Final
 from redoubt_operator import names
 from redoubt_operator.actions import AssignReplica, Forget, LabelPod, Meet
 from redoubt_operator.observation import MemberStatus, Phase, Role, Unknown
-from redoubt_operator.plan.draft import WAITING_S, Draft, target
+from redoubt_operator.plan.conditions import age_s, previous
+from redoubt_operator.plan.draft import WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.heirs import lag_bytes
 from redoubt_operator.plan.ownership import covers
 from redoubt_operator.plan.view import ClusterView, Server, Shard
@@ -24,6 +25,7 @@ from redoubt_operator.slots import SlotRange
 
 LATE: Final = "late-replica"
 """The role label of a replica that lacks more than `maxReplicaLag`."""
+JOIN_TIMEOUT_S: Final = 15.0  # joining takes a few reconciles, even on a busy node
 LAG_S: Final = 5.0  # between two looks at how late replicas are
 
 
@@ -56,6 +58,42 @@ def follow(view: ClusterView, shard: Shard, draft: Draft) -> None:
                 shard.index,
             )
         )
+
+
+def report_unjoined(view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> None:
+    """Add a blocker for each running member that has not joined its shard within `JOIN_TIMEOUT_S`."""
+    master = shard.master
+    if master is None and (not shard.was_formed or any(one.shard == shard.index for one in draft.blockers)):
+        return  # its members wait for a cause that has a blocker of its own
+    seen = view.seen
+    if age_s(seen, "SlotsCovered", str(previous(seen, "SlotsCovered").get("status")), now_s) < JOIN_TIMEOUT_S:
+        return  # the master may be new
+    is_degraded = age_s(seen, "ReplicationHealthy", "False", now_s) >= JOIN_TIMEOUT_S
+    for server in shard.staying:
+        status = server.status
+        if status is None or server is master or status.loading or status.uptime_ms < JOIN_TIMEOUT_S * 1000:
+            continue
+        problem = _join_problem(server, status, master)
+        if problem and (is_degraded or status.phase is not Phase.ASSIGNED):
+            name = server.pod.name
+            hint = (
+                f"the operator keeps retrying. Check the log of Pod {name}, and that the members can reach "
+                f"each other on ports {names.PORT_CLIENT} and {names.PORT_BUS}"
+            )
+            evidence = f"Pod {name} has not joined shard {shard.index}: {problem}"
+            draft.block(Blocker("MemberNotJoined", evidence, hint, shard.index))
+
+
+def _join_problem(server: Server, status: MemberStatus, master: Server | None) -> str:
+    """Describe why a member is not a replica of the master at its current address, or return ""."""
+    if master is None:
+        is_waiting = status.phase is not Phase.ASSIGNED
+        return f"it is {status.phase.value}, and the shard has no master" if is_waiting else ""
+    astray = _astray(server, status, master)
+    problems = [f"it {astray}"] if astray else []
+    if _knows(server, master) is False and not status.link_up:
+        problems.append(f"it does not know master {master.pod.name} at {master.pod.ip}")
+    return ", and ".join(problems)
 
 
 def _epoch_followed(server: Server, status: MemberStatus) -> int:
@@ -176,11 +214,14 @@ def _role_label(shard: Shard, server: Server) -> str:
 def _introduce(knowing: Server, others: Iterable[Server], lane: int | None, draft: Draft) -> None:
     """Have `knowing` meet those of `others` whom it does not know at their present address.
 
-    Each side ends its half of a handshake by itself, so one may know the other and not be known: then the
-    other is told to meet.
+    Each side completes its half of a handshake independently. If only one side knows the other, the other
+    side gets the MEET. A yielding member keeps its bus port closed, so it must always be the side that dials.
     """
     for other in others:
-        if _knows(knowing, other) is False:
+        if other.status is not None and other.status.phase is Phase.YIELDING:
+            if _knows(other, knowing) is False:
+                _meet(other, knowing, lane, draft)
+        elif _knows(knowing, other) is False:
             _meet(knowing, other, lane, draft)
         elif _knows(knowing, other) and _knows(other, knowing) is False:
             _meet(other, knowing, lane, draft)

@@ -44,7 +44,7 @@ from redoubt_operator.plan.encryption import as_encrypted, encrypt
 from redoubt_operator.plan.external import tell_addresses
 from redoubt_operator.plan.forming import form
 from redoubt_operator.plan.hibernation import hibernate, may_hibernate
-from redoubt_operator.plan.joining import follow, forget, label_roles, meet
+from redoubt_operator.plan.joining import follow, forget, label_roles, meet, report_unjoined
 from redoubt_operator.plan.live_config import PATIENCE_S, Difference, apply_live
 from redoubt_operator.plan.master_spread import spread_masters
 from redoubt_operator.plan.open_slots import close_slots
@@ -121,6 +121,7 @@ def _decide(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) ->
             succeed(view, shard, draft, now_s)
         else:
             form(view, shard, draft)
+        report_unjoined(view, shard, draft, now_s)
         label_roles(spec, shard, draft)
     meet(view, draft)
     forget(view, draft)
