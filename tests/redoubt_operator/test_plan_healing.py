@@ -208,7 +208,9 @@ def test_a_master_that_resumed_by_itself_without_its_data_is_told_once():
     world = running({**LONE})
     world.hosts["demo-0-0"].server.data_lost = True
     told = [one.because for one in kinds(world.reconcile(), RecordEvent) if one.reason == "DataLost"]
-    assert told == ["demo-0-0 serves shard 0 again without its data"]
+    assert told == [
+        "Pod demo-0-0 serves shard 0 again, but its files lacked some or all of its earlier writes"
+    ]
     assert world.condition("DataLost") == "True"
     wanted = world.reconcile()
     assert (wanted.actions, wanted.status) == ((), None)

@@ -188,7 +188,8 @@ class OperatorModel:
         if len(questions) < 2 or not all(question.has_reply for question in questions):
             return Member(pod.uid, unknown, unknown, unknown, unknown)
         status, nodes = (question.reply for question in questions)
-        return Member(pod.uid, members.status_of(status), members.known_nodes(nodes), config, unknown)
+        known = unknown if isinstance(nodes, ErrorReply) else members.known_nodes(nodes)  # while it loads
+        return Member(pod.uid, members.status_of(status), known, config, unknown)
 
     # Links.
 

@@ -50,6 +50,8 @@ BUS_PORT = 16379
 # One way; a switch in one rack stays below, a zone crossing reaches it.
 LATENCY_MS_MAX = 2
 LATENCY_BITS = LATENCY_MS_MAX.bit_length()
+# The time between two slices of a file, if files are read in slices.
+READ_SLICE_MS = 10
 
 
 class Stream:
@@ -119,6 +121,8 @@ class World:
         self.held: list[tuple[frozenset[str], Callable[[], None]]] = []
         # Pairs whose packets take this much longer than others.
         self.delays_ms: dict[frozenset[str], int] = {}
+        # If set, files are read in slices of this size, and ticks run between the slices.
+        self.read_slice_bytes = 0
         # Counts what arrived anywhere: moments at which something may go wrong.
         self.deliveries = 0
         # What is to happen, by the millisecond and in the order of planning; and those times as a heap.
@@ -320,14 +324,17 @@ class World:
         if node is None:
             return
         self.turned[host.address] = host
-        effects = node.take_effects()
-        while effects:
+        while effects := node.take_effects():
             for effect in effects:
                 self._fulfil(host, node, effect)
-            effects = node.take_effects()
         if host.node is not node:
             return
         node.state.replication.before_flush(self.now_ms)
+        if node.state.log.is_dirty:
+            node.state.log.flush(self.now_ms)
+            effects, node.state.effects = node.state.effects, []
+            for effect in effects:
+                self._fulfil(host, node, effect)
         is_held = node.state.replication.holds_replies()
         self._flush(host, node, is_held)
         if host.exit_code is not None or host.is_dying:
@@ -399,13 +406,26 @@ class World:
         elif isinstance(effect, CloseListener):
             host.listening.discard(effect.kind)
         elif isinstance(effect, ReadFile):
-            data = host.disk.get(effect.path)
-            if data:
-                effect.job.chunk(data, self.now_ms)
-            effect.job.done("" if data is not None else "No such file or directory", self.now_ms)
+            self._read(host, node, effect, host.disk.get(effect.path), 0)
         else:
             assert isinstance(effect, Exit), effect
             host.exit_code = effect.code
+
+    def _read(self, host: Host, node: Node, effect: ReadFile, data: bytes | None, at: int) -> None:
+        """Hand the next slice of a file to its reader, and schedule the slice after it."""
+        end = at + (self.read_slice_bytes or len(data or b""))
+        if data:
+            effect.job.chunk(data[at:end], self.now_ms)
+        if data is None or end >= len(data):
+            effect.job.done("" if data is not None else "No such file or directory", self.now_ms)
+            return
+
+        def go_on() -> None:
+            if host.node is node:
+                self._read(host, node, effect, data, end)
+                self._turn(host)
+
+        self.after(READ_SLICE_MS, go_on)
 
     # -- the network
 

@@ -55,16 +55,18 @@ def succeed(view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> None
 
 
 def note_loss(shard: Shard, draft: Draft) -> None:
-    """Record that a master serves again without the data that it had, if nobody told it to.
+    """Record a data loss that the master reports: it found no files, or a snapshot without its last writes.
 
-    A lone master asks the majority for its slots and resumes without the operator; the server reports it
-    until it is restarted.
+    A master without replicas resumes without the operator. The server reports the loss until it restarts.
     """
     master = shard.master
     if master is None or master.status is None or not master.status.data_lost:
         return
     if not shard.loss_recorded and master.pod.name not in shard.losses_told:
-        draft.losses[shard.index] = f"{master.pod.name} serves shard {shard.index} again without its data"
+        draft.losses[shard.index] = (
+            f"Pod {master.pod.name} serves shard {shard.index} again, but its files lacked some or all "
+            "of its earlier writes"
+        )
 
 
 def death_of_master(view: ClusterView, shard: Shard) -> str:

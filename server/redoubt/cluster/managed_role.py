@@ -40,6 +40,7 @@ from redoubt.cluster.confirmation import Confirmation
 from redoubt.cluster.leaving import Leaving, Switchover
 from redoubt.cluster.messages import Message
 from redoubt.cluster.topology import ClusterNode
+from redoubt.cluster.unsaved_writes import UnsavedWrites
 from redoubt.cluster.yielding import Yielding
 from redoubt.command_table.gates import GATE_AWAITING
 from redoubt.resp.replies import OK, ErrorReply, Reply
@@ -80,8 +81,9 @@ class ManagedRole:
         # The slots and the epoch that nodes.conf gave this node before it started.
         self.boot_slots = 0
         self.boot_epoch = 0
-        # Set when a master that had slots before serves again without the data that it had.
+        # Set when this node became a master with files that lack some or all of its former data.
         self.data_lost = False
+        self.unsaved_writes = UnsavedWrites(self.state)
         self.yielding: Yielding | None = None
         self.confirmation: Confirmation | None = None
         self.leaving: Leaving | None = None
@@ -113,6 +115,7 @@ class ManagedRole:
         self.boot_epoch = myself.config_epoch
         if not self.is_managed:
             return
+        self.unsaved_writes.read()
         if myself.is_replica and myself.master is not None:
             return
         if not myself.slots:
@@ -152,6 +155,7 @@ class ManagedRole:
             self._resume_if_confirmed(now_ms)
         if self.is_managed:
             self._remember_history()
+            self._track_unsaved_writes()
         if self.topology.voter_ids and self._is_voter_forgotten():
             self._end_voters()
         if self.switchovers:
@@ -180,13 +184,13 @@ class ManagedRole:
     def _resume_if_confirmed(self, now_ms: int) -> None:
         assert self.confirmation is not None
         owner_id = self.confirmation.owner()
-        if not owner_id:
+        if not owner_id or not self._is_loaded():
             return
         self.confirmation.stop()
         owner = self.topology.find(owner_id)
         if owner is self.topology.myself:
-            self._assign()
             self._note_lost_data()
+            self._assign()
             self.cluster.gossip.announce(now_ms)
         elif owner is not None and owner.is_known:
             self._follow(owner)
@@ -210,10 +214,24 @@ class ManagedRole:
         self.state.set_gate(GATE_AWAITING, False)
         self.cluster.open_bus()
         self.cluster.roles.align()
+        self._track_unsaved_writes()
         self.state.blocking.end_role_wait()
 
+    def _is_loaded(self) -> bool:
+        return self.unsaved_writes.is_read and not self.cluster.is_loading
+
+    def _track_unsaved_writes(self) -> None:
+        if self.is_assigned and self._is_loaded():
+            self.unsaved_writes.tick()
+
     def _note_lost_data(self) -> None:
-        if self.boot_slots and not any(len(keyspace) for keyspace in self.state.keyspaces):
+        """Check the data of a node that is about to become a master, unless it has synced since its start."""
+        is_replica = self.topology.myself.is_replica
+        if is_replica and self.state.replication.is_synced:
+            return
+        has_data = self.state.replication.data_epoch > 0
+        was_master = self.boot_slots != 0
+        if self.is_managed and (was_master or has_data) and self.unsaved_writes.check_loaded_data():
             self.data_lost = True
 
     # Orders.
@@ -271,6 +289,8 @@ class ManagedRole:
         refusal = self._stale(slots, epoch_seen) or self._unsynced(slots, is_newest)
         if refusal is not None:
             return refusal
+        if slots:
+            self._note_lost_data()
         self.cluster.roles.lead()
         if self.topology.voter_ids:
             self.topology.appoint([], self.topology.voters_version + 1)
@@ -281,7 +301,6 @@ class ManagedRole:
             self.topology.set_owners(slots, myself)
             self.cluster.claims.take_epoch(self.topology.current_epoch)
         self._assign()
-        self._note_lost_data()
         self.cluster.gossip.announce(now_ms)
         return OK
 

@@ -1,0 +1,134 @@
+"""Detects, after a restart, that the loaded RDB file is older than the writes that this node accepted.
+
+A snapshot records its position in the replication stream: data epoch and offset. The first write after each
+snapshot records a later position in a small marker file. If the loaded data is behind the marker, writes were
+lost. A later snapshot passes the marker, so nothing has to be deleted, not even at shutdown.
+
+A master writes the marker before it acknowledges the write. A replica writes it at its next tick. With an
+append-only file, or without any snapshot, there is nothing to detect and no marker is written. A marker that
+cannot be written is only logged: a full disk must not stop a server that holds the only copy of the data.
+
+Called by `managed_role.py`, in managed mode only.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import Final
+
+from redoubt.hooks import ChangeListener
+from redoubt.interfaces import FileJob, ReadFile, SaveFile
+from redoubt.persist.dump_file import DumpFile
+from redoubt.state import ServerState
+
+FILE_NAME: Final = "last-write.conf"
+log = logging.getLogger("redoubt")
+
+
+class UnsavedWrites(ChangeListener):
+    """The marker of one node."""
+
+    def __init__(self, state: ServerState) -> None:
+        dump = state.persistence
+        assert isinstance(dump, DumpFile)
+        self.state = state
+        self.dump = dump
+        self.is_read = False
+        # The position that the data must reach: data epoch and offset.
+        self.position = (0, 0)
+        # The change count of the snapshot that the marker is ahead of.
+        self._marked_changes = -1
+        self._started_from_files = False
+        self._is_watching = False
+
+    def read(self) -> None:
+        """Start reading the marker that the previous process left."""
+        self.state.effects.append(ReadFile(MarkerRead(self), self._path()))
+
+    def check_loaded_data(self) -> bool:
+        """Return whether the loaded data lacks writes. Call this before the node serves that data."""
+        replication = self.state.replication
+        self._started_from_files = replication.data_epoch > 0 or any(map(len, self.state.keyspaces))
+        return self._rewind() or not self._started_from_files
+
+    def tick(self) -> None:
+        """Keep the marker current. Call this only while the node has its role and its data."""
+        replication = self.state.replication
+        if replication.is_replica:
+            if not replication.is_synced:
+                return
+            self._rewind()  # a full sync may have replaced the replication stream
+        is_needed = self._depends_on_snapshots()
+        if is_needed and not self._is_watching and not replication.is_replica:
+            self._is_watching = True
+            replication.watch(self)  # this also makes the offset count writes without replicas
+        elif not is_needed and self._is_watching:
+            self._is_watching = False
+            replication.unwatch(self)
+        if is_needed and replication.offset:
+            self._mark_if_unsaved(replication.offset)
+
+    def changed(self, argv: list[bytes]) -> None:
+        """Handle a write that is about to be appended to the replication stream."""
+        self._mark_if_unsaved(self.state.replication.offset + 1)
+
+    def _depends_on_snapshots(self) -> bool:
+        """Return whether a restart could load an RDB file."""
+        config = self.state.config
+        if config.appendonly == "yes":
+            return False
+        return bool(config.save) or self._started_from_files or self.dump.saves + self.dump.keys_loaded > 0
+
+    def _mark_if_unsaved(self, offset: int) -> None:
+        """Write the marker once per snapshot, including a snapshot that is still being written."""
+        dump = self.dump
+        saved = dump.changes_saved if dump.background is None else dump.background.changes_made
+        if saved != self._marked_changes and dump.changes_made() > saved:
+            self._marked_changes = saved
+            self._write(offset)
+
+    def _rewind(self) -> bool:
+        """Move a marker that is ahead of the data back to the data, and return whether it was ahead."""
+        replication = self.state.replication
+        epoch, offset = self.position
+        if replication.data_epoch > epoch or (
+            replication.data_epoch == epoch and replication.offset >= offset
+        ):
+            return False
+        self._write(replication.offset)
+        return True
+
+    def _write(self, offset: int) -> None:
+        epoch = self.state.replication.data_epoch
+        self.position = (epoch, offset)
+        self.state.effects.append(SaveFile(MarkerWrite(), self._path(), [b"%d %d\n" % (epoch, offset)]))
+
+    def _path(self) -> str:
+        return f"{self.state.config.dir}/{FILE_NAME}"
+
+
+class MarkerRead(FileJob):
+    """Reads the marker. A missing file means that no unsaved write is known."""
+
+    def __init__(self, owner: UnsavedWrites) -> None:
+        self.owner = owner
+        self.text = b""
+
+    def chunk(self, data: bytes, now_ms: int) -> None:
+        self.text += data
+
+    def done(self, error: str, now_ms: int) -> None:
+        words = self.text.split()
+        if len(words) == 2 and words[0].isdigit() and words[1].isdigit():
+            self.owner.position = (int(words[0]), int(words[1]))
+        elif not error:
+            log.warning("Ignoring %s: expected a data epoch and an offset", FILE_NAME)
+        self.owner.is_read = True
+
+
+class MarkerWrite(FileJob):
+    """Logs a failure to write the marker."""
+
+    def done(self, error: str, now_ms: int) -> None:
+        if error:
+            log.warning("Cannot write %s, so a restart may not report lost writes: %s", FILE_NAME, error)
