@@ -225,8 +225,8 @@ class ReplicationHook:
         """Say whether every replica that is online has applied everything up to `offset`."""
         return True
 
-    def slot_changed(self, slot: int, is_complete: bool) -> None:
-        """Tell archivers whether this shard holds all keys of a slot after CLUSTER SETSLOT."""
+    def slots_changed(self, ranges: str, is_complete: bool) -> None:
+        """Tell archivers whether this shard has all keys of some slots from this offset on."""
 
     def mistrust_copy(self) -> None:
         """As a replica: our copy lacks something; ask our master for a full one."""

@@ -224,7 +224,7 @@ def setslot(ctx: Session, argv: list[bytes]) -> Reply:
     else:
         raise CommandError(SETSLOT_SYNTAX)
     is_complete = topology.owners[slot] is topology.myself and slot not in topology.migrating
-    ctx.state.replication.slot_changed(slot, is_complete)
+    ctx.state.replication.slots_changed(str(slot), is_complete)
     topology.version += 1
     cluster.file.mark()
     cluster.settle(ctx.now_ms)

@@ -34,7 +34,7 @@ from redoubt.cluster.migration_outcome import Outcome
 from redoubt.cluster.routing import HELD_REFUSED
 from redoubt.cluster.slot_grants import SlotGrant
 from redoubt.cluster.slot_sweeper import SlotSweeper
-from redoubt.cluster.slots import slots_of
+from redoubt.cluster.slots import format_ranges, ranges_of, slots_of
 from redoubt.cluster.topology import new_id
 from redoubt.data.keyspace import Keyspace
 
@@ -162,16 +162,22 @@ class Migrations:
             self.topology.current_epoch = epoch
             self.cluster.file.mark()
 
-    def tell_settled(self, name: str, has_arrived: bool) -> None:
+    def tell_archivers(self, mask: int, is_complete: bool) -> None:
+        """Record in the replication stream that this shard has the current data of these slots, or not."""
+        self.state.replication.slots_changed(format_ranges(ranges_of(mask)), is_complete)
+
+    def tell_settled(self, name: str, mask: int, has_arrived: bool) -> None:
         """Tell our replicas that a grant is over: carried out, or void."""
         replication = self.state.replication
         if not replication.is_replica and replication.is_feeding:
             word = b"success" if has_arrived else b"failed"
             replication.feed(0, [b"CLUSTER", b"SYNCSLOTS", b"SETTLED", name.encode(), word])
+            if not has_arrived:
+                self.tell_archivers(mask, True)
 
     def settled(self, grant: SlotGrant, has_arrived: bool, now_ms: int) -> None:
         """Draw the consequences of a grant whose outcome is known."""
-        self.tell_settled(grant.name, has_arrived)
+        self.tell_settled(grant.name, grant.mask, has_arrived)
         if has_arrived:
             self.sweeper.add(grant.mask)
         message = "" if has_arrived else "The target did not take the slots; this node has taken them back"

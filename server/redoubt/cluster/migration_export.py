@@ -329,6 +329,7 @@ class Export(LinkOwner):
         """Tell our replicas of the grant; it leaves when all that are in sync have heard it."""
         replication = self.state.replication
         grant = self._record()
+        self.cluster.migrations.tell_archivers(grant.mask, False)
         words = [grant.source_id.encode(), grant.target_id.encode(), b"%d" % grant.epoch]
         replication.feed(
             0, [b"CLUSTER", b"SYNCSLOTS", b"GRANTED", grant.name.encode(), *words, *range_words(grant.mask)]
@@ -368,7 +369,7 @@ class Export(LinkOwner):
     def _revoke(self) -> None:
         if self._intent_offset >= 0:
             self._intent_offset = -1
-            self.cluster.migrations.tell_settled(self.job.name, False)
+            self.cluster.migrations.tell_settled(self.job.name, self.job.mask, False)
 
     # The end.
 

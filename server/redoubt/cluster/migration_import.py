@@ -235,6 +235,7 @@ class Import:
         self.install(epoch)
         words = [self.job.source_id.encode(), self.job.target_id.encode(), b"%d" % epoch]
         self._tell_replicas(b"COMMIT", [*words, *range_words(self.job.mask)])
+        self.cluster.migrations.tell_archivers(self.job.mask, True)
         self._commit_ms = now_ms
         self._reserve_epoch(epoch, now_ms)
         self._take_if_so(now_ms)
@@ -305,6 +306,7 @@ class Import:
     def _give_back(self, now_ms: int) -> None:
         """Forget the grant: the keys are leftovers here and on our replicas."""
         self._leave_session()
+        self.cluster.migrations.tell_archivers(self.job.mask, False)
         self._tell_replicas(b"ABANDON", [b"The source has taken the slots back"])
         self.topology.takings.pop(self.job.name, None)
         self.cluster.migrations.sweeper.add(self.job.mask)

@@ -8,7 +8,7 @@ Two more PINGs are written for archivers. Each repeats its own offset, so that a
 byte search and tell it from the same bytes inside a value:
 
     PING redoubt-time:<offset>:<last write, ms>:<now, ms>    see `redoubt.replication.timestamps`
-    PING redoubt-slot:<offset>:<slot>:<1 or 0>               after CLUSTER SETSLOT: all keys are here, or not
+    PING redoubt-slots:<offset>:<1 or 0>:<slot ranges>       the shard has all keys of these slots, or not
 
 Written by `redoubt.replication.history`. Read by `redoubt.replication.replica`, and by
 `redoubt.persist.aof_load`: an increment of the append-only file is the history, byte for byte.
@@ -24,7 +24,7 @@ from redoubt.resp.replies import encode_command
 SPECIAL: Final = frozenset((b"REPLCONF", b"replconf", b"PING", b"ping", b"MULTI", b"multi", b"EXEC", b"exec"))
 _EPOCH_MARK: Final = b"redoubt-epoch:"
 TIME_MARK: Final = b"redoubt-time:"
-SLOT_MARK: Final = b"redoubt-slot:"
+SLOTS_MARK: Final = b"redoubt-slots:"
 # The auxiliary RDB field of a server whose stream has timestamps.
 TIMESTAMPS_FIELD: Final = b"redoubt-timestamps"
 
@@ -45,9 +45,9 @@ def time_ping(offset: int, last_write_ms: int, now_ms: int) -> bytes:
     return encode_command([b"PING", TIME_MARK + b"%d:%d:%d" % (offset, last_write_ms, now_ms)])
 
 
-def slot_ping(offset: int, slot: int, is_complete: bool) -> bytes:
-    """Return the PING that says whether this shard holds all keys of a slot from an offset on."""
-    return encode_command([b"PING", SLOT_MARK + b"%d:%d:%d" % (offset, slot, int(is_complete))])
+def slots_ping(offset: int, ranges: str, is_complete: bool) -> bytes:
+    """Return the PING that says whether this shard has all keys of some slots from an offset on."""
+    return encode_command([b"PING", SLOTS_MARK + b"%d:%d:%s" % (offset, int(is_complete), ranges.encode())])
 
 
 def is_timestamp(ping: list[bytes]) -> bool:

@@ -27,7 +27,7 @@ from redoubt.command_table.gates import GATE_MIN_REPLICAS, GATE_REPLICA, GATE_ST
 from redoubt.command_table.renaming import NEW_NAMES, called
 from redoubt.hooks import ChangeListener, ReplicationHook
 from redoubt.interfaces import FindFiles, RemoveFile
-from redoubt.persist.history_words import TIMESTAMPS_FIELD, epoch_ping, slot_ping, time_ping
+from redoubt.persist.history_words import TIMESTAMPS_FIELD, epoch_ping, slots_ping, time_ping
 from redoubt.replication.backlog import Backlog
 from redoubt.replication.discard import Discard
 from redoubt.replication.diverged import PREFIX, DivergedCopy, KeptFiles
@@ -140,11 +140,11 @@ class Replication(ReplicationHook):
         if self.is_feeding and not was_enabled and not is_held:
             self._stamp()
 
-    def slot_changed(self, slot: int, is_complete: bool) -> None:
-        """Tell archivers whether this shard holds all keys of a slot after CLUSTER SETSLOT."""
+    def slots_changed(self, ranges: str, is_complete: bool) -> None:
+        """Tell archivers whether this shard has all keys of some slots from this offset on."""
         if self.is_feeding and self.timestamps.is_enabled:
             self._stamp()
-            self._append(slot_ping(self.offset, slot, is_complete))
+            self._append(slots_ping(self.offset, ranges, is_complete))
 
     def _write(self, database: int, argv: list[bytes]) -> None:
         if database != self.database:
