@@ -193,6 +193,7 @@ class Claim:
     created_at_s: float = 0.0
     is_retired: bool = False  # label redoubt.dev/retired: kept for people when its shard was removed
     class_name: str = ""  # spec.storageClassName, which Kubernetes fills in
+    bootstrap: str = ""  # annotation redoubt.dev/bootstrapped-from; empty on volumes of earlier versions
 
 
 @dataclass(frozen=True, slots=True)
@@ -312,6 +313,7 @@ class MemberStatus:
     write_error: str = ""  # why it could not write its log or its last snapshot
     voters_version: int = -1  # of its list of voters; -1: an earlier version, which has none
     voters: str = ""  # their ids with commas between them; empty: the masters with slots vote
+    bootstrap_marker: str = ""  # key of an unfinished restore or migration, or "none"; empty: not reported
 
     @property
     def voter_ids(self) -> tuple[str, ...]:

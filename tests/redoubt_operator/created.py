@@ -6,6 +6,7 @@ The operator writes manifests; world.py keeps what the planner sees of them. It 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from dataclasses import replace
 from typing import Any
 
 from redoubt_operator import names
@@ -71,7 +72,22 @@ def claim_of(manifest: Mapping[str, Any]) -> Claim:
         size_requested=manifest["spec"]["resources"]["requests"]["storage"],
         class_name=manifest["spec"].get("storageClassName", "standard"),
         owner_uid=metadata.get("ownerReferences", [{}])[0].get("uid", ""),
+        bootstrap=metadata["annotations"][names.ANNOTATION_BOOTSTRAP],
     )
+
+
+def patched(claim: Claim, patch: Mapping[str, Any]) -> Claim:
+    metadata = patch.get("metadata", {})
+    if "spec" in patch:
+        claim = replace(claim, size_requested=patch["spec"]["resources"]["requests"]["storage"])
+    if "ownerReferences" in metadata:
+        owners = metadata["ownerReferences"]
+        claim = replace(claim, owner_uid=owners[0]["uid"] if owners else "")
+    if metadata.get("labels"):
+        claim = replace(claim, is_retired=names.LABEL_RETIRED in metadata["labels"])
+    if "annotations" in metadata:
+        claim = replace(claim, bootstrap=metadata["annotations"][names.ANNOTATION_BOOTSTRAP])
+    return claim
 
 
 def with_uid(manifest: Mapping[str, Any], uid: str) -> Mapping[str, Any]:

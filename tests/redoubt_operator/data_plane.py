@@ -116,6 +116,7 @@ class Server:
     config: dict[str, str] = field(default_factory=dict)
     sample: Sample | None = None
     data_lost: bool = False
+    bootstrap_marker: str = "none"
     cluster_ok: bool = True
     write_error: str = ""
     voters_version: int = 0

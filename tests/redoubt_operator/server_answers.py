@@ -23,6 +23,7 @@ def status_of(server: Server) -> MemberStatus:
         lease_transitions=server.lease,
         boot_slots=count(server.boot_slots),
         data_lost=server.data_lost,
+        bootstrap_marker=server.bootstrap_marker,
         cluster_ok=server.cluster_ok,
         write_error=server.write_error,
         voters_version=server.voters_version,

@@ -42,7 +42,7 @@ from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec, read_spec
 from tests.redoubt_operator.certificate_model import CertificateModel
-from tests.redoubt_operator.created import claim_of, config_of, pod_of, told_name, with_uid
+from tests.redoubt_operator.created import claim_of, config_of, patched, pod_of, told_name, with_uid
 from tests.redoubt_operator.data_plane import (
     DataPlane,
     Disk,
@@ -439,15 +439,7 @@ class World:
 
     def _patch_claim(self, action: do.PatchClaim) -> None:
         claim, disk = self.volumes[action.claim]
-        if "spec" in action.patch:
-            size = action.patch["spec"]["resources"]["requests"]["storage"]
-            claim = replace(claim, size_requested=size)
-        if "ownerReferences" in action.patch.get("metadata", {}):
-            owners = action.patch["metadata"]["ownerReferences"]
-            claim = replace(claim, owner_uid=owners[0]["uid"] if owners else "")
-        if action.patch.get("metadata", {}).get("labels"):
-            claim = replace(claim, is_retired=names.LABEL_RETIRED in action.patch["metadata"]["labels"])
-        self.volumes[action.claim] = (claim, disk)
+        self.volumes[action.claim] = (patched(claim, action.patch), disk)
 
     def _command(self, action: Action) -> None:
         assert not isinstance(action, do.RecordEvent)

@@ -19,6 +19,7 @@ from typing import Any, Final
 from redoubt_operator.keyring import digest_of
 from redoubt_operator.names import (
     ANNOTATION_ATTEMPT,
+    ANNOTATION_BOOTSTRAP,
     ANNOTATION_RESIZE,
     ANNOTATION_REVISION,
     ANNOTATION_TEMPLATE,
@@ -244,6 +245,7 @@ def claim(manifest: Manifest) -> Claim:
         owner_uid=_owner_uid(metadata),
         created_at_s=seconds(metadata.get("creationTimestamp")) or 0.0,
         is_retired=LABEL_RETIRED in labels,
+        bootstrap=(metadata.get("annotations") or {}).get(ANNOTATION_BOOTSTRAP, ""),
     )
 
 

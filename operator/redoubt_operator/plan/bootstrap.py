@@ -2,7 +2,8 @@
 
 When every slot is served, a pod brings them (`spec.bootstrap`). Until that is done the cluster is not Ready
 and `default` may log in, whatever the spec says. The journal stands in status.restore; once it says Complete
-nothing is brought any more, over what has been written since.
+nothing is brought any more, over what has been written since. A resource that is applied again has no
+journal: adoption.py then decides from its volumes.
 
 Called by plan; the pod is followed as pod_work.py says.
 """
@@ -13,6 +14,7 @@ from typing import Any, Final
 
 from redoubt_operator.actions import CreatePod, DeletePod
 from redoubt_operator.observation import Observation, Unknown
+from redoubt_operator.plan.adoption import NOT_EMPTY_HINT, TARGET_NOT_EMPTY, adopt
 from redoubt_operator.plan.backup_pod import following_pod, restoring_pod
 from redoubt_operator.plan.conditions import FOLLOWING, RESTORING_S, slots_covered
 from redoubt_operator.plan.draft import WAITING_S, Blocker, Draft
@@ -61,6 +63,11 @@ def restore(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) ->
         message = f"pod {work.name} belongs to somebody else: delete it"
         draft.restore = replace(before, phase=Phase.PENDING, reason="NameTaken", message=message)
         return
+    if work is None and not before.attempts and not before.is_over:
+        adopted = adopt(spec, view, draft, before, now_s)
+        if adopted is not None:
+            draft.restore = adopted
+            return
     masters = [shard.master for shard in view.shards if shard.master is not None]
     covered = slots_covered(view)
     blocked = "" if covered.status == "True" and masters else covered.message
@@ -86,6 +93,7 @@ def restore(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) ->
         draft.do(DeletePod(work.name, work.uid, work.resource_version, because), WAITING_S)
     if after.phase is Phase.FAILED:
         hint = "correct what the message names, then delete the cluster and create it again"
+        hint = NOT_EMPTY_HINT if after.reason == TARGET_NOT_EMPTY else hint
         draft.block(Blocker("RestoreFailed", f"{after.reason}: {after.message}", hint, is_stalling=True))
     elif not after.is_over:
         draft.look_again(RESTORING_S)

@@ -44,6 +44,9 @@ AGREEING: Final = frozenset({"ClusterDownSeen", "MembersMeeting", "PodsNotReady"
 AGREEING_S: Final = 0.5  # gossip and probes settle in moments, and cause no event that would wake us
 RESTORING: Final = "Restoring"
 FOLLOWING: Final = "Following"  # a running server, closely: the cutover may come
+ADOPTED: Final = "VolumesAdopted"
+VOLUMES_INCOMPLETE: Final = "VolumesIncomplete"
+MARKER_FOUND: Final = "BootstrapMarkerFound"
 RESTORING_S: Final = 2.0  # the pod that restores the first data causes no event that would wake us
 PASSING_S: Final = 0.5  # for everything else that keeps a cluster from being ready and ends by itself
 STALLED_S: Final = 5.0  # while a person is waited for; what they do causes events
@@ -251,6 +254,9 @@ def _restored(spec: ClusterSpec, draft: Draft) -> tuple[Verdict, ...]:
     """Whether the first data are there, in a cluster that does not begin empty."""
     if draft.restore is None or spec.bootstrap is None:
         return ()
+    if draft.restore.reason in (ADOPTED, VOLUMES_INCOMPLETE, MARKER_FOUND):
+        status = "True" if draft.restore.reason == ADOPTED else "False"
+        return (Verdict("DataRestored", status, draft.restore.reason, draft.restore.message),)
     follows = spec.bootstrap.replica_of is not None
     if draft.restore.phase is Phase.COMPLETE:
         done = "the cluster has taken the source's place" if follows else "the data of the backup are there"

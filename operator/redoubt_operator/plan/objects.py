@@ -124,6 +124,7 @@ def claim(spec: ClusterSpec, meta: ClusterMeta, shard: int, serial: int) -> Mani
         {"spec": wanted},
     )
     label_member(manifest, shard, serial)
+    manifest["metadata"]["annotations"] = {names.ANNOTATION_BOOTSTRAP: names.NOT_BOOTSTRAPPED}
     # By this label Argo CD before version 3 knows what belongs to an application. A volume without an owner
     # that carried the name of one would be deleted by it, with its data.
     del manifest["metadata"]["labels"][names.LABEL_INSTANCE]

@@ -13,7 +13,7 @@ shard waits for another:
     mastership a first master, or a successor        forming.py, succession.py
     following  MEET, replicas, labels, FORGET        joining.py
     voters     who elects a single shard's master    voters.py
-    first data a backup is restored                  bootstrap.py
+    first data a restore, or volumes adopted         bootstrap.py, adoption.py
     scaling    slots move, empty shards go           scaling.py, retiring.py
     planned    switchovers, surplus removed, config  switchover.py, draining.py, replicas.py, live_config.py
                more memory as they run               resizing.py
@@ -32,6 +32,7 @@ from typing import Any, Final
 from redoubt_operator.actions import Action, Plan, RaiseLease
 from redoubt_operator.names import ANNOTATION_PAUSED
 from redoubt_operator.observation import Observation, Unknown
+from redoubt_operator.plan.adoption import record_on_volumes
 from redoubt_operator.plan.archive import keep_archive
 from redoubt_operator.plan.autoscaling import as_scaled, autoscale
 from redoubt_operator.plan.bootstrap import journal_of, open_for_restore, restore
@@ -129,6 +130,7 @@ def _decide(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) ->
     retire(spec, view, draft)
     close_slots(view, draft, now_s)
     restore(spec, view, draft, now_s)
+    record_on_volumes(spec, view, draft)
     switch_over(view, draft, now_s)
     leave_cordoned_nodes(view, draft)
     for shard in view.shards:

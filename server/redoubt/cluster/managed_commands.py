@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from redoubt.cluster.bootstrap_marker import bootstrap_marker
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.commands import cluster_of, node_named
 from redoubt.cluster.leaving import HANDOVER_MS, Leaving, Switchover, outcome
@@ -96,6 +97,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("write-error", cluster.state.persistence.write_error()),
         ("voters-version", topology.voters_version),
         ("voters", ",".join(topology.voter_ids)),
+        ("bootstrap-marker", bootstrap_marker(cluster.state.keyspaces[0])),
     ]
 
 
