@@ -1,7 +1,8 @@
 """Backups on Kubernetes, with the manifests of docs/backup.md and a real S3 server.
 
 A cluster of three shards is backed up under a writer, once and by a schedule, and comes back with one shard.
-Nothing that was acknowledged before the backup was asked for is missing.
+Nothing that was acknowledged before the backup was asked for is missing. The restored cluster then adopts its
+volume when it is applied again, and reports a data loss only when there is one.
 """
 
 from __future__ import annotations
@@ -25,11 +26,12 @@ from redoubt_operator.plan.backup_pod import creating_pod
 from redoubt_operator.resource.backup import BackupSpec
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
 from tests.backup.s3 import CREDENTIALS
-from tests.e2e.conftest import RESOURCES
+from tests.e2e.conftest import RESOURCES, delete_and_apply_again
 
 pytestmark = pytest.mark.cluster
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "backup.md"
 STEP = re.compile(r"^```yaml\n(.*?)^```$|^ {4}(\S[^\n]*)$", re.MULTILINE | re.DOTALL)
+VOLUME = {"size": "1Gi"}
 KINDS = "redoubtbackups,redoubtbackupschedules"
 
 
@@ -70,6 +72,42 @@ def check_security(platform: Platform) -> None:
         platform.kubectl("delete", "namespace", "restricted", "--wait=false")
 
 
+def check_adoption(restored: Deployment) -> None:
+    """Apply a restored cluster again: it keeps the writes that were made after the restore."""
+    with restored.cluster_client() as client:
+        Dataset(30_000).write(client)  # loading takes longer than the confirmation of the slots
+        client.set("after-restore", "kept")
+        keys = client.dbsize()
+    delete_and_apply_again(restored)
+    assert restored.status("restore")["reason"] == "VolumesAdopted"
+    with restored.cluster_client() as client:
+        assert (client.get("after-restore"), client.dbsize()) == (b"kept", keys)
+    assert restored.condition("DataLost") == "False"
+
+
+def check_data_loss(restored: Deployment) -> None:
+    """Kill the only Pod twice: with all writes in its RDB file, and then with one write missing."""
+
+    def kill() -> None:
+        def member() -> dict[str, Any]:
+            return dict(restored.status("shards")[0]["members"][0])
+
+        before = member()
+        restored.platform.faults.kill(before["pod"], restored.namespace)
+        restored.wait_until(
+            lambda: (now := member())["restarts"] > before["restarts"] and now["state"] == "Serving",
+            120,
+            "the Pod serves again",
+        )
+
+    kill()
+    assert restored.condition("DataLost") == "False"
+    with restored.cluster_client() as client:
+        client.set("after-snapshot", "lost")
+    kill()
+    assert restored.condition("DataLost") == "True"
+
+
 def test_a_backup_under_a_writer_comes_back_with_another_number_of_shards(
     platform: Platform, serving: Deployment, endpoint: str, tmp_path: Path
 ) -> None:
@@ -94,7 +132,7 @@ def test_a_backup_under_a_writer_comes_back_with_another_number_of_shards(
                     place = ("redoubtbackupschedule/nightly", "--subresource=status", "--type=merge")
                     platform.kubectl("patch", *place, "-p", missed)
                 elif kind:
-                    restored.apply(**step["spec"], replicasPerShard=0, resources=RESOURCES)
+                    restored.apply(**step["spec"], replicasPerShard=0, resources=RESOURCES, storage=VOLUME)
                 elif step.startswith("redoubt-backup key"):
                     (tmp_path / "backup.key").write_text(new_key())
                 else:
@@ -110,6 +148,8 @@ def test_a_backup_under_a_writer_comes_back_with_another_number_of_shards(
             assert values == [b"%d" % number for number in before]
             assert "AWS_" not in json.dumps([*serving.pods(), *restored.pods()])
             platform.kubectl("wait", "--for=delete", "redoubtbackup/old", "--timeout=60s")
+            check_adoption(restored)
+            check_data_loss(restored)
         finally:
             platform.kubectl("delete", KINDS, "--all")
             platform.kubectl("delete", "secret", "store", "backup-key", "--ignore-not-found")

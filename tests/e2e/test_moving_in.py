@@ -1,6 +1,6 @@
 """A new cluster takes the place of a running redis-server, by the manifest and the commands of the manual.
 
-Nothing that the old server acknowledged is missing.
+Nothing that the old server acknowledged is missing, also after the resource is deleted and applied again.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import yaml
 
 from devcluster.deployment import Deployment, Platform
 from devcluster.realnode import Realnode
-from tests.e2e.conftest import RESOURCES
+from tests.e2e.conftest import RESOURCES, delete_and_apply_again
 from tests.follow.moving import Writer
 from tests.redoubt.harness import redis_process, until
 
@@ -47,13 +47,21 @@ def test_a_new_cluster_takes_the_place_of_a_running_server(
         writer = Writer(source, 1)
         until(lambda: writer.counted, "a writer that came in before there was a password")
         source.connect().ask("CONFIG", "SET", "requirepass", "old")
-        deployment.apply(shards=3, replicasPerShard=1, resources=RESOURCES, bootstrap=bootstrap)
+        volume = {"size": "1Gi"}
+        deployment.apply(
+            shards=3, replicasPerShard=1, resources=RESOURCES, storage=volume, bootstrap=bootstrap
+        )
         for line in commands:
             run(platform, line.replace("cache", deployment.name).replace("kubectl redoubt", PLUGIN))
         writer.stop()
     assert writer.counted
     said = run(platform, f"{PLUGIN} connect {deployment.name} GET w1:count")
     assert int(said.strip().strip('"')) == writer.counted
+    run(platform, f"{PLUGIN} connect {deployment.name} INCR w1:count")
+    delete_and_apply_again(deployment)  # the source is gone by now
+    assert deployment.status("restore")["reason"] == "VolumesAdopted"
+    said = run(platform, f"{PLUGIN} connect {deployment.name} GET w1:count")
+    assert int(said.strip().strip('"')) == writer.counted + 1
     run(platform, f"kubectl delete secret {deployment.name}")
 
 

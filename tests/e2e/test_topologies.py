@@ -144,6 +144,42 @@ def test_a_cluster_that_hibernated_comes_back_with_every_key(replicated: Deploym
         assert client.dbsize() == KEYS
 
 
+def test_a_cluster_wakes_when_a_replica_has_the_newest_data(replicated: Deployment) -> None:
+    resource = (f"rdc/{replicated.name}", "-n", replicated.namespace)
+    kubectl = replicated.platform.kubectl
+    kubectl("patch", *resource, "--type=merge", "-p", '{"spec":{"persistence":{"mode":"aof"}}}')
+
+    def is_logging(host: str) -> bool:
+        with replicated.client(host) as client:
+            info = client.info("persistence")
+        return (
+            bool(info["aof_enabled"]) and not info["aof_rewrite_in_progress"] + info["aof_rewrite_scheduled"]
+        )
+
+    hosts = [host for host, _ in replicated.addresses()]
+    replicated.wait_until(lambda: all(map(is_logging, hosts)), 60, "every member has an append-only file")
+    kubectl("annotate", *resource, "redoubt.dev/paused=true")
+    replicated.wait_until(lambda: replicated.condition("Paused") == "True", 30, "the operator pauses")
+    master = replicated.master_of(0)
+    former = master["metadata"]["name"]
+    with replicated.client(master["status"]["podIP"]) as client:
+        client.config_set("appendonly", "no")  # the files of the master miss the next write
+        with client.pipeline(transaction=False) as pipeline:
+            assert pipeline.set("newest", "kept").wait(2, 30_000).execute() == [True, 2]
+    replicas = [name for name in replicated.running_pods() if name != former]
+    for names in (replicas, [former]):  # in the order of hibernation
+        kubectl("delete", "pod", "-n", replicated.namespace, *names)
+    patch(replicated, "true")
+    kubectl("annotate", *resource, "redoubt.dev/paused-")
+    replicated.wait_until(lambda: replicated.condition("Hibernated") == "True", 60, "it hibernates")
+    patch(replicated, "false")
+    replicated.wait_ready()
+    assert replicated.master_of(0)["metadata"]["name"] in replicas
+    with service_client(replicated, replicated.name, 0, **impatient()) as client:
+        assert client.get("newest") == b"kept"
+    assert (replicated.condition("DataLost"), replicated.blockers()) == ("False", [])
+
+
 def patch(deployment: Deployment, hibernate: str) -> None:
     change = f'{{"spec":{{"hibernate":{hibernate}}}}}'
     deployment.platform.kubectl(

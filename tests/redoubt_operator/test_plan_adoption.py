@@ -71,7 +71,7 @@ def restored(world: World) -> tuple[str, str]:
     return found["status"], found["reason"]
 
 
-def annotations(world: World) -> set[str]:
+def recorded_sources(world: World) -> set[str]:
     return {claim.bootstrap for claim, _ in world.volumes.values()}
 
 
@@ -94,7 +94,7 @@ def test_a_completed_bootstrap_is_adopted(bootstrap: dict[str, Any], source: str
         0,
         f"Adopted the existing volumes with 315 keys. Nothing was copied from {source}.",
     )
-    assert annotations(world) == {source}
+    assert recorded_sources(world) == {source}
     assert "VolumesIncomplete" not in [event.reason for event in world.events]
 
 
@@ -126,7 +126,7 @@ def test_an_interrupted_bootstrap_is_resumed(
     if is_earlier:
         as_of_an_earlier_operator(world)
     apply(world, marker)
-    assert (restored(world), annotations(world)) == (("False", "Restoring"), {"none"})
+    assert (restored(world), recorded_sources(world)) == (("False", "Restoring"), {"none"})
     end_bootstrap(world)
     assert restored(world) == ("True", "Complete")
 
@@ -180,7 +180,7 @@ def test_volumes_that_kept_no_data_are_restored_again() -> None:
     for _, disk in world.volumes.values():
         disk.table, disk.data_epoch, disk.offset = {}, 0, 0
     apply(world)
-    assert (restored(world), annotations(world)) == (("False", "Restoring"), {"none"})
+    assert (restored(world), recorded_sources(world)) == (("False", "Restoring"), {"none"})
 
 
 def test_volumes_of_another_backup_are_not_adopted_and_keep_their_annotation() -> None:
@@ -188,7 +188,7 @@ def test_volumes_of_another_backup_are_not_adopted_and_keep_their_annotation() -
     delete(world)
     world.edit(bootstrap={"backup": {**BACKUP["backup"], "name": "tuesday"}})
     apply(world)
-    assert (restored(world), annotations(world)) == (
+    assert (restored(world), recorded_sources(world)) == (
         ("False", "Restoring"),
         {"backup monday in volume backups"},
     )
@@ -201,4 +201,4 @@ def test_volumes_of_a_cluster_without_a_bootstrap_are_not_taken_for_a_restore() 
     delete(world)
     world.edit(bootstrap=BACKUP)
     apply(world)
-    assert (restored(world), annotations(world)) == (("False", "Restoring"), {"none"})
+    assert (restored(world), recorded_sources(world)) == (("False", "Restoring"), {"none"})
