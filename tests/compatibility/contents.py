@@ -7,22 +7,38 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.redoubt.harness import Connection
+from tests.redoubt.harness import Connection, ServerProcess
 
 Contents = dict[str, Any]
 # Of streams: how the tree is built, and times that commands in a log set to the moment of loading.
 LEFT_OUT = ("radix-tree-keys", "radix-tree-nodes", "seen-time", "active-time")
 
 
-def contents(client: Connection) -> Contents:
+def contents(client: Connection, databases: int = 16) -> Contents:
     """Return what each key holds, by `<database> <key>`, and the function libraries with their code."""
     found: Contents = {}
-    for database in range(16):
+    for database in range(databases):
         assert client.ask("SELECT", database).text == b"OK"
         for key in sorted(client.ask("KEYS", "*")):
             found[f"{database} {plain(key)}"] = key_contents(client, key)
     libraries = [plain(row) for row in client.ask("FUNCTION", "LIST", "WITHCODE")]
     found["functions"] = sorted(libraries, key=lambda row: str(row[1]))
+    return found
+
+
+def dataset(masters: list[ServerProcess]) -> Contents:
+    """Return the contents of all masters together, without encodings, which depend on each configuration."""
+    found: Contents = {}
+    for server in masters:
+        client = server.connect()
+        is_cluster = b"cluster_enabled:1" in client.ask("INFO", "cluster")
+        held = contents(client, databases=1 if is_cluster else 16)
+        client.close()
+        libraries = held.pop("functions")
+        assert found.setdefault("functions", libraries) == libraries
+        for name, key in held.items():
+            assert name not in found, f"two masters have the key {name}"
+            found[name] = {field: value for field, value in key.items() if field != "encoding"}
     return found
 
 
