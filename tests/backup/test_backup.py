@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -14,7 +15,7 @@ import pytest
 
 from redoubt.backup.manifest import MANIFEST
 from redoubt.backup.targets import MARK
-from tests.backup.clusters import address, ask, backup, cluster, contents, fill, outcome, owner
+from tests.backup.clusters import AT_ONCE, address, ask, backup, cluster, contents, fill, outcome, owner
 from tests.redoubt.harness import ServerProcess, environment, redis_process, server_process, until
 
 pytestmark = pytest.mark.process
@@ -90,6 +91,20 @@ def test_a_master_without_a_cluster_is_read_from_its_replica(store: Path) -> Non
         assert (made["keys"], made["fromMasters"]) == (1, 0)
         [shard] = json.loads((store / "one" / MANIFEST).read_text())["shards"]
         assert shard["source"] == address(replica)
+
+
+def test_keys_of_all_databases_are_counted_behind_large_functions(store: Path) -> None:
+    with server_process(*AT_ONCE) as server:
+        code = (
+            f"#!lua name=lib\nredis.register_function('f', function() end) -- {os.urandom(2_500_000).hex()}"
+        )
+        client = server.connect()
+        assert client.ask("FUNCTION", "LOAD", code) == b"lib"
+        for database in (0, 3, 15):
+            client.ask("SELECT", database)
+            client.ask("MSET", "a", 1, "b", 2)
+        made = outcome("create", "--store", store, "--from", address(server), "--verify")
+    assert (made["keys"], made["verifiedKeys"]) == (6, 6)
 
 
 @pytest.mark.skipif(shutil.which("redis-server") is None, reason="needs a redis-server as the judge")

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import errno
+import os
 import threading
 from pathlib import Path
 
 import pytest
 
 from redoubt.backup import spool
+from redoubt.backup.errors import Reason, TransferError
 from redoubt.backup.spool import Spool
 
 
@@ -26,6 +29,24 @@ def test_everything_is_read_from_its_place_on(tmp_path: Path) -> None:
         found, place = found + data, place + len(data)
     assert found == b"0123456789abcdefghij"
     assert made.read(116, 100) == b"ghij"
+
+
+def test_a_full_disk_names_the_local_directory_and_loses_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    made, write = Spool(0, str(tmp_path)), os.pwrite
+
+    def write_two_bytes(handle: int, data: bytes, offset: int) -> int:
+        if offset >= 2:
+            raise OSError(errno.ENOSPC, "No space left on device")
+        return write(handle, data[:2], offset)
+
+    with monkeypatch.context() as patch, pytest.raises(TransferError, match=f"{tmp_path}.*TMPDIR") as caught:
+        patch.setattr(os, "pwrite", write_two_bytes)
+        made.append(b"lost")
+    assert (caught.value.reason, made.end) == (Reason.SPOOL_FULL, 0)
+    made.append(b"again")
+    assert made.read(0, 100) == b"again"
 
 
 def test_whole_pieces_before_a_place_are_given_up() -> None:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
+import re
 import ssl
 import subprocess
+import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -19,10 +21,10 @@ from bench.ports import free_port
 from redoubt.backup.buckets import StoreOptions
 from redoubt.backup.errors import Reason, TransferError
 from redoubt.backup.stores import Store
-from tests.backup.clusters import address, ask, backup, outcome
-from tests.backup.s3 import CREDENTIALS, s3_server
+from tests.backup.clusters import AT_ONCE, address, ask, backup, outcome
+from tests.backup.s3 import CREDENTIALS, create_locked_bucket, s3_server
 from tests.redoubt.authority import Authority
-from tests.redoubt.harness import server_process
+from tests.redoubt.harness import ROOT, environment, server_process
 
 
 @pytest.mark.process
@@ -54,6 +56,38 @@ def test_backups_in_s3_are_made_listed_verified_restored_and_deleted(tmp_path: P
         assert [path for path in (tmp_path / "s3" / "bucket").rglob("*") if path.is_file()] == []
     finally:
         serving.__exit__(None, None, None)
+
+
+@pytest.mark.process
+def test_a_bucket_with_object_lock_takes_backups_and_never_overwrites(tmp_path: Path) -> None:
+    (tmp_path / "s3").mkdir()
+    with s3_server(tmp_path / "s3", has_versions=True) as endpoint, server_process() as server:
+        create_locked_bucket(endpoint, "bucket")
+        place = ("--store", "s3://bucket", "--endpoint", endpoint)
+        ask(server, "SET", "key", "value")
+        made = outcome("create", *place, "--from", address(server), "--verify", store=CREDENTIALS)
+        assert made["verifiedKeys"] == 1
+        store = Store(StoreOptions("s3://bucket", endpoint, credentials=CREDENTIALS))
+        store.put("a/b", b"data")
+        store.put("a/b", b"data")
+        with pytest.raises(TransferError) as caught:
+            store.put("a/b", b"other")
+        assert (caught.value.reason, store.get("a/b")) == (Reason.BACKUP_EXISTS, b"data")
+
+
+@pytest.mark.process
+def test_the_s3_commands_of_the_manual_run(tmp_path: Path) -> None:
+    page = (ROOT / "docs" / "object-stores.md").read_text()
+    script = "\n".join(re.findall(r"^ {4}(\S.*)$", page, re.MULTILINE))
+    for name, value in CREDENTIALS.items():
+        script = script.replace(f"{name}=...", f"{name}='{value}'")
+    script = script.replace("redoubt-backup", f"{sys.executable} -m redoubt.backup")
+    (tmp_path / "s3" / "bucket").mkdir(parents=True)
+    with s3_server(tmp_path / "s3") as endpoint, server_process(*AT_ONCE) as server:
+        script = script.replace("https://s3.example.com", endpoint).replace("eu-1", "us-east-1")
+        script = script.replace("127.0.0.1:6379", address(server))
+        subprocess.run(["sh", "-euc", script], env=environment(), check=True, timeout=120)
+    assert len(list(tmp_path.glob("s3/bucket/redoubt/*/manifest.json"))) == 1
 
 
 class TokenService(BaseHTTPRequestHandler):

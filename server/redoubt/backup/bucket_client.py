@@ -19,7 +19,7 @@ from typing import Final, TypeVar
 import obstore
 from obstore.exceptions import AlreadyExistsError
 
-from redoubt.backup.buckets import Bucket, StoreOptions, open_bucket
+from redoubt.backup.buckets import Bucket, StoreOptions, open_buckets
 from redoubt.backup.objects import StoredObject
 from redoubt.backup.store_errors import STORE_ERRORS, is_missing_object, is_transient, is_unsupported
 
@@ -34,10 +34,8 @@ class BucketClient:
 
     def __init__(self, options: StoreOptions) -> None:
         self._timeout_s = options.patience_s
-        self._bucket = open_bucket(options)
-        buckets = [self._bucket]
-        if options.url.startswith("s3://"):
-            buckets.insert(0, open_bucket(options, sends_checksums=True))
+        buckets = open_buckets(options)
+        self._bucket = buckets[-1]
         # The ways to upload, best first: a client, and whether the upload is create-only.
         self._ways = [(bucket, is_conditional) for bucket in buckets for is_conditional in (True, False)]
 

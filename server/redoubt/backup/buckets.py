@@ -1,47 +1,55 @@
-"""Buckets of S3, Google Cloud Storage and Azure, opened with the credentials that were given and no others.
+"""Opens a bucket of S3, Google Cloud Storage or Azure with the given credentials and no others.
 
-The library (obstore) would otherwise look for credentials in the environment and at the metadata address of
-the machine, which is nobody's intention in a pod that copies data. So this module refuses to begin without
-them, and hides what the environment says of these clouds while it connects.
+The library (obstore) would otherwise look for credentials in the environment and at the machine's metadata
+service. So this module requires explicit credentials, and hides the clouds' environment variables while it
+creates a client. It also validates the options, because the library panics on a malformed URL.
 
-`stores.py` calls it. Source: the documentation of obstore.
+`bucket_client.py` calls it. Source: the documentation of obstore.
 """
 
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
-from pathlib import Path
+from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final
 from urllib.parse import SplitResult, urlsplit
 
+from obstore.exceptions import BaseError
 from obstore.store import AzureStore, GCSStore, S3Store
 
+from redoubt.backup.credentials import CREDENTIALS, NEEDED, ROLE, usable_credentials
 from redoubt.backup.errors import Reason, TransferError
+from redoubt.backup.secret_files import read_secret
 
 if TYPE_CHECKING:
     from obstore.store import AzureConfig, ClientConfig, GCSConfig, RetryConfig, S3Config
 
+__all__ = [
+    "CREDENTIALS",
+    "FORMS",
+    "PATIENCE_S",
+    "Bucket",
+    "StoreOptions",
+    "is_bucket",
+    "open_buckets",
+    "virtual_host",
+]
+
 PATIENCE_S: Final = 60.0
 FORMS: Final = "s3://BUCKET, gs://BUCKET or az://CONTAINER, each with /PREFIX if you like"
-ROLE: Final = ("AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE")
-"""A role instead of keys: a token says who we are, and is exchanged for keys that are soon over."""
-# The variables with the credentials of each kind: one of these groups is needed.
-NEEDED: Final[dict[str, tuple[tuple[str, ...], ...]]] = {
-    "s3": (("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), ROLE),
-    "gs": (("GOOGLE_SERVICE_ACCOUNT_KEY",),),
-    "az": (
-        ("AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_ACCOUNT_KEY"),
-        ("AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_SAS_TOKEN"),
-    ),
-}
-CREDENTIALS: Final = (
-    *dict.fromkeys(name for groups in NEEDED.values() for group in groups for name in group),
-    "AWS_SESSION_TOKEN",
-    "AWS_STS_ENDPOINT",
+PATIENCE_S_MAX: Final = 365 * 86_400.0
+BUCKET_OR_REGION: Final = re.compile(r"[A-Za-z0-9._:-]+")
+ENDPOINT: Final = re.compile(
+    r"https?://(\[[0-9a-f:.]+\]|[\w-]+(\.[\w-]+)*\.?)(:(?P<port>[0-9]{1,5}))?(/[\w.~%/-]*)?",
+    re.ASCII | re.IGNORECASE,
+)
+CERTIFICATE: Final = re.compile(
+    r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----", re.ASCII
 )
 AMBIENT: Final = ("AWS_", "GOOGLE_", "AZURE_")
 
@@ -57,52 +65,90 @@ class StoreOptions:
     endpoint: str = ""
     region: str = ""
     virtual_hosted: bool = False
-    """Whether the bucket stands in the host's name instead of the path; S3 only."""
+    """Whether the bucket is part of the host name instead of the path. S3 only."""
     ca_file: str = ""
     credentials: Mapping[str, str] = field(default_factory=dict, repr=False)
-    """By the names of the variables that have them; see NEEDED."""
+    """By variable name. See `credentials.py`."""
     patience_s: float = PATIENCE_S
-    """How long one request may take, with all its repetitions; it carries at most 16 MB."""
+    """For how long a failing request is retried. It is also the timeout of each attempt."""
 
 
 def is_bucket(url: str) -> bool:
-    """Say whether a store is a bucket, and no directory."""
+    """Return whether a store is a bucket rather than a directory."""
     return url.partition("://")[0] in NEEDED and "://" in url
 
 
-def open_bucket(options: StoreOptions, sends_checksums: bool = False) -> Bucket:
-    """Connect to the bucket of the options; raises TransferError if they cannot be right."""
+def open_buckets(options: StoreOptions) -> list[Bucket]:
+    """Return clients for the bucket, the preferred one first. Raises TransferError for invalid options.
+
+    S3 has two: one whose uploads carry a checksum header, and one for stores that refuse this header.
+    """
     place = urlsplit(options.url)
-    if not place.netloc:
-        raise TransferError(Reason.INVALID_OPTIONS, f"{options.url}: expected {FORMS}")
-    _check_credentials(options, place.scheme)
-    if options.endpoint and urlsplit(options.endpoint).scheme not in ("http", "https"):
-        raise TransferError(
-            Reason.INVALID_OPTIONS, f"endpoint {options.endpoint!r}: expected http(s)://HOST[:PORT]"
-        )
+    credentials = usable_credentials(options.url, place.scheme, options.credentials)
+    options = replace(
+        options, endpoint=options.endpoint.strip(), region=options.region.strip(), credentials=credentials
+    )
+    _check_options(options, place)
     client: ClientConfig = {
         "allow_http": options.endpoint.startswith("http://"),
         "timeout": timedelta(seconds=options.patience_s),
         "connect_timeout": timedelta(seconds=min(5.0, options.patience_s)),
     }
     if options.ca_file:
-        client["root_certificate"] = _authorities(options.ca_file)
+        client["root_certificate"] = _certificates(options.ca_file)
     retry: RetryConfig = {"max_retries": 0}  # `bucket_client.py` retries by time
-    with _nothing_ambient():
-        if place.scheme == "s3":
-            return _s3(sends_checksums, options, place, client, retry)
-        return (_google if place.scheme == "gs" else _azure)(options, place, client, retry)
+    try:
+        with _nothing_ambient():
+            if place.scheme == "s3":
+                return [_s3(options, place, client, retry, checksums) for checksums in (True, False)]
+            return [(_google if place.scheme == "gs" else _azure)(options, place, client, retry)]
+    except (BaseError, ValueError) as error:
+        detail = str(error).partition("\n")[0]
+        raise TransferError(
+            Reason.INVALID_OPTIONS, f"{options.url}: the URL, credentials or CA file are malformed ({detail})"
+        ) from None
 
 
-def _check_credentials(options: StoreOptions, kind: str) -> None:
-    given = {name for name, value in options.credentials.items() if value}
-    if not any(given.issuperset(group) for group in NEEDED[kind]):
-        names = ", or ".join(" and ".join(group) for group in NEEDED[kind])
-        raise TransferError(Reason.STORE_FORBIDDEN, f"{options.url}: no credentials: {names} must be set")
+def _check_options(options: StoreOptions, place: SplitResult) -> None:
+    if not BUCKET_OR_REGION.fullmatch(place.netloc):
+        raise TransferError(Reason.INVALID_OPTIONS, f"{options.url}: expected {FORMS}")
+    for kind, url in (
+        ("endpoint", options.endpoint),
+        ("AWS_STS_ENDPOINT", options.credentials.get("AWS_STS_ENDPOINT")),
+    ):
+        if url and not ((found := ENDPOINT.fullmatch(url)) and int(found["port"] or 0) < 1 << 16):
+            raise TransferError(Reason.INVALID_OPTIONS, f"{kind} {url!r}: expected http(s)://HOST[:PORT]")
+    for kind, name in (
+        ("region", options.region),
+        ("AZURE_STORAGE_ACCOUNT_NAME", options.credentials.get("AZURE_STORAGE_ACCOUNT_NAME")),
+    ):
+        if name and not BUCKET_OR_REGION.fullmatch(name):
+            raise TransferError(Reason.INVALID_OPTIONS, f"{kind}: expected only letters, digits and dashes")
+    if not 0 < options.patience_s <= PATIENCE_S_MAX:
+        raise TransferError(
+            Reason.INVALID_OPTIONS,
+            f"--patience {options.patience_s:g}: expected seconds, above 0 and up to a year",
+        )
+
+
+def virtual_host(endpoint: str, bucket: str) -> str:
+    """Return the endpoint with the bucket in front of its host name, unless the bucket is already there."""
+    url = urlsplit(endpoint)
+    host = url.hostname or ""
+    if f"{host}.".startswith(f"{bucket.lower()}."):
+        return endpoint
+    try:
+        ip_address(host)
+    except ValueError:
+        return url._replace(netloc=f"{bucket}.{url.netloc}").geturl()
+    raise TransferError(
+        Reason.INVALID_OPTIONS,
+        f"endpoint {endpoint}: --virtual-hosted needs a host name, not an IP address: omit the option",
+    )
 
 
 def _s3(
-    sends_checksums: bool, options: StoreOptions, place: SplitResult, client: ClientConfig, retry: RetryConfig
+    options: StoreOptions, place: SplitResult, client: ClientConfig, retry: RetryConfig, sends_checksums: bool
 ) -> Bucket:
     given = options.credentials
     config: S3Config = {
@@ -114,7 +160,9 @@ def _s3(
     if sends_checksums:
         config["checksum_algorithm"] = "SHA256"
     if options.endpoint:
-        config["endpoint"] = options.endpoint
+        # The library expects the bucket to be part of a virtual-hosted endpoint already.
+        is_virtual = options.virtual_hosted
+        config["endpoint"] = virtual_host(options.endpoint, place.netloc) if is_virtual else options.endpoint
     if given.get("AWS_ACCESS_KEY_ID"):
         config["access_key_id"] = given["AWS_ACCESS_KEY_ID"]
         config["secret_access_key"] = given["AWS_SECRET_ACCESS_KEY"]
@@ -156,16 +204,17 @@ def _prefix(place: SplitResult) -> str | None:
     return place.path.strip("/") or None
 
 
-def _authorities(path: str) -> bytes:
-    try:
-        return Path(path).read_bytes()
-    except OSError as error:
-        raise TransferError(Reason.INVALID_OPTIONS, f"CA file {path}: {error.strerror}") from None
+def _certificates(path: str) -> bytes:
+    """Return the PEM certificates of a CA file, without the text around them."""
+    found = CERTIFICATE.findall(read_secret(path, "CA file"))
+    if not found:
+        raise TransferError(Reason.INVALID_OPTIONS, f"CA file {path} contains no PEM certificate")
+    return "".join(f"{line.strip()}\n" for one in found for line in one.splitlines() if line.strip()).encode()
 
 
 @contextmanager
 def _nothing_ambient() -> Iterator[None]:
-    """Hide the environment's variables: another endpoint or role in them is not what was asked for."""
+    """Hide the clouds' environment variables, which could select another endpoint or role."""
     hidden = {name: value for name, value in os.environ.items() if name.startswith(AMBIENT)}
     for name in hidden:
         del os.environ[name]

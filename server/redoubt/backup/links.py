@@ -6,11 +6,15 @@ Used by whatever reads from servers, or writes to them, here and in `redoubt.fol
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
+from itertools import product
+from pathlib import Path
 from typing import Any, Final
 
 from redoubt.backup.errors import Reason, TransferError
 from redoubt.backup.logins import read_password
+from redoubt.backup.secret_files import without_file_marks
 from redoubt.cli.cluster_nodes import ClusterError, Node
 from redoubt.cli.connection import Client, LinkError, login_words
 from redoubt.cli.options import Options
@@ -18,6 +22,8 @@ from redoubt.resp.replies import ErrorReply
 
 SILENCE_S_MAX: Final = 60.0
 NEEDS_NONE: Final = b"ERR AUTH <password> called without any password"
+# By path, because each connection has its own copy of the options.
+_last_passwords: dict[str, str] = {}
 
 
 class PatientClient(Client):
@@ -37,8 +43,10 @@ class PatientClient(Client):
         self.socket.settimeout(SILENCE_S_MAX)
         reply: Any = None
         options = _as_of_now(self.options)
-        for user in options.user.split(",") if options.password else ():
-            reply = self.exchange(login_words(replace(options, user=user)))
+        # A variable that was set from a file may carry its BOM or line ending, but so may a real password.
+        passwords = dict.fromkeys(filter(None, (options.password, without_file_marks(options.password))))
+        for password, user in product(passwords, options.user.split(",")):
+            reply = self.exchange(login_words(replace(options, user=user, password=password)))
             if not isinstance(reply, ErrorReply) or reply.text.startswith(NEEDS_NONE):
                 return
         reply = reply or self.exchange([b"PING"])
@@ -48,11 +56,17 @@ class PatientClient(Client):
 
 
 def _as_of_now(options: Options) -> Options:
-    """Return how to log in: passwords are replaced while a program runs for months."""
-    try:
-        return replace(options, password=read_password(options.password_file))
-    except OSError:  # there is no file, or it is being replaced
+    """Read the password file again, because passwords rotate while a program runs.
+
+    While the file is missing, empty or unreadable, the last password that it contained stays in use.
+    """
+    path = options.password_file
+    if not path:
         return options
+    if Path(path).is_file():  # opening a named pipe again would block
+        with suppress(TransferError):
+            _last_passwords[path] = read_password(path)
+    return replace(options, password=_last_passwords.get(path, options.password))
 
 
 def node_at(options: Options, address: str, reason: Reason) -> Node:

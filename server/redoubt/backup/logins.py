@@ -1,16 +1,15 @@
-"""How to log in at servers, as words of a command line.
+"""The command-line options for logging in to servers.
 
-A command that talks to two sides has the words twice, those of one side with a prefix. Passwords come from
-files or from the environment, never from the words themselves.
+A command with a source and a target has the options twice, once with a prefix. Passwords come from files or
+from the environment, never from arguments.
 """
 
 from __future__ import annotations
 
 import argparse
 from collections.abc import Mapping
-from pathlib import Path
 
-from redoubt.backup.errors import Reason, TransferError
+from redoubt.backup.secret_files import check_library_file, read_secret
 from redoubt.cli.options import Options
 
 PASSWORD: str = "REDISCLI_AUTH"
@@ -19,30 +18,30 @@ PASSWORD: str = "REDISCLI_AUTH"
 def add_login(
     parser: argparse.ArgumentParser, prefix: str = "", side: str = "", variable: str = f"${PASSWORD}"
 ) -> None:
-    """Add the words; prefix: `from-`, if they are for that side."""
+    """Add the login options. With the prefix `from-` they apply to the source."""
     at = f" at {side}" if side else ""
     add = parser.add_argument
     add(
         f"--{prefix}user",
         default="",
-        help=f"as whom to log in{at} (default: default); of several, A,B, whoever may",
+        help=f"ACL user to authenticate as{at}; a comma-separated list is tried in order (default: default)",
     )
     add(
         f"--{prefix}password-file",
         default="",
         metavar="FILE",
-        help=f"the password{at}; without it {variable}",
+        help=f"file that contains the password{at} (default: {variable})",
     )
     add(f"--{prefix}tls", action="store_true", help=f"connect with TLS{at}")
-    add(f"--{prefix}cacert", default="", metavar="FILE", help="authorities of the servers' certificates")
-    add(f"--{prefix}cert", default="", metavar="FILE", help="own certificate, where servers ask for one")
-    add(f"--{prefix}cert-key", default="", metavar="FILE", help="its private key")
+    add(f"--{prefix}cacert", default="", metavar="FILE", help="CA certificates that verify the servers (PEM)")
+    add(f"--{prefix}cert", default="", metavar="FILE", help="client certificate for mutual TLS (PEM)")
+    add(f"--{prefix}cert-key", default="", metavar="FILE", help="private key of the client certificate (PEM)")
 
 
 def login_of(
     given: argparse.Namespace, environment: Mapping[str, str], prefix: str = "", variable: str = PASSWORD
 ) -> Options:
-    """Read the words; prefix: `from_`, if they are for that side. Raises TransferError."""
+    """Read the login options, those of the source with the prefix `from_`. Raises TransferError."""
 
     def word(name: str) -> str:
         found: str = getattr(given, prefix + name)
@@ -50,11 +49,10 @@ def login_of(
 
     password = environment.get(variable, "")
     if word("password_file"):
-        try:
-            password = read_password(word("password_file"))
-        except OSError as error:
-            text = f"password file {word('password_file')}: {error.strerror}"
-            raise TransferError(Reason.INVALID_OPTIONS, text) from None
+        password = read_password(word("password_file"))
+    for name, kind in (("cacert", "CA file"), ("cert", "certificate file"), ("cert_key", "private key file")):
+        if word(name):
+            check_library_file(word(name), kind, allows_bom=True)
     return Options(
         password=password,
         password_file=word("password_file"),
@@ -68,5 +66,5 @@ def login_of(
 
 
 def read_password(file: str) -> str:
-    """Return the password that a file has now. Raises OSError."""
-    return Path(file).read_text(encoding="utf-8").rstrip("\n")
+    """Return the current password in a file. Raises TransferError, also if the file is empty."""
+    return read_secret(file, "password file")

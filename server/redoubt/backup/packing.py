@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any, Final, Protocol
 
 import pyrage
@@ -22,6 +21,7 @@ import zstandard
 
 from redoubt.backup.errors import Reason, TransferError
 from redoubt.backup.manifest import Part, ShardCopy
+from redoubt.backup.secret_files import read_secret
 from redoubt.backup.stores import Store
 
 READ_BYTES: Final = 256 * 1024
@@ -192,9 +192,6 @@ def new_key() -> str:
 
 
 def _key_lines(path: str) -> list[str]:
-    try:
-        lines = Path(path).read_text(encoding="utf-8").splitlines()
-    except (OSError, UnicodeDecodeError) as error:
-        said = error.strerror if isinstance(error, OSError) else "is no text"
-        raise TransferError(Reason.WRONG_KEY, f"key file {path}: {said}") from None
-    return [line.strip() for line in lines if line.strip() and not line.startswith("#")]
+    text = read_secret(path, "key file", Reason.WRONG_KEY)
+    lines = (line.strip() for line in text.encode(errors="replace").decode().splitlines())
+    return [line for line in lines if line and not line.startswith("#")]

@@ -24,8 +24,14 @@ CODE: Final = re.compile(r"<Code>(\w+)</Code>")
 FULL: Final = ("QuotaExceeded", "InsufficientStorage", "No space left", "EntityTooLarge", "quota exceeded")
 NO_BUCKET: Final = ("NoSuchBucket", "ContainerNotFound")
 FORBIDDEN: Final = ("AccessDenied", "SignatureDoesNotMatch", "InvalidAccessKeyId", "ExpiredToken")
-# S3 reports a stalled or corrupted upload with status 400.
-BROKEN_UPLOAD: Final = ("RequestTimeout", "IncompleteBody", "BadDigest", "XAmzContentChecksumMismatch")
+# S3 reports a stalled, corrupted or concurrent upload with status 400 or 409.
+BROKEN_UPLOAD: Final = (
+    "RequestTimeout", "IncompleteBody", "BadDigest", "XAmzContentChecksumMismatch", "OperationAborted",
+    "ConditionalRequestConflict",
+)  # fmt: skip
+LOCKED: Final = re.compile(
+    r"ImmutableDueTo|RetentionPolicyNotMet|protected by object lock|WORM protected", re.I
+)
 NETWORK: Final = re.compile(r"HTTP error: |error sending request|timed out|response body")
 DETAIL_CHARS_MAX: Final = 400
 
@@ -35,7 +41,7 @@ def is_transient(error: Exception) -> bool:
     if _classify(error)[0] in (Reason.STORE_FULL, Reason.STORE_FORBIDDEN) or _is_untrusted(error):
         return False
     if status := _status(error):
-        return status in (408, 409, 429) or (status >= 500 and status != 501) or _code(error) in BROKEN_UPLOAD
+        return status in (408, 429) or (status >= 500 and status != 501) or _code(error) in BROKEN_UPLOAD
     return bool(NETWORK.search(str(error)))
 
 
@@ -71,6 +77,11 @@ def _classify(error: Exception) -> tuple[Reason, str]:
         return Reason.STORE_FORBIDDEN, "access is denied: check the directory's permissions and mount options"
     if number == errno.ENOENT:
         return Reason.STORE_UNREACHABLE, "the directory no longer exists: create or mount it"
+    if LOCKED.search(text):
+        return (
+            Reason.STORE_FORBIDDEN,
+            "the bucket's retention policy protects this object: wait until it ends",
+        )
     if isinstance(error, DENIED) or status in (401, 403) or _code(error) in FORBIDDEN:
         advice = "the store refuses these credentials: they need to read, write, list and delete"
         return Reason.STORE_FORBIDDEN, advice
