@@ -224,4 +224,4 @@ def test_a_bandwidth_is_kept_and_one_too_small_is_refused(server: ServerProcess,
     outcome(*create, "1M")
     assert time.monotonic() - began > 1.2  # 2 MB, of which half a second's worth may come at once
     assert "1 shards need at least 64 KiB/s, or their servers give the copies up" in refusal(*create, "1K")
-    assert "expected bytes in a second such as 50M, found 'fast'" in backup(*create, "fast").stderr
+    assert "expected bytes per second such as 50M, found 'fast'" in backup(*create, "fast").stderr

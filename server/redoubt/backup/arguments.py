@@ -1,101 +1,115 @@
-"""The words of `redoubt-backup`: its verbs, what each takes, and how times and rates are read.
-
-Used by `program.py`, which does what they say.
-"""
+"""The command-line options of `redoubt-backup`. `program.py` runs the commands."""
 
 from __future__ import annotations
 
 import argparse
 from typing import Any, Final
 
-from redoubt.backup.buckets import FORMS, PATIENCE_S
+from redoubt.backup.buckets import PATIENCE_S
 from redoubt.backup.logins import add_login
-from redoubt.backup.times import parse_time
+from redoubt.backup.times import parse_duration, parse_time
 from redoubt.backup.watching import add_watching
 from redoubt.version import REDOUBT_VERSION
 
 UNITS: Final = {"K": 1 << 10, "M": 1 << 20, "G": 1 << 30}
+DURATION_S_MAX: Final = 100 * 365 * 86400
+"""Much longer durations overflow the timeouts of threads and sockets."""
+_EXIT_CODES: Final = (
+    "Exit codes: 0 success, 1 permanent failure, 2 invalid command line, 75 temporary failure (try again)."
+)
 
 
 def parser() -> argparse.ArgumentParser:
-    """Make the parser of all verbs."""
-    words = argparse.ArgumentParser(
+    """Build the parser for all commands."""
+    root = argparse.ArgumentParser(
         prog="redoubt-backup",
         description="Back up a Redoubt cluster, and restore it to any number of shards.",
+        epilog=_EXIT_CODES,
     )
-    words.add_argument("--version", action="version", version=f"redoubt-backup {REDOUBT_VERSION}")
-    verbs = words.add_subparsers(dest="verb", required=True, metavar="VERB")
-    made = _verb(verbs, "create", "copy the data of a running cluster or server into the store")
-    made.add_argument("--from", dest="source", required=True, metavar="HOST:PORT", help="any of its members")
-    made.add_argument("--name", help="name of the backup (default: the time, as 20260131T120000Z)")
-    made.add_argument(
-        "--bandwidth",
-        type=_rate,
-        default=0,
-        metavar="BYTES",
-        help="most that is read from all servers together in a second, such as 50M (default: no limit)",
-    )
-    made.add_argument("--id", default="", help="asked again with the same id, the backup is not made twice")
-    made.add_argument("--verify", action="store_true", help="verify it at once, as `redoubt-backup verify`")
-    made.add_argument(
-        "--replaces", action="append", metavar="NAME", help="a backup to delete when this one is done"
-    )
-    add_login(made)
-    _verb(verbs, "list", "list the backups of the store")
-    _named(_verb(verbs, "verify", "check a backup: its checksums, then its keys in a throw-away server"))
-    kept = _verb(verbs, "archive", "copy all data, and then every write, until it is told to end")
-    kept.add_argument("--from", dest="source", required=True, metavar="HOST:PORT[,...]", help="some members")
-    kept.add_argument(
-        "--every",
-        type=float,
-        default=5.0,
-        metavar="SECONDS",
-        help="how late writes may come (default: 5)",
-    )
-    kept.add_argument(
-        "--anew", type=float, default=86400.0, metavar="SECONDS", help="begin anew then (default: a day)"
-    )
-    kept.add_argument(
-        "--keep", type=int, default=7, metavar="N", help="how many such copies stay (default: 7)"
-    )
-    add_login(kept)
-    back = _verb(verbs, "restore", "bring a backup into an empty cluster or server")
-    back.add_argument("name", nargs="?", default="", metavar="NAME", help="name of the backup")
-    back.add_argument(
-        "--until",
-        type=_time,
-        metavar="TIME",
-        help="as all was at 2026-01-31T14:05:00Z, by an archive; without NAME the newest that has it",
-    )
-    back.add_argument("--to", dest="target", required=True, metavar="HOST:PORT", help="any of its members")
-    add_login(back)
+    root.add_argument("--version", action="version", version=f"redoubt-backup {REDOUBT_VERSION}")
+    verbs = root.add_subparsers(dest="verb", required=True, metavar="VERB")
+    _add_create(verbs)
+    _verb(verbs, "list", "list the backups in the store")
+    _named(_verb(verbs, "verify", "check a backup's checksums and load its keys into a scratch server"))
+    _add_archive(verbs)
+    _add_restore(verbs)
     opened = _named(_verb(verbs, "open", "write the RDB file of one shard to standard output"))
-    opened.add_argument("--shard", type=int, default=0, metavar="N", help="which one (default: 0)")
+    opened.add_argument("--shard", type=int, default=0, metavar="N", help="shard number (default: 0)")
     _named(_verb(verbs, "delete", "delete a backup"))
-    key = verbs.add_parser("key", help="make a key for encrypted backups")
-    key.set_defaults(json=False, report="")
-    return words
+    about = "print a new key for encrypted backups"
+    verbs.add_parser("key", help=about, description=_sentence(about)).set_defaults(json=False, report="")
+    return root
+
+
+def _add_create(verbs: Any) -> None:
+    verb = _verb(verbs, "create", "back up a running cluster or server")
+    add = verb.add_argument
+    add("--from", dest="source", required=True, metavar="HOST:PORT", help="any node of the source")
+    add("--name", help="name of the backup (default: the current UTC time, such as 20260131T120000Z)")
+    about = "maximum bytes per second to read from all servers together, such as 50M (default: no limit)"
+    add("--bandwidth", type=_rate, default=0, metavar="BYTES", help=about)
+    about = "idempotency key: if the backup exists with this id, succeed without creating it again"
+    add("--id", default="", help=about)
+    add("--verify", action="store_true", help="verify the new backup, as `redoubt-backup verify` does")
+    about = "delete this backup after the new one is complete (repeatable)"
+    add("--replaces", action="append", metavar="NAME", help=about)
+    add_login(verb)
+
+
+def _add_archive(verbs: Any) -> None:
+    verb = _verb(verbs, "archive", "archive every write for point-in-time recovery, until stopped")
+    add = verb.add_argument
+    about = "one or more nodes of the source"
+    add("--from", dest="source", required=True, metavar="HOST:PORT[,...]", help=about)
+    about = "how often to upload new writes, such as 5, 30s or 1m (default: 5s)"
+    add("--every", type=_interval, default=5.0, metavar="DURATION", help=about)
+    about = "how often to take a new base backup, such as 12h (default: 1d)"
+    add("--anew", type=_interval, default=86400.0, metavar="DURATION", help=about)
+    add("--keep", type=_count, default=7, metavar="N", help="number of base backups to keep (default: 7)")
+    add_login(verb)
+
+
+def _add_restore(verbs: Any) -> None:
+    verb = _verb(verbs, "restore", "restore a backup into an empty cluster or server and verify the result")
+    add = verb.add_argument
+    add("name", nargs="?", default="", metavar="NAME", help="name of the backup (optional with --until)")
+    about = (
+        "restore an archive as of this time, such as 2026-01-31T14:05:00Z, '2026-01-31 15:05 +01:00', the "
+        "output of `date`, @1769868300 or `latest`. A time without a zone is UTC, not local time. Without "
+        "NAME, the newest archive that covers the time is used"
+    )
+    add("--until", type=_time, metavar="TIME", help=about)
+    add("--to", dest="target", required=True, metavar="HOST:PORT", help="any node of the target")
+    add_login(verb)
 
 
 def _verb(verbs: Any, name: str, text: str) -> argparse.ArgumentParser:
-    verb: argparse.ArgumentParser = verbs.add_parser(name, help=text, description=text.capitalize() + ".")
+    verb: argparse.ArgumentParser = verbs.add_parser(
+        name, help=text, description=_sentence(text), epilog=_EXIT_CODES
+    )
     add = verb.add_argument
-    add("--store", required=True, metavar="PLACE", help=f"a directory, or {FORMS}")
-    add("--endpoint", default="", metavar="URL", help="of a bucket that is not at Amazon, Google or Azure")
-    add("--region", default="", help="of a bucket of S3 (default: us-east-1)")
-    add("--virtual-hosted", action="store_true", help="the bucket stands in the endpoint's host name")
-    add("--store-ca", default="", metavar="FILE", help="authorities of the store's certificate (PEM)")
-    patience = f"how long a store may fail before the work is given up (default: {PATIENCE_S:.0f})"
-    add("--patience", type=float, default=PATIENCE_S, metavar="SECONDS", help=patience)
-    add("--key", default="", metavar="FILE", help="key file of encrypted backups; see `redoubt-backup key`")
+    about = "a directory, s3://BUCKET[/PREFIX], gs://BUCKET[/PREFIX] or az://CONTAINER[/PREFIX]"
+    add("--store", required=True, metavar="LOCATION", help=about)
+    about = "URL of an object store other than AWS, Google Cloud or Azure"
+    add("--endpoint", default="", metavar="URL", help=about)
+    add("--region", default="", help="region of the S3 bucket (default: us-east-1)")
+    add("--virtual-hosted", action="store_true", help="use virtual-hosted-style S3 URLs (BUCKET.HOST)")
+    add("--store-ca", default="", metavar="FILE", help="CA certificates (PEM) to verify the object store")
+    about = f"how long to retry a failing store, such as 90 or 5m (default: {PATIENCE_S:.0f}s)"
+    add("--patience", type=_duration, default=PATIENCE_S, metavar="DURATION", help=about)
+    add("--key", default="", metavar="FILE", help="key file for encrypted backups (see `redoubt-backup key`)")
     add_watching(verb)
-    add("--json", action="store_true", help="print the outcome as JSON")
+    add("--json", action="store_true", help="print the result as JSON")
     return verb
 
 
 def _named(verb: argparse.ArgumentParser) -> argparse.ArgumentParser:
     verb.add_argument("name", metavar="NAME", help="name of the backup")
     return verb
+
+
+def _sentence(text: str) -> str:
+    return f"{text[0].upper()}{text[1:]}."
 
 
 def _time(word: str) -> int:
@@ -105,13 +119,35 @@ def _time(word: str) -> int:
         raise argparse.ArgumentTypeError(str(error)) from None
 
 
+def _duration(word: str) -> float:
+    try:
+        seconds = parse_duration(word)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+    if seconds > DURATION_S_MAX:
+        raise argparse.ArgumentTypeError(f"expected a duration of at most 100 years, found {word!r}")
+    return seconds
+
+
+def _interval(word: str) -> float:
+    if not (seconds := _duration(word)):
+        raise argparse.ArgumentTypeError(f"expected a duration greater than 0, found {word!r}")
+    return seconds
+
+
+def _count(word: str) -> int:
+    if not word.isdecimal() or int(word) < 1:
+        raise argparse.ArgumentTypeError(f"expected a whole number of at least 1, found {word!r}")
+    return int(word)
+
+
 def _rate(word: str) -> int:
-    """Read a number of bytes with K, M or G behind it."""
+    """Parse a number of bytes with an optional suffix K, M or G."""
     unit = UNITS.get(word[-1:].upper())
     try:
         rate = int(word[:-1] if unit else word) * (unit or 1)
     except ValueError:
         rate = 0
-    if rate <= 0:
-        raise argparse.ArgumentTypeError(f"expected bytes in a second such as 50M, found {word!r}")
+    if not 0 < rate < 1 << 63:
+        raise argparse.ArgumentTypeError(f"expected bytes per second such as 50M, found {word!r}")
     return rate

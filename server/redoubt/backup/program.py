@@ -1,9 +1,8 @@
-"""The command line of `redoubt-backup`.
+"""The commands of `redoubt-backup`.
 
-Results go to standard output and are the same with `--json` as one JSON object; progress and trouble go to
-standard error. Exit codes: 0 done, 1 failed for a reason that another attempt does not change, 2 the
-command line is wrong, 75 (EX_TEMPFAIL) failed for one that may pass. With `--report FILE` the outcome is
-written there, too; in a pod that is its termination message, which the operator reads.
+Results go to standard output, as text or with `--json` as one JSON object. Errors go to standard error.
+Exit codes: 0 success, 1 permanent failure, 2 invalid command line, 75 (EX_TEMPFAIL) temporary failure.
+`--report FILE` also receives the result. In a Pod that file is the termination message for the operator.
 
 Secrets are never arguments: passwords and keys come from files or from the environment.
 """
@@ -16,7 +15,6 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Mapping
-from dataclasses import asdict
 from typing import Any, Final
 
 from redoubt.backup import archive, catalogue, create, replay, restore, targets, verify
@@ -33,11 +31,12 @@ from redoubt.backup.progress import Progress
 from redoubt.backup.restore_point import BackupPoint, RestorePoint, check_identity
 from redoubt.backup.stores import Store
 from redoubt.backup.tables import backup_lines, size_text, time_text
+from redoubt.backup.times import precise_time_text
 from redoubt.backup.watching import report, show
 from redoubt.cli.cluster_nodes import ClusterError
 from redoubt.cli.connection import LinkError
 
-Outcome = tuple[dict[str, Any], str]  # for programs, for people
+Outcome = tuple[dict[str, Any], str]  # The JSON result and the text result.
 
 
 def run(words: list[str], environment: Mapping[str, str]) -> int:
@@ -56,7 +55,7 @@ def run(words: list[str], environment: Mapping[str, str]) -> int:
 
 
 def _done(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
-    """Do what was asked for. Raises TransferError, also where a server went away in the middle."""
+    """Run the command. Raises TransferError, also if a connection to a server is lost."""
     try:
         return VERBS[given.verb](given, environment)
     except (ClusterError, LinkError) as error:
@@ -76,14 +75,14 @@ def _create(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcom
     if given.replaces:
         found["deleted"] = _replaced(store, made.name, given.replaces)
     return found, (
-        f"{made.name}: {made.keys} keys of {len(made.shards)} shard{'s'[: len(made.shards) != 1]}, "
-        f"{size_text(made.rdb_bytes)} in {size_text(made.stored_bytes)}, "
-        f"copies begun within {made.spread_ms} ms"
+        f"{made.name}: {_counted(made.keys, 'key')} from {_counted(len(made.shards), 'shard')}, "
+        f"{size_text(made.rdb_bytes)} stored as {size_text(made.stored_bytes)}, "
+        f"snapshots started within {made.spread_ms} ms"
     )
 
 
 def _replaced(store: Store, made: str, names: list[str]) -> list[str]:
-    """Delete backups that the new one replaces; return which are gone. Trouble with them is told only."""
+    """Delete the backups that the new one replaces and return their names. A failure is only a warning."""
     deleted = []
     for name in names:
         try:
@@ -91,7 +90,7 @@ def _replaced(store: Store, made: str, names: list[str]) -> list[str]:
                 catalogue.delete(store, name, create.log)
                 deleted.append(name)
         except TransferError as error:
-            print(f"{name} is not deleted: {error}", file=sys.stderr)
+            print(f"Warning: cannot delete {name}: {error}", file=sys.stderr)
     return deleted
 
 
@@ -110,10 +109,12 @@ def _verify(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcom
     store = _store(given, environment)
     manifest = catalogue.manifest_of(store, given.name)
     progress = _progress(given)
+    point = BackupPoint(store, manifest, _identity(given), progress)
     with interruptible():
-        verdict = verify.verify(BackupPoint(store, manifest, _identity(given), progress), progress)
-    return {"name": manifest.name, "verifiedKeys": verdict.keys}, (
-        f"{manifest.name}: every checksum is right, and a server loaded all {verdict.keys} keys"
+        keys = verify.verify(point, progress).keys
+    return {"name": point.name, "verifiedKeys": keys}, (
+        f"Verified {point.name} as of {precise_time_text(point.time_ms)} (UTC): the checksums of that data "
+        f"match, and a scratch server loaded {_counted(keys, 'key')}."
     )
 
 
@@ -143,7 +144,7 @@ def _restore_point(
         manifest = replay.chain_at(store, named, given.until)
         return manifest, replay.ArchivePoint(store, manifest, given.until, identity)
     if not given.name:
-        raise TransferError(Reason.INVALID_OPTIONS, "name the backup, or a time with --until")
+        raise TransferError(Reason.INVALID_OPTIONS, "specify a backup NAME, or a time with --until")
     manifest = catalogue.manifest_of(store, given.name)
     return manifest, BackupPoint(store, manifest, identity, progress)
 
@@ -153,12 +154,24 @@ def _restore(given: argparse.Namespace, environment: Mapping[str, str]) -> Outco
     manifest, point = _restore_point(given, _store(given, environment), progress)
     target = targets.connect(login_of(given, environment), given.target)
     with interruptible():
-        counts = restore.restore(point, target, progress)
-    masters = len(target.masters)
-    return {"name": manifest.name, "createdAt": time_text(manifest.created_at_ms), **asdict(counts)}, (
-        f"{manifest.name}: {counts.restored} keys restored to {masters} master{'s'[: masters != 1]}, "
-        f"{counts.expired} had expired"
+        done = restore.restore(point, target, progress)
+    outcome = {
+        "name": point.name,
+        "createdAt": time_text(manifest.created_at_ms),
+        "restoredTo": precise_time_text(point.time_ms),
+        "restored": done.restored,
+        "expired": done.expired,
+        "moved": done.moved,
+        "empty": done.empty,
+        "verifiedKeys": done.verified,
+    }
+    text = (
+        f"Restored {point.name} as of {outcome['restoredTo']} (UTC). "
+        f"Verified {_counted(done.verified, 'key')} on {_counted(len(target.masters), 'master')}."
     )
+    if expired := done.expired + max(0, done.restored - done.verified):
+        text += f" {_counted(expired, 'key')} had expired."
+    return outcome, text
 
 
 def _open(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
@@ -178,7 +191,7 @@ def _delete(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcom
     store = _store(given, environment)
     if not catalogue.delete(store, given.name, create.log):
         raise TransferError(Reason.BACKUP_MISSING, f"{store.url} has no backup {given.name}")
-    return {"name": given.name}, f"{given.name} is deleted"
+    return {"name": given.name}, f"Deleted {given.name}"
 
 
 def _key(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
@@ -199,7 +212,7 @@ VERBS: Final[dict[str, Callable[[argparse.Namespace, Mapping[str, str]], Outcome
 
 
 def summary(manifest: Manifest) -> dict[str, Any]:
-    """Return what programs want to know of a backup, small enough for a pod's termination message."""
+    """Return the JSON summary of a backup. It must fit in a Pod's termination message."""
     return {
         "name": manifest.name,
         "createdAt": time_text(manifest.created_at_ms),
@@ -211,6 +224,10 @@ def summary(manifest: Manifest) -> dict[str, Any]:
         "encrypted": bool(manifest.encrypted_for),
         "fromMasters": sum(shard.role == "master" for shard in manifest.shards),
     }
+
+
+def _counted(count: int, noun: str) -> str:
+    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
 def _progress(given: argparse.Namespace) -> Progress:
@@ -245,6 +262,6 @@ def main() -> int:
         return 130
     except Interrupted as interrupted:
         return 128 + interrupted.number
-    except BrokenPipeError:  # whoever read our output has enough
+    except BrokenPipeError:  # The reader of standard output has closed it.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 0

@@ -1,7 +1,7 @@
-"""How far the work is, for a person at a terminal and for whoever asks by HTTP.
+"""Progress counters, and the HTTP endpoint that serves them.
 
-The operator has no other way to look into a pod without further rights: with `--progress-port` the process
-answers every GET with one JSON object. Threads add to the counts as they go.
+With `--progress-port` the process answers every GET with one JSON object. The operator polls this endpoint,
+which needs no extra RBAC permissions. The counters are thread-safe.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Any
 
 
 class Progress:
-    """Counts of one piece of work."""
+    """The progress of one command."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -26,8 +26,13 @@ class Progress:
         with self._lock:
             self._counts["step"] = step
 
+    def restart(self, step: str) -> None:
+        """Begin a step and count from zero."""
+        with self._lock:
+            self._counts = {"step": step, "bytes": 0, "keys": 0}
+
     def add(self, size: int = 0, keys: int = 0) -> None:
-        """Count what has been done."""
+        """Add processed bytes and keys."""
         with self._lock:
             self._counts["bytes"] += size
             self._counts["keys"] += keys
@@ -39,7 +44,7 @@ class Progress:
 
 
 def serve(tell: Callable[[], dict[str, Any]], host: str, port: int) -> None:
-    """Answer with what `tell` says at this address (empty: at every one) until the process ends.
+    """Serve the result of `tell` until the process ends. An empty host means all addresses.
 
     Raises OSError.
     """
@@ -54,7 +59,7 @@ def serve(tell: Callable[[], dict[str, Any]], host: str, port: int) -> None:
             self.wfile.write(body)
 
         def log_message(self, format: str, *args: Any) -> None:
-            """Keep quiet: one line a second says nothing."""
+            """Do not log requests: the operator polls every second."""
 
     class Server(ThreadingHTTPServer):
         address_family = socket.AF_INET6 if ":" in host else socket.AF_INET

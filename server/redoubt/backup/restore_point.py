@@ -65,7 +65,7 @@ class BackupPoint:
         self.time_ms = manifest.created_at_ms
         self._store = store
         self._manifest = manifest
-        self._identity = identity if manifest.encrypted_for else None
+        self._identity = identity
         self._progress = progress or Progress()
 
     def check(self) -> None:
@@ -99,13 +99,15 @@ class BackupPoint:
 
 
 def check_identity(store: Store, manifest: Manifest, identity: Any) -> None:
-    """Raise TransferError if the backup is encrypted and no key was given."""
+    """Raise TransferError if an encrypted backup has no key, or an unencrypted backup has one."""
     if manifest.encrypted_for and identity is None:
         raise TransferError(
             Reason.WRONG_KEY,
             f"{store.url}/{manifest.name} is encrypted for {manifest.encrypted_for}: name its key "
             "file (--key)",
         )
+    if identity is not None and not manifest.encrypted_for:
+        raise TransferError(Reason.WRONG_KEY, f"{store.url}/{manifest.name} is not encrypted: omit --key")
 
 
 class _Output:
@@ -125,26 +127,20 @@ class _KeyCounter(RdbSink):
     def __init__(self, sink: RdbSink) -> None:
         self.keys = 0
         self._announced = 0
-        self._announced_first = 0
         self._sink = sink
 
     def matches(self, manifest_keys: int) -> bool:
         """Return whether the stream has the number of keys that the manifest records.
 
-        The manifest records the counts at the start of the stream. Redis announces only its first database
-        there, or none if large function libraries come first.
+        A manifest records 0 if large function libraries precede the stream's own key counts.
         """
-        if self.keys == manifest_keys:
-            return True
-        return self.keys == self._announced and manifest_keys in (0, self._announced_first)
+        return self.keys == (manifest_keys or self._announced)
 
     def field(self, name: bytes, text: bytes) -> None:
         self._sink.field(name, text)
 
     def resize(self, database: int, key_count: int, expiry_count: int) -> None:
         self._announced += key_count
-        if not self.keys:
-            self._announced_first += key_count
         self._sink.resize(database, key_count, expiry_count)
 
     def use(self, idle_s: int, frequency: int) -> None:

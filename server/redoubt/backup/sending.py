@@ -1,6 +1,6 @@
-"""Sends what an RDB stream holds to a target, each key to the master of its slot.
+"""Sends the keys of an RDB stream to a target, each key to the master of its slot.
 
-Used by restores and, for the first copy of a running server, by `redoubt.follow`.
+Used by `restore`, `verify` and the initial copy of `redoubt-follow`.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ from redoubt.persist.rdb_read import RdbSink
 
 @dataclass(slots=True)
 class Counts:
-    """What became of the keys in the files of a backup."""
+    """The keys of an RDB stream, counted by outcome."""
 
     restored: int = 0
     expired: int = 0
     moved: int = 0
-    """Keys that lay in a shard whose slots had gone elsewhere."""
+    """Keys that were skipped because their slot had migrated to another shard."""
     empty: int = 0
 
     @property
@@ -40,14 +40,15 @@ def sender_slots(slots: tuple[SlotRange, ...] | None) -> tuple[SlotRange, ...]:
 
 
 class KeySender(RdbSink):
-    """Sends what an RDB stream holds to the target."""
+    """Sends the keys and functions of an RDB stream to the target."""
 
     def __init__(
         self, target: Target, slots: Iterable[SlotRange], counts: Counts, progress: Progress,
         keeps_expiry: bool = True, keeps_expired: bool = False, replaces: bool = False,
     ) -> None:  # fmt: skip
-        """slots: whose keys are wanted, none: all; keeps_expiry: their times to live, too; keeps_expired:
-        also keys whose time is over.
+        """Send the keys in `slots`, or all keys if it is empty.
+
+        `keeps_expiry` sends TTLs, `keeps_expired` also sends expired keys, and `replaces` overwrites keys.
         """
         self._target = target
         self._slots = frozenset(slot for first, last in slots for slot in range(first, last + 1))
@@ -59,7 +60,7 @@ class KeySender(RdbSink):
         self._use: list[bytes] = []
 
     def use(self, idle_s: int, frequency: int) -> None:
-        """Remember how the next key was used."""
+        """Record the idle time or access frequency of the next key."""
         self._use = [b"IDLETIME", b"%d" % idle_s] if idle_s >= 0 else [b"FREQ", b"%d" % frequency]
 
     def left_out(self, key: bytes) -> None:
@@ -95,6 +96,6 @@ class KeySender(RdbSink):
             self._progress.add(keys=1000)
 
     def function(self, library: bytes) -> None:
-        """Give every master a library."""
+        """Load a function library into every master."""
         for master in self._target.masters:
             master.send(0, [b"FUNCTION", b"LOAD", b"REPLACE", library])

@@ -33,8 +33,16 @@ def verify(point: RestorePoint, progress: Progress) -> Verdict:
         target = Target([Master(node)], [])
         for index, shard in enumerate(point.shards()):
             counts = Counts()
-            shard.read(KeySender(target, sender_slots(shard.slots), counts, progress, keeps_expiry=False))
-            target.finish()
+            try:
+                shard.read(KeySender(target, sender_slots(shard.slots), counts, progress, keeps_expiry=False))
+                target.finish()
+            except TransferError as error:
+                if error.reason not in (Reason.TARGET_REFUSES, Reason.TARGET_NOT_EMPTY):
+                    raise
+                cause = str(error).removeprefix(f"{node.address}: ")
+                cause = "a key occurs twice" if error.reason is Reason.TARGET_NOT_EMPTY else cause
+                text = f"{point.name}, shard {index}: the scratch server cannot load the data: {cause}"
+                raise TransferError(Reason.BACKUP_DAMAGED, text) from None
             loaded = key_count(node)
             if loaded != counts.restored:
                 text = f"the scratch server has {loaded} keys after loading {counts.restored}"

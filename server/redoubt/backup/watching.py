@@ -1,42 +1,73 @@
-"""How whoever started a program in a pod looks into it: words of a command line, and what they do.
+"""The options through which the operator watches a command that runs in a Pod.
 
-With `--report FILE` the outcome is written there; in a pod that is its termination message. With
-`--progress-port` every GET is answered with how far the work is. The operator reads both.
+`--report FILE` receives the result. In a Pod that file is the termination message. `--progress-port` serves
+the progress over HTTP.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
+import os
+import sys
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from redoubt.backup.errors import Reason, TransferError
 from redoubt.backup.progress import serve
 
+PORT_MAX: Final = 65535
+
 
 def add_watching(parser: argparse.ArgumentParser) -> None:
-    """Add the words."""
+    """Add the options to a parser."""
     add = parser.add_argument
-    about = "answer there by HTTP how far the work is"
-    add("--progress-port", type=int, default=0, metavar="PORT", help=about)
-    add("--progress-host", default="", metavar="HOST", help="and only at this address")
-    add("--report", default="", metavar="FILE", help="write the outcome there as JSON")
+    about = "serve the progress as JSON over HTTP on this port (default: off)"
+    add("--progress-port", type=_port, default=0, metavar="PORT", help=about)
+    about = "address that the progress port listens on (default: all)"
+    add("--progress-host", default="", metavar="HOST", help=about)
+    about = "also write the result or the error to this file as JSON"
+    add("--report", type=_writable, default="", metavar="FILE", help=about)
 
 
 def show(tell: Callable[[], dict[str, Any]], given: argparse.Namespace) -> None:
-    """Answer whoever asks how far the work is, if that is wanted. Raises TransferError."""
+    """Start the progress endpoint if --progress-port was given. Raises TransferError."""
     if not given.progress_port:
         return
     try:
         serve(tell, given.progress_host, given.progress_port)
-    except OSError as error:
-        text = f"progress port {given.progress_host}:{given.progress_port}: {error.strerror}"
+    except (OSError, TypeError) as error:  # TypeError: the host name cannot be encoded.
+        cause = error.strerror if isinstance(error, OSError) else "invalid host name"
+        text = f"progress port {given.progress_host}:{given.progress_port}: {cause}"
         raise TransferError(Reason.INVALID_OPTIONS, text) from None
 
 
 def report(given: argparse.Namespace, outcome: dict[str, Any]) -> None:
-    """Write the outcome, if that is wanted."""
-    if given.report:
+    """Write the result if --report was given. A failure is a warning, because the work itself is over."""
+    if not given.report:
+        return
+    try:
         Path(given.report).write_text(json.dumps(outcome), encoding="utf-8")
+    except OSError as error:
+        sys.stderr.write(f"Warning: cannot write the report to {given.report}: {error.strerror}\n")
+
+
+def _port(word: str) -> int:
+    if not word.isdecimal() or int(word) > PORT_MAX:
+        raise argparse.ArgumentTypeError(f"expected a port from 0 to {PORT_MAX}, found {word!r}")
+    return int(word)
+
+
+def _writable(path: str) -> str:
+    """Refuse a report file that cannot be written, before any work is done."""
+    if not path:
+        return path
+    directory = os.path.dirname(path) or "."
+    if os.path.isdir(path):
+        raise argparse.ArgumentTypeError(f"{path} is a directory: name a file")
+    if not os.path.isdir(directory):
+        raise argparse.ArgumentTypeError(f"cannot write {path}: the directory {directory} does not exist")
+    if not os.access(path if os.path.exists(path) else directory, os.W_OK):
+        raise argparse.ArgumentTypeError(f"cannot write {path}: permission denied")
+    return path
