@@ -83,7 +83,10 @@ def open_buckets(options: StoreOptions) -> list[Bucket]:
 
     S3 has two: one whose uploads carry a checksum header, and one for stores that refuse this header.
     """
-    place = urlsplit(options.url)
+    try:
+        place = urlsplit(options.url)
+    except ValueError:
+        raise TransferError(Reason.INVALID_OPTIONS, f"{options.url}: expected {FORMS}") from None
     credentials = usable_credentials(options.url, place.scheme, options.credentials)
     options = replace(
         options, endpoint=options.endpoint.strip(), region=options.region.strip(), credentials=credentials

@@ -1,4 +1,7 @@
-"""The description of a stored object, shared by directory stores and buckets."""
+"""The description of a stored object, shared by directory stores and buckets.
+
+`directories.py` and `bucket_client.py` produce it, and `stores.py` exports it.
+"""
 
 from __future__ import annotations
 
