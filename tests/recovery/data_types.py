@@ -1,0 +1,310 @@
+"""The registry of data types: how the workload writes each type, and how the checker reads it back.
+
+To add a type, write its operations and its reader, then add one row to DATA_TYPES.
+
+An operation returns commands and a function that computes the new value from the old value and the replies.
+`Draw.value` is None if the key is absent or may expire before the commands run. The commands must then be
+valid whether or not the key exists. A reader is a generator that yields commands and receives their replies.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from dataclasses import dataclass
+from random import Random
+from typing import Any
+
+Command = tuple[bytes | str | int | float, ...]
+Change = tuple[list[Command], Callable[[Any, list[Any]], Any]]
+Reader = Generator[list[Command], list[Any], Any]
+
+# More elements than any compact encoding holds.
+LARGE_COUNT = 600
+LARGE_BYTES = 70_000
+NO_ID = b"0-0"
+
+
+@dataclass(frozen=True, slots=True)
+class Draw:
+    """The input of an operation."""
+
+    random: Random
+    key: bytes
+    value: Any
+    is_large: bool
+
+    def text(self) -> bytes:
+        """Return an integer, an empty, a binary or a compressible string."""
+        random = self.random
+        number = b"%d" % random.randint(-(1 << 40), 1 << 40)
+        return random.choice(
+            [number, number[:3], b"", random.randbytes(9), b"\r\n" * 40, random.randbytes(70)]
+        )
+
+    def members(self) -> list[bytes]:
+        """Return distinct names from a small set, so that later operations hit them again."""
+        prefix = self.random.choice([b"", b"", b"m"])
+        numbers = range(LARGE_COUNT) if self.is_large else self.random.sample(range(6), 2)
+        return [prefix + b"%d" % number for number in numbers]
+
+
+def pairs(flat: list[Any]) -> dict[Any, Any]:
+    """Turn a RESP2 map into a dict."""
+    return dict(zip(flat[::2], flat[1::2], strict=True))
+
+
+def _flat(items: dict[Any, Any]) -> list[Any]:
+    return [part for pair in items.items() for part in pair]
+
+
+def _without(items: dict[Any, Any], names: list[Any]) -> dict[Any, Any]:
+    return {name: item for name, item in items.items() if name not in names}
+
+
+def _one_command(
+    name: str, *arguments: str | int, convert: Callable[[Any], Any]
+) -> Callable[[bytes], Reader]:
+    def read(key: bytes) -> Reader:
+        (reply,) = yield [(name, key, *arguments)]
+        return convert(reply)
+
+    return read
+
+
+# Strings, and the types that are stored in strings.
+
+
+def _append(draw: Draw) -> Change:
+    text = draw.random.randbytes(LARGE_BYTES) if draw.is_large else draw.text()
+    return [("APPEND", draw.key, text)], lambda old, _: old + text
+
+
+def _set_range(draw: Draw) -> Change:
+    at, text = draw.random.randrange(100), draw.text() + b"!"
+    return [
+        ("SETRANGE", draw.key, at, text)
+    ], lambda old, _: old.ljust(at, b"\0")[:at] + text + old[at + len(text) :]
+
+
+def _set(draw: Draw) -> Change:
+    text = draw.text()
+    return [("SET", draw.key, text, "KEEPTTL")], lambda old, _: text
+
+
+def _increment(draw: Draw) -> Change:
+    step = draw.random.randint(-1000, 1000)
+    name = draw.random.choice(["INCRBY", "INCRBYFLOAT"])
+    return [(name, draw.key, step)], lambda old, _: b"%d" % (int(old or 0) + step)
+
+
+def _set_bit(draw: Draw) -> Change:
+    index, bit = divmod(draw.random.randrange(4000), 8)
+
+    def apply(old: bytes, _: list[Any]) -> bytes:
+        bits = bytearray(old.ljust(index + 1, b"\0"))
+        bits[index] |= 0x80 >> bit
+        return bytes(bits)
+
+    return [("SETBIT", draw.key, index * 8 + bit, 1)], apply
+
+
+def _count_distinct(draw: Draw) -> Change:
+    """The model does not compute HyperLogLog registers. It records the bytes that the master stored."""
+    return [("PFADD", draw.key, *draw.members()), ("GET", draw.key)], lambda old, replies: replies[1]
+
+
+# Lists.
+
+
+def _push(draw: Draw) -> Change:
+    items = tuple(draw.text() for _ in draw.members())
+    if draw.random.random() < 0.5:
+        return [("RPUSH", draw.key, *items)], lambda old, _: old + items
+    return [("LPUSH", draw.key, *items)], lambda old, _: items[::-1] + old
+
+
+def _pop(draw: Draw) -> Change:
+    return [("LPOP", draw.key)], lambda old, _: old[1:] or None
+
+
+def _rotate(draw: Draw) -> Change:
+    return [("LMOVE", draw.key, draw.key, "LEFT", "RIGHT")], lambda old, _: old[1:] + old[:1] or None
+
+
+# Sets.
+
+
+def _add_members(draw: Draw) -> Change:
+    members = draw.members()
+    return [("SADD", draw.key, *members)], lambda old, _: old | set(members)
+
+
+def _pop_member(draw: Draw) -> Change:
+    return [("SPOP", draw.key)], lambda old, replies: old - {replies[0]} or None
+
+
+# Hashes. The workload sets the TTLs of fields.
+
+
+def _set_fields(draw: Draw) -> Change:
+    fields = {field: draw.text() for field in draw.members()}
+    return [("HSET", draw.key, *_flat(fields))], lambda old, _: old | fields
+
+
+def _delete_field(draw: Draw) -> Change:
+    field = draw.members()[0]
+    return [("HDEL", draw.key, field)], lambda old, _: _without(old, [field]) or None
+
+
+# Sorted sets and geospatial indexes.
+
+
+def _add_scores(draw: Draw) -> Change:
+    choices = [float("inf"), draw.random.uniform(-1e9, 1e9), draw.random.random(), 7.0]
+    scores = {member: draw.random.choice(choices) for member in draw.members()}
+    words = [word for member, score in scores.items() for word in (score, member)]
+    return [("ZADD", draw.key, *words)], lambda old, _: old | scores
+
+
+def _increment_score(draw: Draw) -> Change:
+    member, step = draw.members()[0], draw.random.random()
+    return [("ZINCRBY", draw.key, step, member)], lambda old, _: old | {member: old.get(member, 0) + step}
+
+
+def _pop_lowest(draw: Draw) -> Change:
+    def apply(old: dict[bytes, float], _: list[Any]) -> Any:
+        return _without(old, sorted(old, key=lambda member: (old[member], member))[:1]) or None
+
+    return [("ZPOPMIN", draw.key)], apply
+
+
+def _add_place(draw: Draw) -> Change:
+    member, place = draw.members()[0], (draw.random.uniform(-170, 170), draw.random.uniform(-80, 80))
+    commands: list[Command] = [("GEOADD", draw.key, *place, member), ("ZSCORE", draw.key, member)]
+    return commands, lambda old, replies: old | {member: float(replies[1])}
+
+
+def _scores(flat: list[bytes]) -> dict[bytes, float]:
+    return {member: float(score) for member, score in pairs(flat).items()}
+
+
+# Streams. A pending entry maps an ID to its consumer and its delivery count.
+
+EMPTY_STREAM = {"entries": {}, "last": NO_ID, "added": 0, "deleted": NO_ID, "groups": {}}
+
+
+def _id_order(entry_id: bytes) -> list[int]:
+    return [int(part) for part in entry_id.split(b"-")]
+
+
+def _with_group(stream: dict[str, Any], name: bytes, **changes: Any) -> dict[str, Any]:
+    return stream | {"groups": stream["groups"] | {name: stream["groups"].get(name, {}) | changes}}
+
+
+def _add_entries(draw: Draw) -> Change:
+    bodies = [[b"field", draw.text()] for _ in draw.members()[: LARGE_COUNT // 4]]
+
+    def apply(old: dict[str, Any], ids: list[bytes]) -> Any:
+        entries = old["entries"] | dict(zip(ids, bodies, strict=True))
+        return old | {"entries": entries, "last": ids[-1], "added": old["added"] + len(ids)}
+
+    return [("XADD", draw.key, "*", *body) for body in bodies], apply
+
+
+def _remove_entries(draw: Draw) -> Change:
+    if not draw.value or not draw.value["entries"]:
+        return _add_entries(draw)
+    ids = list(draw.value["entries"])
+    if draw.random.random() < 0.5:
+        trimmed = _without(draw.value["entries"], ids[:-3])
+        return [("XTRIM", draw.key, "MAXLEN", 3)], lambda old, _: old | {"entries": trimmed}
+    gone = draw.random.choice(ids)
+    deleted = max(gone, draw.value["deleted"], key=_id_order)
+    changes = {"entries": _without(draw.value["entries"], [gone]), "deleted": deleted}
+    return [("XDEL", draw.key, gone)], lambda old, _: old | changes
+
+
+def _consume(draw: Draw) -> Change:
+    """Create a group, or let a consumer read, acknowledge or claim entries."""
+    if not draw.value:
+        return _add_entries(draw)
+    name, consumer = draw.random.choice([b"g1", b"g1", b"g2"]), draw.random.choice([b"c1", b"c2"])
+    commands: list[Command] = []
+    group = draw.value["groups"].get(name)
+    if group is None:
+        commands.append(("XGROUP", "CREATE", draw.key, name, 0))
+        group = {"last": NO_ID, "consumers": frozenset(), "pending": {}}
+    pending, entries = group["pending"], draw.value["entries"]
+    changes = {"consumers": group["consumers"] | {consumer}}
+    chosen = draw.random.choice([None, *pending][:3])
+    if chosen is None:
+        new = [one for one in entries if _id_order(one) > _id_order(group["last"])][:3]
+        commands.append(("XREADGROUP", "GROUP", name, consumer, "COUNT", 3, "STREAMS", draw.key, ">"))
+        changes |= {"last": [group["last"], *new][-1], "pending": pending | dict.fromkeys(new, (consumer, 1))}
+    elif chosen in entries and draw.random.random() < 0.6:
+        commands.append(("XCLAIM", draw.key, name, consumer, 0, chosen))
+        changes |= {"pending": pending | {chosen: (consumer, pending[chosen][1] + 1)}}
+    else:
+        commands.append(("XACK", draw.key, name, chosen))
+        changes = {"pending": _without(pending, [chosen])}
+    return commands, lambda old, _: _with_group(old, name, **group | changes)
+
+
+def _stream(reply: Any) -> Any:
+    if not isinstance(reply, list):
+        return reply  # The key expired after TYPE, which PEXPIRETIME then confirms.
+    info = pairs(reply)
+    groups = {
+        group[b"name"]: {
+            "last": group[b"last-delivered-id"],
+            "consumers": frozenset(pairs(consumer)[b"name"] for consumer in group[b"consumers"]),
+            "pending": {entry_id: (owner, count) for entry_id, owner, _, count in group[b"pending"]},
+        }
+        for group in map(pairs, info[b"groups"])
+    }
+    return {
+        "entries": dict(info[b"entries"]),
+        "last": info[b"last-generated-id"],
+        "added": info[b"entries-added"],
+        "deleted": info[b"max-deleted-entry-id"],
+        "groups": groups,
+    }
+
+
+def _read_stream(key: bytes) -> Reader:
+    (reply,) = yield [("XINFO", "STREAM", key, "FULL", "COUNT", 0)]
+    return _stream(reply)
+
+
+@dataclass(frozen=True, slots=True)
+class DataType:
+    """One row of the registry."""
+
+    type: str
+    """The reply of TYPE."""
+    empty: Any
+    """The old value that an operation sees if the key does not exist."""
+    read: Callable[[bytes], Reader]
+    operations: tuple[Callable[[Draw], Change], ...]
+    """The first operation creates the key. An operation that computes None deletes the key."""
+
+
+_read_string = _one_command("GET", convert=lambda reply: reply)
+_read_scores = _one_command("ZRANGE", 0, -1, "WITHSCORES", convert=_scores)
+
+DATA_TYPES = {
+    "string": DataType("string", b"", _read_string, (_append, _set, _set_range)),
+    "counter": DataType("string", b"", _read_string, (_increment,)),
+    "bitmap": DataType("string", b"", _read_string, (_set_bit,)),
+    "hyperloglog": DataType("string", b"", _read_string, (_count_distinct,)),
+    "list": DataType("list", (), _one_command("LRANGE", 0, -1, convert=tuple), (_push, _pop, _rotate)),
+    "set": DataType(
+        "set", frozenset(), _one_command("SMEMBERS", convert=frozenset), (_add_members, _pop_member)
+    ),
+    "hash": DataType("hash", {}, _one_command("HGETALL", convert=pairs), (_set_fields, _delete_field)),
+    "zset": DataType("zset", {}, _read_scores, (_add_scores, _increment_score, _pop_lowest)),
+    "geo": DataType("zset", {}, _read_scores, (_add_place,)),
+    "stream": DataType(
+        "stream", EMPTY_STREAM, _read_stream, (_add_entries, _remove_entries, _consume, _consume)
+    ),
+}
