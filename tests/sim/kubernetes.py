@@ -3,7 +3,8 @@ operator can tell.
 
 A pod has an address of its own and a disk: an emptyDir, which lives as long as the pod, or a volume, which
 outlives it. Its kubelet starts the container, restarts it in place when it ends, reports both up to a second
-late, and on deletion sends SIGTERM and waits. A pod that is created anew has a new address, always.
+late, and on deletion sends SIGTERM and waits. A pod that is created anew has a new address, unless the test
+assigns one.
 
 `act` carries out what the planner wants of the API. Faults are methods: `kill`, `hold` (the container is not
 restarted until `release`), `delete` (gracefully), `lose_node`. The servers run with the redis.conf that the
@@ -69,6 +70,8 @@ class Kubernetes:
         self.passwords: KeptPasswords | None = None
         self.nodes: dict[str, HostNode] = {}
         self.status: Mapping[str, Any] = {}
+        # By Pod name: the address that the next Pod of that name gets instead of a new one.
+        self.reused_addresses: dict[str, str] = {}
         # Counts changes that wake the operator.
         self.changes = 0
         self._serial = 0
@@ -186,7 +189,7 @@ class Kubernetes:
             return
         self._serial += 1
         shard = int(metadata["labels"][names.LABEL_SHARD])
-        address = f"10.1.{shard}.{self._serial}"
+        address = self.reused_addresses.pop(metadata["name"], f"10.1.{shard}.{self._serial}")
         node = f"node-{self._serial}"
         self.nodes[node] = HostNode(node)
         pod = replace(pod_of(manifest, self._serial, self.world.now_ms / 1000), node=node)

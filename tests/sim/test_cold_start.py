@@ -84,6 +84,36 @@ def test_the_former_master_follows_a_replica_with_a_longer_append_only_file(seed
     assert stage.lost() == []
 
 
+@pytest.mark.parametrize("seed", seeds(2))
+def test_a_replica_does_not_sync_from_another_shard_at_the_former_address_of_its_master(seed: int) -> None:
+    stage = cluster(seed, "Cluster-2-1")
+    for shard in (0, 1):
+        stage.write(shard, wait=1)
+    for address in stage.addresses():
+        stage.must(address, "SAVE")
+    kubernetes = stage.kubernetes
+    kubernetes.reused_addresses = {"demo-0-0": stage.master_of(1)}
+    for name in list(kubernetes.pods):
+        kubernetes.delete(name, 0)
+    stage.world.run_until(lambda: "demo-1-0" in kubernetes.pods, 10_000, "the Pods are created")
+    kubernetes.hold("demo-1-0")
+    stage.world.run(10_000)
+    assert stage.master_of(0) and not stage.master_of(1)
+    kubernetes.release("demo-1-0")
+    stage.wait_healthy()
+    assert stage.lost() == []
+
+
+@pytest.mark.parametrize("seed", seeds(1))
+def test_a_replica_whose_link_stays_down_is_a_blocker(seed: int) -> None:
+    stage = cluster(seed, "Replicated-1-1")
+    stage.world.cut(*stage.addresses())
+    stage.kubernetes.kill("demo-0-1")
+    stage.world.run(30_000)
+    evidence = "Pod demo-0-1 has not joined shard 0: its replication link to master demo-0-0 is down"
+    assert blockers(stage) == [("MemberNotJoined", evidence)]
+
+
 @pytest.mark.parametrize("seed", seeds(1))
 def test_a_member_that_cannot_join_is_a_blocker_until_it_joins(seed: int) -> None:
     stage = cluster(seed, "Replicated-1-1")

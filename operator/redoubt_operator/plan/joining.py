@@ -93,6 +93,8 @@ def _join_problem(server: Server, status: MemberStatus, master: Server | None) -
     problems = [f"it {astray}"] if astray else []
     if _knows(server, master) is False and not status.link_up:
         problems.append(f"it does not know master {master.pod.name} at {master.pod.ip}")
+    if not problems and status.link_down_ms >= JOIN_TIMEOUT_S * 1000 and not status.syncing:
+        return f"its replication link to master {master.pod.name} is down"
     return ", and ".join(problems)
 
 

@@ -32,6 +32,7 @@ REDOUBT commands (`managed_commands.py`). The properties are proved in `tests/si
 
 from __future__ import annotations
 
+import logging
 from typing import TYPE_CHECKING, Final
 
 from redoubt import admission
@@ -47,6 +48,8 @@ from redoubt.resp.replies import OK, ErrorReply, Reply
 
 if TYPE_CHECKING:
     from redoubt.cluster.cluster import Cluster
+
+log = logging.getLogger("redoubt")
 
 AWAITING: Final = "awaiting"
 YIELDING: Final = "yielding"
@@ -360,18 +363,30 @@ class ManagedRole:
             self._history = SyncedHistory(master.node_id, master.config_epoch, replication.replid)
 
     def may_full_sync(self, replid: str, replid2: str) -> bool:
-        """Refuse to drop a synced copy for another history of the same master under the same epoch.
+        """Return whether this replica may replace its data with the full sync that it is offered.
 
-        A master changes its history together with its epoch; one that offers a new history under the old
-        epoch is the same node restarted without its data.
+        The source must be its master: after a restart, the master's former IP may belong to another shard.
+        A master also changes its replication ID only together with its epoch. A new ID under the old epoch
+        means that the master restarted without its data.
         """
         history = self._history
         master = self.topology.myself.master
-        if not self.is_managed or history is None or master is None:
+        if not self.is_managed or master is None:
+            return True
+        if not self._replicates_from(master):
+            log.warning("Refusing a full sync until master %s answers on the cluster bus", master.node_id)
+            return False
+        if history is None:
             return True
         if history.master_id != master.node_id or history.epoch != master.config_epoch:
             return True
         return history.replid in (replid, replid2)
+
+    def _replicates_from(self, master: ClusterNode) -> bool:
+        """Return whether the master has proved its node ID on the bus at the address of the replication."""
+        link = master.link
+        is_identified = link is not None and link.is_connected and link.pongs_received > 0
+        return is_identified and self.state.replication.master_address()[0] == master.ip
 
     # Leaving.
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from redoubt.cluster import messages
+from redoubt.cluster.managed_commands import status_pairs
 from redoubt.cluster.managed_role import ASSIGNED, AWAITING, RESUMING, ROLE_WAIT_MS, ROLE_WAITS_MS, YIELDING
 from redoubt.reports import readiness
 from redoubt.resp.replies import OK, QUEUED, ErrorReply, Reply, encode_command
@@ -242,6 +243,27 @@ def test_a_synced_replica_refuses_another_history_of_the_same_master_under_the_s
     assert not role.may_full_sync("2" * 40, "3" * 40), "it was restarted without its data"
     made.cluster.topology.nodes[COPY].config_epoch = 5
     assert role.may_full_sync("2" * 40, "3" * 40), "a new epoch may have a new history"
+
+
+@pytest.mark.parametrize(
+    ("commands", "marker"),
+    [
+        (["SET other 1"], b"none"),
+        (["SET redoubt:restore id"], b"redoubt:restore"),
+        (["HSET redoubt:follow status {}"], b"redoubt:follow"),
+        (["HSET redoubt:follow status {}", "EXPIRE redoubt:follow 3600"], b"none"),
+    ],
+    ids=["no marker", "restore", "migration", "migration after the cutover"],
+)
+def test_status_names_the_marker_key_of_an_unfinished_bootstrap(commands: list[str], marker: bytes) -> None:
+    made = Stage("", "--await-role", "yes")
+    ask(made, "REDOUBT", "ROLE", "master", "0", "1")
+    ask(made, "CLUSTER", "ADDSLOTSRANGE", "0", "16383")
+    made.talk(3_000)
+    for command in commands:
+        assert ask(made, *command.split()) in (OK, 1)
+    status = dict(status_pairs(made.cluster, made.now_ms))
+    assert status["bootstrap-marker"] == marker.decode()
 
 
 def test_a_new_member_gets_clients_when_it_knows_an_owner_of_every_slot() -> None:
