@@ -24,11 +24,12 @@ from tests.backup.s3 import CREDENTIALS, s3_server
 RESOURCES = {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "256Mi"}}
 
 
-def delete_and_apply_again(deployment: Deployment) -> None:
+def delete_and_apply_again(deployment: Deployment, meanwhile: Callable[[], object] = lambda: None) -> None:
     """Delete the resource but not its volumes, apply the same spec, and wait until the cluster is Ready."""
     spec = deployment.resource()["spec"]
     deployment.platform.kubectl("delete", "rdc", deployment.name, "-n", deployment.namespace)
     deployment.wait_until(lambda: not deployment.pods(), 90, "the Pods are gone")
+    meanwhile()
     deployment.apply(**spec)
     deployment.wait_ready()
 

@@ -72,6 +72,20 @@ def check_security(platform: Platform) -> None:
         platform.kubectl("delete", "namespace", "restricted", "--wait=false")
 
 
+def check_resumption(restored: Deployment, backup_id: str, key: str) -> None:
+    """Put the volume into the state of an interrupted restore, and apply the cluster again."""
+    with restored.cluster_client() as client:
+        keys = client.dbsize()
+        client.delete(key)
+        client.set("redoubt:restore", backup_id)
+    volumes = ("pvc", "-l", f"redoubt.dev/cluster={restored.name}")
+    unfinished = ("annotate", "--overwrite", *volumes, "redoubt.dev/bootstrapped-from=none")
+    delete_and_apply_again(restored, lambda: restored.platform.kubectl(*unfinished))
+    assert restored.status("restore")["reason"] == "Complete"
+    with restored.cluster_client() as client:
+        assert (client.exists(key), client.exists("redoubt:restore"), client.dbsize()) == (1, 0, keys)
+
+
 def check_adoption(restored: Deployment) -> None:
     """Apply a restored cluster again: it keeps the writes that were made after the restore."""
     with restored.cluster_client() as client:
@@ -148,6 +162,7 @@ def test_a_backup_under_a_writer_comes_back_with_another_number_of_shards(
             assert values == [b"%d" % number for number in before]
             assert "AWS_" not in json.dumps([*serving.pods(), *restored.pods()])
             platform.kubectl("wait", "--for=delete", "redoubtbackup/old", "--timeout=60s")
+            check_resumption(restored, platform.read(place)["metadata"]["uid"], writer.key(before[0]))
             check_adoption(restored)
             check_data_loss(restored)
         finally:
