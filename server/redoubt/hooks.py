@@ -181,6 +181,8 @@ class ReplicationHook:
         self.is_replica = False
         # As a replica: a sync has completed since the start and none is under way. True for a master.
         self.is_synced = True
+        # As a replica: why the dataset differs from the master's, until a full sync. Empty if it does not.
+        self.out_of_sync = ""
         # As a replica: a full copy is arriving.
         self.is_syncing = False
         # As a replica: the link to the master is up and past its sync.
@@ -372,6 +374,10 @@ class ClusterHook:
     def slot_import_closed(self, ctx: Session) -> None:
         """Take note that a stream on which slots arrived has ended."""
 
+    def is_replica(self) -> bool:
+        """Return whether this node is a replica in the cluster, even if its master's address is unknown."""
+        return False
+
     def is_importing(self) -> bool:
         """Say whether there is data that a snapshot does not hold: slots that are arriving."""
         return False
@@ -452,6 +458,9 @@ class AppendLogHook:
 
     def flush(self, now_ms: int) -> None:
         """Wish for what waits to be written: before this turn's replies leave."""
+
+    def schedule(self) -> None:
+        """Rewrite the AOF as soon as possible."""
 
     def copy_begins(self) -> None:
         """Take note that, as a replica, our data are about to be replaced; until then nothing is logged."""

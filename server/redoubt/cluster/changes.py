@@ -30,6 +30,7 @@ from redoubt.command_table.declare import (
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import SYNTAX_ERROR, integer, integer_between
 from redoubt.data.slot_tables import count_in_slot
+from redoubt.persist.replay_errors import out_of_sync_error
 from redoubt.resp.replies import OK, CommandError, Reply, SimpleString
 
 if TYPE_CHECKING:
@@ -300,9 +301,12 @@ def failover(ctx: Session, argv: list[bytes]) -> Reply:
         raise CommandError(b"ERR You should send CLUSTER FAILOVER to a replica")
     if master is None:
         raise CommandError(b"ERR I'm a replica but my master is unknown to me")
+    out_of_sync = ctx.state.replication.out_of_sync
+    if out_of_sync and way != b"TAKEOVER":
+        raise CommandError(out_of_sync_error(out_of_sync, "CLUSTER FAILOVER TAKEOVER"))
     if not way and (master.is_failed or master.link is None):
         raise CommandError(b"ERR Master is down or failed, please use CLUSTER FAILOVER FORCE")
-    if ctx.state.config.await_role and not ctx.state.replication.is_synced:
+    if ctx.state.config.await_role and not ctx.state.replication.is_synced and not out_of_sync:
         raise CommandError(b"NOTSYNCED this replica has not completed a sync since it started")
     if way == b"TAKEOVER":
         cluster.handover.take_over()

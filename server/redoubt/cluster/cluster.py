@@ -198,6 +198,9 @@ class Cluster(ClusterHook):
         self.migrations.stream_closed(ctx, self.state.now_ms)
         self.settle(self.state.now_ms)
 
+    def is_replica(self) -> bool:
+        return self.topology.myself.is_replica
+
     def is_importing(self) -> bool:
         return bool(self.migrations.imports)
 
@@ -264,6 +267,8 @@ class Cluster(ClusterHook):
         """Return why this replica may not succeed its master by itself, or nothing if it may."""
         if self.is_terminating:
             return "this node is about to exit"
+        if self.state.replication.out_of_sync:
+            return "this replica is out of sync"
         if self.state.config.await_role and not self.state.replication.is_synced:
             return "its copy is not complete"
         return ""

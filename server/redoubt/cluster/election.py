@@ -137,10 +137,11 @@ class Election:
         """Say whether this node should take over now."""
         myself = self.topology.myself
         master = myself.master
+        is_forced = self.is_forced and not self.state.replication.out_of_sync
         if not myself.is_replica or master is None or not master.slots or not master.is_failed:
             self.refusal = ""
-            return self.is_forced and master is not None and master.slots != 0
-        if self.is_forced:
+            return is_forced and master is not None and master.slots != 0
+        if is_forced:
             return True
         objection = self._objection(now_ms)
         if objection and objection != self.refusal:
@@ -152,6 +153,8 @@ class Election:
         config = self.state.config
         if config.cluster_replica_no_failover:
             return "cluster-replica-no-failover is set"
+        if self.state.replication.out_of_sync:
+            return "this replica is out of sync"
         if self.bar:
             return self.bar
         if self.topology.voter_ids and (objection := self._objection_of_voter(now_ms)):
@@ -300,7 +303,7 @@ class Election:
         """
         if self.phase != ASKING or not self.topology.is_voter(voter) or message.current_epoch < self.epoch:
             return
-        if now_ms - self._since_ms >= self._retry_ms():
+        if now_ms - self._since_ms >= self._retry_ms() or self.state.replication.out_of_sync:
             return
         if voter.node_id not in self.votes:
             self.votes.append(voter.node_id)

@@ -98,6 +98,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("voters-version", topology.voters_version),
         ("voters", ",".join(topology.voter_ids)),
         ("bootstrap-marker", bootstrap_marker(cluster.state.keyspaces[0])),
+        ("out-of-sync", replication.out_of_sync),
     ]
 
 

@@ -44,6 +44,7 @@ from redoubt.cluster.topology import ClusterNode
 from redoubt.cluster.unsaved_writes import UnsavedWrites
 from redoubt.cluster.yielding import Yielding
 from redoubt.command_table.gates import GATE_AWAITING
+from redoubt.persist.replay_errors import out_of_sync_error
 from redoubt.resp.replies import OK, ErrorReply, Reply
 
 if TYPE_CHECKING:
@@ -342,7 +343,9 @@ class ManagedRole:
         return None
 
     def _unsynced(self, slots: int, is_newest: bool) -> ErrorReply | None:
-        """Refuse a copy that may lack acknowledged writes, unless the sender has compared all copies."""
+        """Refuse an out-of-sync replica, and an unsynced one unless the sender has compared all copies."""
+        if out_of_sync := self.state.replication.out_of_sync:
+            return ErrorReply(out_of_sync_error(out_of_sync, "CLUSTER FAILOVER TAKEOVER"))
         if is_newest or not slots:
             return None
         if self.phase == YIELDING:
@@ -424,6 +427,8 @@ class ManagedRole:
             return self.yielding.needs()
         if self.confirmation is not None:
             return "confirmation of its slots: " + self.confirmation.missing()
+        if out_of_sync := self.state.replication.out_of_sync:
+            return f"a full sync with its master, because it is out of sync ({out_of_sync})"
         if self.topology.myself.is_replica and not self.state.replication.is_synced:
             return "a sync with its master"
         return ""

@@ -76,6 +76,7 @@ def append_only_sizes(state: ServerState) -> Fields:
         ("aof_buffer_length", log.pending_bytes),
         ("aof_pending_bio_fsync", int(log.is_syncing)),
         ("aof_delayed_fsync", log.delayed_syncs),
+        ("aof_load_failed_commands", log.failed_commands),
     ]
 
 

@@ -7,7 +7,7 @@ be a key without one. Annotations say where in the replication history an increm
 
 A file that ends in the middle of a command or a transaction is the trace of a crash, if it is the last one:
 with `aof-load-truncated` its tail is cut off. Everything else that is wrong ends the process: half a dataset
-is never served.
+is never served. A known command that returns an error is skipped as in Redis, but logged and counted.
 
 Begun by `redoubt.persist.append_log`. Source: Redis `src/aof.c` (loadAppendOnlyFiles).
 """
@@ -28,6 +28,7 @@ from redoubt.persist.history_words import SPECIAL, TIMESTAMPS_FIELD, announced_e
 from redoubt.persist.load import DatasetLoader
 from redoubt.persist.rdb_format import CorruptFile
 from redoubt.persist.rdb_read import RdbReader
+from redoubt.persist.replay_errors import OUT_OF_SYNC_FIELD, describe_failure, is_harmless
 from redoubt.resp.replies import ErrorReply, ProtocolError
 from redoubt.resp.requests import ASTERISK, RequestParser
 
@@ -39,6 +40,8 @@ log = logging.getLogger("redoubt")
 MAGICS: Final = (b"REDIS", b"VALKEY")
 MAGIC_BYTES_MAX: Final = 6
 HASH_SIGN: Final = 0x23
+# The number of failed commands that are logged one by one.
+FAILURES_LOGGED: Final = 10
 
 
 class LogLoad(FileJob):
@@ -79,6 +82,8 @@ class LogLoad(FileJob):
         fields = dict(self._fields)
         if self._offset >= 0:
             fields[b"repl-offset"] = b"%d" % self._offset
+        if self.owner.failed_commands:
+            fields[OUT_OF_SYNC_FIELD] = b"1"
         return fields
 
     # What is read.
@@ -229,6 +234,16 @@ class LogLoad(FileJob):
         self.state.set_gate(GATE_LOADING, False)
         self.owner.loaded(self, now_ms)
 
+    def skip(self, failure: str, offset: int) -> None:
+        """Count and log a command that failed. offset: where it, or its transaction, ends in the file."""
+        self.owner.failed_commands += 1
+        if self.owner.failed_commands <= FAILURES_LOGGED:
+            log.warning(
+                "Skipping a command of the AOF file %s before byte %d: %s. "
+                "INFO persistence counts such commands as aof_load_failed_commands.",
+                self._path, offset, failure,
+            )  # fmt: skip
+
     def take_place(self, line: bytes) -> None:
         """Take an annotation."""
         if not line.startswith(MARK):
@@ -374,9 +389,12 @@ class CommandFile:
             expected = f"a database below {self._databases.count} (directive databases)"
             raise CorruptFile(self.path, self.start + self.parser.consumed_bytes(), expected, str(lacking))
         reply = self.load.state.dispatcher.execute(self.session, recorded(argv))
-        if isinstance(reply, ErrorReply) and reply.text.startswith(b"ERR unknown command"):
+        if isinstance(reply, ErrorReply):
             at = self.start + self.parser.consumed_bytes()
-            raise CorruptFile(self.path, at, "a known command", repr(argv[0][:64]))
+            if reply.text.startswith(b"ERR unknown command"):
+                raise CorruptFile(self.path, at, "a known command", repr(argv[0][:64]))
+            if not is_select and not is_harmless(argv):
+                self.load.skip(describe_failure(argv, reply.text), at)
         if is_select:
             self.load.select(self._databases.selected)
 

@@ -1,6 +1,6 @@
 """Where an increment stands in the replication history: the annotations that Redoubt writes into it.
 
-    #REDOUBT:<replid>:<offset>:<database>:<config epoch>:<1 if only copied>
+    #REDOUBT:<replid>:<offset>:<database>:<config epoch>:<1 if only copied>[:1 if out of sync]
 
 What stands behind such a line, up to the next one, is the history of that name from byte `offset` on, byte
 for byte. So a server that has loaded its log knows which copy it has, as it does after a snapshot, and a
@@ -12,6 +12,8 @@ Written by `redoubt.persist.append_log`, read by `redoubt.persist.aof_load`.
 from __future__ import annotations
 
 from typing import Final
+
+from redoubt.persist.replay_errors import OUT_OF_SYNC_FIELD
 
 MARK: Final = b"#REDOUBT:"
 
@@ -25,6 +27,8 @@ def place_line(fields: dict[bytes, bytes], offset: int) -> bytes:
         fields.get(b"redoubt-epoch", b"0"),
         fields.get(b"redoubt-copied", b"0"),
     ]
+    if OUT_OF_SYNC_FIELD in fields:
+        words.append(b"1")
     return MARK + b":".join(words) + b"\r\n"
 
 
@@ -41,4 +45,6 @@ def read_place(line: bytes) -> dict[bytes, bytes] | None:
         fields[b"redoubt-epoch"] = words[3]
     if words[4] != b"0":
         fields[b"redoubt-copied"] = words[4]
+    if words[5:6] == [b"1"]:
+        fields[OUT_OF_SYNC_FIELD] = b"1"
     return fields

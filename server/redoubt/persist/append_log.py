@@ -78,6 +78,7 @@ class AppendLog(AppendLogHook):
         self.is_rewrite_ok = True
         self.rewrite_duration_ms = -1
         self.delayed_syncs = 0
+        self.failed_commands = 0  # that the load at the start skipped
         self.base_size = 0  # of all files when the last rewrite ended, or at the start
         self.size = 0  # of all files
         self.is_syncing = False
@@ -126,11 +127,7 @@ class AppendLog(AppendLogHook):
     # The start.
 
     def load(self, now_ms: int) -> None:
-        """Begin to load what the manifest names; without one the snapshot file is loaded instead.
-
-        Redis begins with nothing then, and a server whose `appendonly` was switched on in its configuration
-        has lost its dump.
-        """
+        """Begin to load the AOF. Without one, load the RDB file, where Redis would start empty."""
         self.loading = LogLoad(self, now_ms)
         self.loading.begin()
 
@@ -484,7 +481,8 @@ class AppendLog(AppendLogHook):
         replication = self.state.replication
         self._place = ("", False)
         self._put(encode_command([b"SELECT", b"%d" % replication.stream_database()]))
-        self.is_dirty = True
+        if replication.out_of_sync:
+            self.append(b"")  # no command follows that would write the annotation with the mark
 
     def _forget_increment(self) -> None:
         """Leave an increment that never became part of the dataset."""

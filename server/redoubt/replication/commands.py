@@ -28,6 +28,7 @@ from redoubt.command_table.declare import (
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, integer
 from redoubt.commands.timeouts import deadline_of_ms
+from redoubt.persist.replay_errors import out_of_sync_error
 from redoubt.replication.failover import Failover
 from redoubt.replication.history import Replication
 from redoubt.replication.master import WaitForDisks
@@ -73,6 +74,9 @@ def replicaof(ctx: Session, argv: list[bytes]) -> Reply:
         raise CommandError(b"ERR REPLICAOF not allowed in cluster mode.")
     replication = replication_of(state)
     if argv[1].upper() == b"NO" and argv[2].upper() == b"ONE":
+        if replication.out_of_sync and ctx.is_atomic:
+            # Sentinel promotes inside MULTI, and may act on a priority that it read before the failure.
+            raise CommandError(out_of_sync_error(replication.out_of_sync, "REPLICAOF NO ONE outside MULTI"))
         replication.lead(state.now_ms)
         return OK
     if ctx.is_replica:
@@ -319,6 +323,8 @@ def _take_over(ctx: Session, replid: bytes) -> None:
     replication = replication_of(ctx.state)
     if not replication.is_replica:
         raise CommandError(b"ERR PSYNC FAILOVER can't be sent to a master.")
+    if replication.out_of_sync:
+        raise CommandError(out_of_sync_error(replication.out_of_sync, "REPLICAOF NO ONE"))
     if replid != replication.replid.encode():
         raise CommandError(b"ERR PSYNC FAILOVER replid must match my replid.")
     replication.lead(ctx.state.now_ms)

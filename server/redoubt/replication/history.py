@@ -28,12 +28,14 @@ from redoubt.command_table.renaming import NEW_NAMES, called
 from redoubt.hooks import ChangeListener, ReplicationHook
 from redoubt.interfaces import FindFiles, RemoveFile
 from redoubt.persist.history_words import TIMESTAMPS_FIELD, epoch_ping, slots_ping, time_ping
+from redoubt.persist.replay_errors import OUT_OF_SYNC_FIELD
 from redoubt.replication.backlog import Backlog
 from redoubt.replication.discard import Discard
 from redoubt.replication.diverged import PREFIX, DivergedCopy, KeptFiles
 from redoubt.replication.failover import Failover
 from redoubt.replication.master import Master
-from redoubt.replication.replica import MasterLink
+from redoubt.replication.out_of_sync import accept_dataset, lose_sync, note_marked_files
+from redoubt.replication.replica import FLOWING, MasterLink
 from redoubt.replication.timestamps import Timestamps
 from redoubt.resp.replies import encode_command
 
@@ -221,9 +223,7 @@ class Replication(ReplicationHook):
     def _begin_history(self) -> None:
         if self.backlog is None:
             # Writes have not been counted so far: what the old name says is not true for any copy.
-            self.replid = self._new_replid()
-            self.replid2 = NO_REPLID
-            self.offset2 = -1
+            self.forget_replids()
             self._keep_history()
 
     def ask_for_acknowledgements(self) -> None:
@@ -235,9 +235,12 @@ class Replication(ReplicationHook):
         return self.master.acknowledged_count(offset) >= self.master.counted_replicas()
 
     def mistrust_copy(self) -> None:
-        """As a replica: our copy lacks something; ask our master for a full one."""
-        if self.link is not None:
-            self.link.ask_anew("the history continues what our copy does not have")
+        """Go out of sync because the master has imported slots whose keys this replica lacks."""
+        reason = "CLUSTER SYNCSLOTS COMMIT failed: the imported keys are missing"
+        if self.link is not None and self.link.stage == FLOWING:
+            self.link.failure = reason
+        elif self.is_replica:
+            lose_sync(self, reason)
 
     def understands_slot_moves(self) -> bool:
         """Say whether every replica knows the commands of slot migrations: a real Redis does not."""
@@ -315,6 +318,8 @@ class Replication(ReplicationHook):
 
     def lead(self, now_ms: int) -> None:
         """Become a master: the old name of the history is kept for our siblings, a new one is drawn."""
+        if self.out_of_sync:
+            accept_dataset(self)
         if self.link is None:
             return
         self.link.stop()
@@ -386,16 +391,15 @@ class Replication(ReplicationHook):
             self.state.log.copy_ended(False)
             return
         # Nothing may be continued from here, by us or by others: the name must not outlive the data.
-        self.replid = self._new_replid()
-        self.replid2 = NO_REPLID
+        self.forget_replids()
         self.offset = 0
-        self.offset2 = -1
         self.backlog = None
         self.data_epoch = 0
         self.is_new = True
 
     def adopt(self, replid: str, offset: int, fields: dict[bytes, bytes]) -> None:
         """Take over the history of the full copy that has just been put in place."""
+        self.out_of_sync = ""
         self.replid = replid
         self.replid2 = NO_REPLID
         self.offset = offset
@@ -444,6 +448,8 @@ class Replication(ReplicationHook):
             ]
         if not self.has_own_writes:
             fields.append((b"redoubt-copied", b"1"))
+        if self.out_of_sync:
+            fields.append((OUT_OF_SYNC_FIELD, b"1"))
         if self.data_epoch:
             fields.append((b"redoubt-epoch", b"%d" % self.data_epoch))
         if self.timestamps.is_enabled:
@@ -458,6 +464,9 @@ class Replication(ReplicationHook):
             self.timestamps.enable(now_ms)
         replid = fields.get(b"repl-id", b"").decode("latin-1")
         offset = int(fields.get(b"repl-offset", b"-1"))
+        if OUT_OF_SYNC_FIELD in fields or self.out_of_sync:
+            replid = self._new_replid()
+            note_marked_files(self)
         if len(replid) != 40 or offset < 0:
             return
         self.replid = replid
@@ -518,6 +527,12 @@ class Replication(ReplicationHook):
         self._pending.append(data)
         self.offset += len(data)
 
+    def forget_replids(self) -> None:
+        """Take a replication ID that no other server knows, so that no partial resync is possible."""
+        self.replid = self._new_replid()
+        self.replid2 = NO_REPLID
+        self.offset2 = -1
+
     def _new_replid(self) -> str:
         return f"{self.state.random.getrandbits(160):040x}"
 
@@ -568,8 +583,6 @@ class Replication(ReplicationHook):
         self.before_flush(now_ms)
         self.backlog = None
         self.is_feeding = False
-        self.replid = self._new_replid()
-        self.replid2 = NO_REPLID
-        self.offset2 = -1
+        self.forget_replids()
         self.master.alone_since_ms = 0
         log.info("Replication backlog freed after %d ms without replicas.", ttl_ms)

@@ -13,8 +13,8 @@ rest. A full copy replaces the data only when it is complete (`redoubt.replicati
 
 In FLOWING the commands of the history are applied through the dispatcher, by a session without gates and
 replies, and handed on byte for byte to our own replicas. Commands of a transaction are applied together.
-Expired keys are left to the master. A command that fails here, because it is unknown or the data differ, is
-counted and logged, and the history goes on, as in Redis.
+Expired keys are left to the master. If a command fails here, the replica is out of sync: its offset stops
+before that command, or before its transaction, and it drops the link and requests a full sync with back-off.
 
 Driven by `redoubt.replication.history`. Source: Redis `src/replication.c` (syncWithMaster).
 """
@@ -31,7 +31,9 @@ from redoubt.interfaces import LANE_REPLICA, Dial, Link, LinkOwner
 from redoubt.persist.history_databases import NONE_LACKS, Databases
 from redoubt.persist.history_words import SPECIAL, announced_epoch, is_timestamp
 from redoubt.persist.rdb_format import CorruptFile
+from redoubt.persist.replay_errors import describe_failure, first_unknown, is_harmless
 from redoubt.replication.diverged import DivergedCopy
+from redoubt.replication.out_of_sync import ResyncBackoff, lose_sync
 from redoubt.replication.transfer import Transfer
 from redoubt.resp.replies import ErrorReply, ProtocolError, encode_command
 from redoubt.resp.requests import RequestParser
@@ -58,7 +60,7 @@ RETRY_MS_MAX: Final = 1000
 ACKNOWLEDGE_MS: Final = 1000
 # No line of the handshake is nearly as long.
 LINE_BYTES_MAX: Final = 16 * 1024
-# Failed commands of the history that are logged; more would say the same.
+# The number of harmless failures that are logged. More would repeat the same message.
 FAILURES_TOLD: Final = 10
 
 
@@ -81,8 +83,7 @@ class MasterLink(LinkOwner):
         self._line = b""
         # The requests of the handshake that wait for their answer, in order.
         self._unanswered: list[str] = []
-        # Full copies are asked for until one has been received: what we have may be wrong.
-        self._mistrusts_own_copy = False
+        self._backoff = ResyncBackoff()
         self._begin_stream()
         # The master asked how far we are; answered after everything that arrived with the question.
         self._owes_acknowledgement = False
@@ -91,6 +92,8 @@ class MasterLink(LinkOwner):
         # Bytes of the history that have arrived and do not yet make whole commands.
         self._unapplied = b""
         self._applied_bytes = 0
+        # Why the stream cannot be applied any further. Empty while it can.
+        self.failure = ""
         self._transaction: list[list[bytes]] | None = None
         self._databases = Databases(len(self.state.keyspaces), max(self.replication.database, 0))
 
@@ -145,11 +148,6 @@ class MasterLink(LinkOwner):
         if self.state.log.is_on:
             words += [b"FACK", b"%d" % max(self.state.log.synced_offset, 0)]
         self._request(*words)
-
-    def ask_anew(self, reason: str) -> None:
-        """Come back for a full copy: what we have is not what the history goes on from."""
-        self._mistrusts_own_copy = True
-        self._fail(reason)
 
     # The link.
 
@@ -269,7 +267,7 @@ class MasterLink(LinkOwner):
         """Ask for the history after the last byte that we have."""
         self.stage = ASKING
         replication = self.replication
-        if self._mistrusts_own_copy or replication.has_no_history():
+        if replication.out_of_sync or replication.has_no_history():
             self._request(b"PSYNC", b"?", b"-1")
         else:
             word = [] if replication.failover is None else [b"FAILOVER"]
@@ -286,7 +284,7 @@ class MasterLink(LinkOwner):
                 failover.abort(now_ms)
                 return
             failover.end()
-        if words[0] == "+CONTINUE":
+        if words[0] == "+CONTINUE" and not self.replication.out_of_sync:
             self._continue(words[1] if len(words) > 1 else self.replication.replid)
         elif words[0] == "+FULLRESYNC" and len(words) > 2 and len(words[1]) == 40 and words[2].isdigit():
             self._begin_copy(words[1], int(words[2]), words[3] if len(words) > 3 else "", now_ms)
@@ -358,7 +356,7 @@ class MasterLink(LinkOwner):
             transfer.loader.keys_loaded, transfer.received_bytes, duration_ms,
         )  # fmt: skip
         self.transfer = None
-        self._mistrusts_own_copy = False
+        self._backoff.synced(now_ms)
         self.replication.discard.add(transfer.install())
         self.replication.adopt(transfer.replid, transfer.offset, transfer.loader.fields)
         self._begin_flow()
@@ -388,26 +386,10 @@ class MasterLink(LinkOwner):
         if not data or session is None:
             return
         self._unapplied = self._unapplied + data if self._unapplied else data
-        parser = session.parser
-        parser.feed(data)
-        whole_bytes = self._applied_bytes
-        lacking = NONE_LACKS
-        try:
-            argv = parser.next()
-            while argv is not None:
-                lacking = NONE_LACKS if argv[0] in SPECIAL else self._databases.lacking(argv)
-                if lacking != NONE_LACKS:
-                    break
-                self._run(session, argv)
-                if self._transaction is None:
-                    whole_bytes = parser.consumed_bytes()
-                if self.session is not session:
-                    return  # a command has ended the link
-                argv = parser.next()
-        except ProtocolError as error:
-            self._mistrusts_own_copy = True
-            self._fail(f"broken history: {error.text.decode('latin-1')}")
-            return
+        session.parser.feed(data)
+        whole_bytes = self._run_commands(session)
+        if self.session is not session:
+            return  # a command has ended the link
         size = whole_bytes - self._applied_bytes
         self._applied_bytes = whole_bytes
         self.replication.database = session.database
@@ -417,14 +399,38 @@ class MasterLink(LinkOwner):
         elif size:
             self.replication.relay(self._unapplied[:size])
             self._unapplied = self._unapplied[size:]
+        if self.failure:
+            self._owes_acknowledgement = False
+            lose_sync(self.replication, self.failure)
+            self._fail("this replica is out of sync")
+            return
         if size and self.state.cluster is not None:
             self.state.cluster.history_applied(self.state.now_ms)
-        if lacking != NONE_LACKS:
-            count = self._databases.count
-            self.ask_anew(f"the master writes to database {lacking}, and there are only {count} here")
-        elif self._owes_acknowledgement:
+        if self._owes_acknowledgement:
             self._owes_acknowledgement = False
             self.acknowledge()
+
+    def _run_commands(self, session: Session) -> int:
+        """Run the complete commands up to the first failure. Return the end of the last that took effect."""
+        parser = session.parser
+        whole_bytes = self._applied_bytes
+        try:
+            argv = parser.next()
+            while argv is not None:
+                lacking = NONE_LACKS if argv[0] in SPECIAL else self._databases.lacking(argv)
+                if lacking == NONE_LACKS:
+                    self._run(session, argv)
+                else:
+                    count = self._databases.count
+                    self.failure = f"the master writes to database {lacking}, and there are only {count} here"
+                if self.failure or self.session is not session:
+                    break
+                if self._transaction is None:
+                    whole_bytes = parser.consumed_bytes()
+                argv = parser.next()
+        except ProtocolError as error:
+            self.failure = f"the replication stream is invalid: {error.text.decode('latin-1')!a}"
+        return whole_bytes
 
     def _run(self, session: Session, argv: list[bytes]) -> None:
         if argv[0] in SPECIAL and self._run_special(session, argv):
@@ -432,7 +438,12 @@ class MasterLink(LinkOwner):
         if self._transaction is not None:
             self._transaction.append(argv)
             return
-        reply = self.state.dispatcher.execute(session, recorded(argv))
+        try:
+            reply = self.state.dispatcher.execute(session, recorded(argv))
+        except Exception as error:
+            # The command may have made half of its change, so a partial resync must not repeat it.
+            log.exception("A replicated command raised an exception")
+            reply = ErrorReply(type(error).__name__.encode())
         self.state.statistics.commands_processed += 1
         if isinstance(reply, ErrorReply):
             self._note_failure(argv, reply)
@@ -453,18 +464,23 @@ class MasterLink(LinkOwner):
             self._transaction = []
         else:
             commands, self._transaction = self._transaction or [], None
+            unknown = first_unknown(commands)
             self.state.dispatcher.begin_unit()
-            for command in commands:
-                self._run(session, command)
+            # An unknown command runs first and fails, so that no part of its transaction takes effect.
+            for command in commands if unknown is None else [unknown]:
+                if not self.failure:
+                    self._run(session, command)
             self.state.dispatcher.end_unit()
         return True
 
     def _note_failure(self, argv: list[bytes], reply: ErrorReply) -> None:
-        """Count a command of the history that failed here; log the first ones."""
+        """Count a replicated command that failed, and stop the stream unless the failure is harmless."""
         self.replication.failed_commands += 1
-        if self.replication.failed_commands <= FAILURES_TOLD:
-            text = reply.text.decode("latin-1")
-            log.critical("A command of the master's history failed: %s: %s", argv[0][:40], text)
+        failure = describe_failure(argv, reply.text)
+        if not is_harmless(argv):
+            self.failure = failure
+        elif self.replication.failed_commands <= FAILURES_TOLD:
+            log.warning("Skipping a replicated command that changes no key: %s", failure)
 
     # The way back.
 
@@ -476,6 +492,9 @@ class MasterLink(LinkOwner):
 
     def _back_to_idle(self) -> None:
         pause_ms = self._pause_ms
+        if self.replication.out_of_sync and self.stage in (RECEIVING, FLOWING):
+            pause_ms = self._backoff.next_delay_ms(self.state.now_ms)
+            log.warning("Requesting a full sync from master %s in %d ms", self.name(), pause_ms)
         self.stage = IDLE
         self._retry_ms = self.state.now_ms + pause_ms
         self._pause_ms = min(max(2 * pause_ms, RETRY_MS_MIN), RETRY_MS_MAX)

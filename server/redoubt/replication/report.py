@@ -78,11 +78,19 @@ def _replica_fields(replication: Replication, link: MasterLink, now_ms: int) -> 
         down_s = max(0, now_ms - replication.link_down_since_ms) // 1000
         fields.append(("master_link_down_since_seconds", down_s))
     fields += [
-        ("slave_priority", config.replica_priority),
+        ("slave_priority", _priority(replication)),
         ("slave_read_only", int(config.replica_read_only)),
         ("replica_announced", int(config.replica_announced)),
+        ("replica_out_of_sync", int(bool(replication.out_of_sync))),
     ]
+    if replication.out_of_sync:
+        fields.append(("replica_out_of_sync_reason", replication.out_of_sync))
     return fields
+
+
+def _priority(replication: Replication) -> int:
+    """Return replica-priority, or 0 for an out-of-sync replica: Sentinel never promotes priority 0."""
+    return 0 if replication.out_of_sync else replication.state.config.replica_priority
 
 
 def _heard_s(replication: Replication, link: MasterLink, now_ms: int) -> int:
@@ -134,7 +142,10 @@ _DATA_EPOCH: Final = metrics.gauge(
     "redoubt_data_epoch", "Config epoch of the cluster under which the data were written."
 )
 _FAILED: Final = metrics.counter(
-    "redoubt_replication_failed_commands", "Commands of the master's history that failed here."
+    "redoubt_replication_failed_commands", "Replicated commands that failed on this replica."
+)
+_OUT_OF_SYNC: Final = metrics.gauge(
+    "redoubt_replica_out_of_sync", "1 if this replica could not apply a command and needs a full sync."
 )
 
 
@@ -158,9 +169,10 @@ def replication_samples(state: ServerState) -> list[Sample]:
         _SYNC_DENIED.sample(statistics.sync_partial_err),
         _UNSENT.sample(replication.unsent_bytes()),
         _SYNCED.sample(int(replication.is_synced)),
+        _OUT_OF_SYNC.sample(int(bool(replication.out_of_sync))),
         _DATA_EPOCH.sample(replication.data_epoch),
         _FAILED.sample(replication.failed_commands),
-        _PRIORITY.sample(state.config.replica_priority),
+        _PRIORITY.sample(_priority(replication)),
     ]
     for peer in replication.master.peers:
         labels = metrics.labels(
@@ -186,6 +198,6 @@ metrics.register(
     [
         _REPLICAS, _REPLICA_OFFSET, _REPLICA_LAG, _OFFSET, _SECOND_OFFSET, _BACKLOG_ACTIVE, _BACKLOG_SIZE,
         _BACKLOG_FIRST, _BACKLOG_KEPT, _PRIORITY, _SLAVE_OFFSET, _LINK_UP, _LAST_IO, _SYNCING, _SYNC_FULL,
-        _SYNC_PARTIAL, _SYNC_DENIED, _UNSENT, _SYNCED, _DATA_EPOCH, _FAILED,
+        _SYNC_PARTIAL, _SYNC_DENIED, _UNSENT, _SYNCED, _DATA_EPOCH, _FAILED, _OUT_OF_SYNC,
     ],
 )  # fmt: skip

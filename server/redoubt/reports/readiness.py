@@ -51,6 +51,8 @@ def copy_is_complete(state: ServerState, now_ms: int) -> str:
     replication = state.replication
     if not replication.is_replica:
         return ""
+    if replication.out_of_sync:
+        return f"it is out of sync with its master: {replication.out_of_sync}"
     if not replication.is_synced:
         return "its copy of the master's dataset is not complete"
     down_ms = now_ms - replication.link_down_since_ms

@@ -6,6 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
+from redoubt.data.key_slot import key_slot
 from redoubt.interfaces import Effect, ReadFile
 from redoubt.resp.replies import ErrorReply
 from tests.redoubt.harness import READ_BYTES, START_MS, Harness
@@ -149,6 +150,18 @@ def test_a_node_that_waits_for_its_role_expires_nothing():
     offset = replication_of(server).offset
     server.advance(2000)
     assert (key_count(server), replication_of(server).offset) == (len(KEYS), offset)
+
+
+def test_the_keys_of_a_slot_that_was_lost_during_the_load_are_removed_after_it():
+    files = logged(["RPUSH {} a"], ["RPUSH {} b"]) | {"nodes.conf": NODES_CONF}
+    server = SlowDisk(*AOF, "--cluster-enabled", "yes", files=files)
+    cluster, slot = server.node.state.cluster, key_slot(b"key:0")
+    cluster.topology.set_owners(1 << slot, None)
+    cluster.migrations.sweeper.add(1 << slot)
+    server.load()
+    assert key_count(server) == len(KEYS)
+    server.advance(200)
+    assert (key_count(server), server.node.state.keyspaces[0].get(b"key:0")) == (len(KEYS) - 1, None)
 
 
 def test_a_master_propagates_the_keys_that_expired_in_its_rdb_file():

@@ -266,17 +266,19 @@ def test_nothing_but_acknowledgements_is_answered():
     master = Master()
     master.to_flow()
     assert master.say(encode_command([b"GET", b"a"]) + encode_command([b"PING"])) == b""
-    assert master.say(encode_command([b"NOSUCHCOMMAND", b"a", b"1"])) == b""
+    assert master.say(encode_command([b"PUBLISH", b"no message"])) == b""
     assert master.replication.failed_commands == 1
     assert not master.is_dropped()
 
 
-def test_the_first_failures_of_the_history_are_told_and_all_are_counted(caplog):
+def test_the_first_harmless_failures_are_logged_and_all_are_counted(caplog):
     master = Master()
     master.to_flow()
-    master.say(b"".join(encode_command([b"NOSUCHCOMMAND", b"%d" % number]) for number in range(15)))
+    master.say(
+        b"".join(encode_command([b"CLUSTER", b"SYNCSLOTS", b"EPOCH", b"%d" % number]) for number in range(15))
+    )
     assert master.replication.failed_commands == 15
-    assert len([one for one in caplog.records if "history failed" in one.message]) == FAILURES_TOLD
+    assert len([one for one in caplog.records if "changes no key" in one.message]) == FAILURES_TOLD
 
 
 def test_a_silent_master_is_given_up():
