@@ -82,7 +82,7 @@ def test_no_file_is_an_empty_dataset():
     [
         lambda data: data[:-1],
         lambda data: data[:50],
-        lambda data: data[:-3] + b"\x00" + data[-2:],
+        lambda data: data[:-3] + bytes([data[-3] ^ 1]) + data[-2:],
         lambda data: b"",
         lambda data: b"not an RDB file at all",
     ],
