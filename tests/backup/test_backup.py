@@ -96,7 +96,7 @@ def test_a_master_without_a_cluster_is_read_from_its_replica(store: Path) -> Non
 def test_keys_of_all_databases_are_counted_behind_large_functions(store: Path) -> None:
     with server_process(*AT_ONCE) as server:
         code = (
-            f"#!lua name=lib\nredis.register_function('f', function() end) -- {os.urandom(2_500_000).hex()}"
+            f"#!lua name=lib\nredis.register_function('f', function() end) -- {os.urandom(4_000_000).hex()}"
         )
         client = server.connect()
         assert client.ask("FUNCTION", "LOAD", code) == b"lib"
