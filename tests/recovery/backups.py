@@ -1,4 +1,4 @@
-"""Runs `redoubt-backup` against a scenario and judges what its restores produce.
+"""Runs `redoubt-backup` against a scenario and checks what its restores produce.
 
 Only the command line is used, so the checker does not depend on the layout of a store.
 """

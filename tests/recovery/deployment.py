@@ -116,7 +116,7 @@ class Deployment(ABC):
         return replica
 
     def is_linked(self, shard: Shard) -> bool:
-        """Say whether every replica has finished its sync with the shard's master."""
+        """Return whether every replica has finished its sync with the shard's master."""
         wanted = {"master_link_status": "up", "master_host": shard[0].host, "master_port": str(shard[0].port)}
         return all(wanted.items() <= replica.info("replication").items() for replica in shard[1:])
 
@@ -274,7 +274,7 @@ class Managed(Deployment):
             self.histories[tag] += (self.migrations,)
 
     def has_migrated(self, tags: list[bytes], target: Shard) -> bool:
-        """Say whether the newest migration has succeeded, and record the new owner if so."""
+        """Return whether the newest migration has succeeded, and record the new owner if so."""
         newest = pairs(self.owners[tags[0]][0].ask("CLUSTER", "GETSLOTMIGRATIONS")[0])
         if newest[b"state"] in (b"failed", b"cancelled"):
             raise Violation(f"The slot migration failed: {newest}")

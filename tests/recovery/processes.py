@@ -66,7 +66,7 @@ class Process:
         return self.popen.poll() is not None
 
     def has_children(self) -> bool:
-        """Say whether any process of the group still runs. Zombies do not count."""
+        """Return whether any process of the group still runs. Zombies do not count."""
         for path in Path("/proc").glob("[0-9]*/stat"):
             with suppress(OSError):
                 state, _, group, *_ = path.read_text().rpartition(")")[2].split()

@@ -22,7 +22,7 @@ ROUTES = ("AOF", "RDB", "full sync", "replica's files", "failover", "slot migrat
 MEMBERS_MAX = 3
 SHARDS_MAX = 3
 EXTRA_EVENTS = 2
-SESSION_TTL_MS = 2500
+SESSION_TTL_MS = 1500
 
 Event = Callable[[], None]
 
@@ -37,6 +37,7 @@ class Scenario:
         self.routes: Counter[str] = Counter()
         # Times in the middle of migrations, failovers and downtime, for point-in-time recovery.
         self.moments_ms: list[int] = []
+        self.session_ttl_ms, self.sessions_end_ms = SESSION_TTL_MS, 0
         self.topology = TOPOLOGIES[seed % len(TOPOLOGIES)]
         self.persistence = "rdb" if seed // len(TOPOLOGIES) % 4 == 3 else "aof"
         self.deployment = self.deploy(self.topology, self.persistence, 2)
@@ -240,14 +241,22 @@ class Scenario:
 
     def _slide_sessions(self, servers: list[Server]) -> None:
         """Leave files in which short TTLs come long before the commands that extend them."""
-        sessions = self.workload.open_sessions(SESSION_TTL_MS)
-        if self.random.random() < 0.5:
-            self._rewrite(servers)
-        self.workload.lengthen_log()
-        self.workload.extend_sessions(sessions)
+        for _ in range(2):  # A busy machine may need a longer TTL to extend the sessions in time.
+            began_ms = self.machine.now_ms()
+            sessions = self.workload.open_sessions(self.session_ttl_ms)
+            self.sessions_end_ms = self.machine.now_ms() + self.session_ttl_ms
+            if self.random.random() < 0.5:
+                self._rewrite(servers)
+            self.workload.lengthen_log()
+            self.workload.extend_sessions(sessions)
+            if (spent_ms := self.machine.now_ms() - began_ms) < self.session_ttl_ms:
+                return
+            self.session_ttl_ms = spent_ms * 2
 
     def _let_time_pass(self) -> None:
-        self.machine.sleep(self.random.choice([0, SESSION_TTL_MS, SESSION_TTL_MS, SHORT_TTL_MS[1]]))
+        """Wait until the sessions' original TTLs have passed, and sometimes until other short TTLs have."""
+        extra_ms = self.random.choice([0, 0, SHORT_TTL_MS[1] // 2])
+        self.machine.sleep(max(self.sessions_end_ms - self.machine.now_ms(), 0) + extra_ms)
 
     def _stop_and_wake(self, cluster: Managed, emptied: list[Server]) -> None:
         """Stop the replicas and then the masters, as the operator does, and start them all again."""
