@@ -253,6 +253,19 @@ def test_an_interrupted_restore_resumes_although_its_keys_have_expired(target: S
     assert keys(target) == [b"a", b"b"]
 
 
+def test_a_restore_resumes_although_its_marker_was_evicted(target: ServerProcess) -> None:
+    def evict_everything_and_fail() -> None:
+        ask(target, "CONFIG", "SET", "maxmemory", 1, "maxmemory-policy", "allkeys-random")
+        until(lambda: ask(target, "SET", "a", 1) and is_empty(target), "the eviction of all keys")
+        ask(target, "CONFIG", "SET", "maxmemory", 0)
+        ask(target, "SET", "a", "restored")  # As if this key had survived.
+        fail_temporarily()
+
+    point = MemoryPoint(strings(b"a"), strings(b"b"))
+    failure(target, replace(point, midway=evict_everything_and_fail), Reason.STORE_UNREACHABLE)
+    assert restore_into(target, point).verified == 2
+
+
 def test_a_later_time_replaces_an_interrupted_restore_but_no_other_keys(target: ServerProcess) -> None:
     earlier = MemoryPoint(strings(b"a", b"deleted") + strings(b"b", database=2), midway=fail_temporarily)
     later = MemoryPoint([(0, b"a", b"later", 0)], id="later", time_ms=2000)

@@ -1,4 +1,7 @@
-"""The command-line options of `redoubt-backup`. `program.py` runs the commands."""
+"""The command-line options of `redoubt-backup`.
+
+An invalid value is a usage error (exit code 2) before any work starts. `program.py` runs the commands.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Checks that a target can take a restore point. Nothing here writes to the target."""
+"""Checks that a target can take a restore point.
+
+`restore.py` runs these checks before its first write. They do not change the target.
+"""
 
 from __future__ import annotations
 

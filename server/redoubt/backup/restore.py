@@ -95,6 +95,7 @@ class _Restore:
         except TransferError as error:
             raise_if_interrupted()
             if error.reason in PASSING:
+                self._restore_evicted_marker()
                 raise
             raise TransferError(error.reason, f"{error}. {self._roll_back()}") from None
         return self._result
@@ -144,9 +145,21 @@ class _Restore:
             self._proof.check_memory()
             self._proof.check_masters()
         except (TransferError, ClusterError):
-            with suppress(TransferError):
-                write_marker(self._target, self._marker, replaces=True)
+            self._keep_marker(replaces=True)
             raise
+
+    def _keep_marker(self, *, replaces: bool) -> None:
+        """Write the marker again if the target is reachable, so that a retry is not refused."""
+        with suppress(TransferError):
+            marker_owner(self._target).abandon()
+            write_marker(self._target, self._marker, replaces=replaces)
+
+    def _restore_evicted_marker(self) -> None:
+        owner = marker_owner(self._target)
+        with suppress(TransferError):
+            owner.abandon()
+            if self._proof.has_evicted(owner):
+                self._keep_marker(replaces=False)
 
     def _roll_back(self) -> str:
         """Remove what this restore wrote. Return a sentence about the state of the target."""
@@ -156,7 +169,7 @@ class _Restore:
                 master.abandon()
             marker = read_marker(self._target)
             # Without its marker, the keys may belong to another restore that has reported success.
-            if marker != self._marker and (marker or not self._proof.has_evicted()):
+            if marker != self._marker and (marker or not self._proof.has_evicted(marker_owner(self._target))):
                 return "The restore no longer owns the target and removed nothing"
             remove_keys(self._target, self._inventory)
             self._libraries.undo()

@@ -59,8 +59,8 @@ def scratch_server(*directives: str) -> Iterator[Node]:
                 process = subprocess.Popen(
                     command, stdin=subprocess.PIPE, stdout=output, stderr=output, start_new_session=True
                 )
-        except OSError as error:
-            text = f"cannot start the scratch server: {error}. Set TMPDIR to a writable directory"
+        except OSError as cause:
+            text = f"cannot start the scratch server: {cause}. Set TMPDIR to a writable directory"
             raise TransferError(Reason.TARGET_UNAVAILABLE, text) from None
         stack.enter_context(process)
         stack.callback(process.wait)
@@ -72,9 +72,9 @@ def scratch_server(*directives: str) -> Iterator[Node]:
             yield node
         except (ClusterError, LinkError) as error:
             raise _failure(process, log, error) from None
-        except TransferError as error:
-            if error.reason is Reason.TARGET_UNAVAILABLE and path in str(error):
-                raise _failure(process, log, error) from None
+        except TransferError as failed:
+            if failed.reason is Reason.TARGET_UNAVAILABLE and path in str(failed):
+                raise _failure(process, log, failed) from None
             raise
 
 

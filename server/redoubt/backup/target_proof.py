@@ -39,9 +39,9 @@ class TargetProof:
         self._target = target
         self._baselines = {master: self._baseline(master) for master in target.masters}
 
-    def has_evicted(self) -> bool:
-        """Return whether any master has evicted a key since the restore began."""
-        return any(self._evicted(master, master.info()) > 0 for master in self._target.masters)
+    def has_evicted(self, master: Master) -> bool:
+        """Return whether a master has evicted a key since the restore began."""
+        return self._evicted(master, master.info()) > 0
 
     def check_masters(self) -> None:
         """Check that no master has restarted, failed over, changed its slots or evicted a key."""

@@ -84,6 +84,8 @@ class Master:
     def abandon(self) -> None:
         """Drop the unsent commands and wait until the server has run the sent ones. Raises TransferError."""
         self._batch, self._batch_bytes = [], 0
+        if self.node.client.socket is None:
+            self._unanswered = 0  # The replies were lost with the connection.
         try:
             while self._unanswered:
                 self._unanswered -= 1
