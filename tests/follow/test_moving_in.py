@@ -154,7 +154,7 @@ def test_who_is_killed_goes_on_where_it_was() -> None:
         with following(address(source), target[0]) as second:
             second.wait_until_close()
             second.cut_over()
-            assert "goes on from where it was" in second.said
+            assert "resuming from the progress marks" in second.said
         writer.stop()
         assert everything(target) == everything([source])
 
@@ -170,7 +170,7 @@ def test_a_source_that_has_forgotten_where_we_were_is_copied_anew() -> None:
             until(lambda: follow.status().get("step") != "Following", "a new copy")
             follow.wait_until_close()
             follow.cut_over()
-            assert "the source has forgotten where we were: everything is copied anew" in follow.said
+            assert "no longer has our position: copying all keys again" in follow.said
         writer.stop()
         assert everything(target) == everything([source])
 

@@ -1,9 +1,9 @@
-"""`redoubt-follow`: brings the data of a running server or cluster into another one, and every later write.
+"""`redoubt-follow`: copies a running server or cluster to a target, then applies every later write.
 
-It is a replica to the one side and a client to the other, so neither of them needs to know of it. Whoever
-moves to Redoubt runs it until the applications have moved (`cutover.py`); whoever keeps a second cluster
-elsewhere runs it for good.
+It is a replica of the source and a client of the target. A migration runs it until the cutover. A standby
+cluster runs it permanently.
 
-`program.py` is the command line, `follower.py` the loop, `history.py` the side of the source, `lanes.py` that
-of the target, and `calls.py` knows what each command of a history means to more than one target.
+`program.py` is the command line and `follower.py` the main loop. `feeds.py` has the two ways to get writes:
+the replication stream (`applying.py`) and keyspace notifications (`passes.py`). `lanes.py` writes to the
+target. `compare.py` verifies every key for `cutover.py`.
 """

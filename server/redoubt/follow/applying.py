@@ -1,241 +1,295 @@
-"""Brings the histories of the source to the lanes of the target, one write after the other.
+"""Applies the replication streams of the source to the lanes of the target, in order.
 
-A `Stream` cuts what has arrived of a history into units: single commands, and transactions whole. The
-`Applier` gives each command to the lanes that have its keys. What has been given in one go ends with marks in
-the same transactions (`lanes.py`), so that a lane which was further than the others skips what it has.
+Each step gives every lane one transaction. A command is replayed on the lane that has its keys. If that is
+not possible, the keys that the command writes are copied from the source instead. This applies when:
 
-Where the target cannot run a command (`calls.py`), the keys that it has written are fetched from the source,
-all of a step together. They are then ahead of the history, and skip what their values contain already.
+- the keys are on several lanes (`calls.py`),
+- the target refuses the command,
+- the command may have failed before a restart (`lanes.py`).
+
+A copied key is ahead of the stream. Commands that its value already contains are skipped.
 """
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from collections.abc import Callable, Iterable
+from typing import Final
 
 from redoubt.backup.errors import Reason, TransferError
-from redoubt.backup.history import History, Place
-from redoubt.backup.origins import Origin
 from redoubt.follow import calls
-from redoubt.follow.fetching import Fetcher
-from redoubt.follow.lanes import CONTROL, Lane, Target
-from redoubt.resp.requests import RequestParser
+from redoubt.follow.calls import Call, KeyRef
+from redoubt.follow.changes import Changes
+from redoubt.follow.lanes import CONTROL, Lane, Target, advance, in_other_database, is_own, results
+from redoubt.follow.libraries import copy_libraries, libraries_of
+from redoubt.follow.streams import Stream
+from redoubt.follow.transactions import Result, refusal
+from redoubt.follow.values import restoring
 
-CHUNK_BYTES: Final = 256 * 1024
-# Kept of what has been applied: a target that fails over may have lost the last moment.
+# The spool keeps this much of the applied stream, because a target that fails over may lose recent writes.
 KEPT_BYTES: Final = 64 * 1024 * 1024
 
 
 class CopyAnew(TransferError):
-    """The history cannot be followed any further; a new copy can be made."""
+    """The replication stream cannot be followed any further. A new full copy is needed."""
 
     def __init__(self, why: str) -> None:
-        super().__init__(Reason.SOURCE_UNAVAILABLE, f"{why}: everything is copied anew")
+        super().__init__(Reason.SOURCE_UNAVAILABLE, f"{why}: copying all keys again")
 
 
-class Unit(NamedTuple):
-    """What took effect together at the source, and where it ends in the history."""
+class Refusals:
+    """The commands that the target has refused. It outlives connections."""
 
-    end: int
-    calls: list[tuple[int, calls.Call]]
-    """With the database of each."""
+    def __init__(self, say: Callable[[str], None]) -> None:
+        self._say = say
+        self.names: list[str] = []
+        self.unsupported: set[bytes] = set()
+        """Commands that are not sent again, because they make the target discard a whole transaction."""
 
-
-class Stream:
-    """The history of one origin, as far as it has been used."""
-
-    def __init__(self, origin: Origin, history: History, place: Place) -> None:
-        self.origin = origin
-        self.name = origin.name
-        self.history = history
-        self.place = place
-        self.fetcher = Fetcher(origin.find)
-        self.skipping_until = 0
-        """Some lane has everything up to there."""
-        self._base = self._read = place.offset
-        self._database = place.database
-        self._parser = RequestParser()
-        self._transaction: list[tuple[int, calls.Call]] | None = None
-
-    def take(self) -> list[Unit]:
-        """Return the units that are whole by now; `place` is behind them."""
-        data = self.history.writes.read(self._read, CHUNK_BYTES)
-        self._read += len(data)
-        self._parser.feed(data)
-        units: list[Unit] = []
-        while (call := self._parser.next()) is not None:
-            end = self._base + self._parser.consumed_bytes()
-            name = call[0].upper()
-            if name == b"SELECT":
-                self._database = int(call[1])
-            elif name == b"MULTI":
-                self._transaction = []
-            elif name == b"EXEC":
-                units.append(Unit(end, self._transaction or []))
-                self._transaction = None
-            elif name in calls.NOTHING:
-                pass
-            elif self._transaction is not None:
-                self._transaction.append((self._database, call))
-            else:
-                units.append(Unit(end, [(self._database, call)]))
-            if self._transaction is None:
-                self.place = Place(self.history.replid, end, self._database)
-        return units
+    def note(self, call: Call, error: str) -> None:
+        """Log the first refusal of each command."""
+        name = calls.name_of(call)
+        if name not in self.names:
+            self.names.append(name)
+            self._say(f"the target refused {name} ({error.strip()}): copying the affected keys instead")
 
 
 class Applier:
-    """Gives commands to the lanes of one target."""
+    """Applies the streams of one source to one target."""
 
-    def __init__(self, target: Target, streams: list[Stream]) -> None:
+    def __init__(self, target: Target, streams: list[Stream], refusals: Refusals) -> None:
         self.target = target
         self.streams = streams
+        self.changes = Changes()
         self.has_source = True
-        """Whether values can be fetched. Without it keys keep the ones that they have."""
+        """Whether keys can be copied. If not, they keep their old values and are listed in `stale`."""
+        self.stale: set[KeyRef] = set()
+        self._refusals = refusals
         self._emptied: set[Lane] = set()
-        """Lanes whose marks have gone with their data."""
-        self._wanted: dict[bytes, None] = {}
-        """Keys that will be fetched at the end of this step, in order."""
-        for stream in streams:
-            places = [lane.places.get(stream.name) for lane in target.lanes]
-            stream.skipping_until = max(place.offset for place in places if place is not None)
+        """Lanes whose open transaction deletes their mark."""
+        self._wanted: dict[KeyRef, None] = {}
+        """Keys to copy at the end of this step."""
+        self._wants_libraries = False
 
     def step(self) -> bool:
-        """Apply what has arrived; say whether there was anything. Raises TransferError."""
+        """Apply what has arrived. Return whether there was anything. Raises TransferError."""
         found = False
         for stream in self.streams:
             for unit in stream.take():
                 found = True
                 for database, call in unit.calls:
                     self._apply(stream, database, call, unit.end)
-            if self._wanted and self.has_source:
-                self._fetch(stream)
-            self._wanted.clear()
         if found:
             self.settle()
         return found
 
-    def settle(self, everywhere: bool = False) -> None:
-        """End all transactions, and wait for them. Raises TransferError.
+    def repair(self, refs: Iterable[KeyRef]) -> None:
+        """Copy these keys from the source. Raises TransferError."""
+        self._want(refs)
+        self.settle()
 
-        everywhere: also where nothing was given, so that the marks there do not stay behind.
+    def settle(self, everywhere: bool = False) -> None:
+        """Run the open transactions, and copy the keys of failed commands. Raises TransferError.
+
+        everywhere: also update the marks of lanes that have no commands.
         """
-        places = {stream.name: stream.place for stream in self.streams}
-        for lane in self.target.lanes:
-            if everywhere and lane.ahead:
-                lane.passed(min(place.offset for place in places.values()))
-            if lane.is_open or everywhere:
-                lane.commit(places, is_whole=lane in self._emptied)
-                lane.flush()
-        self._emptied.clear()
-        self.target.finish()
+        if everywhere:
+            for lane in self.target.lanes:
+                lane.passed([ref for ref, at in lane.ahead.items() if at <= self._stream(ref).place.offset])
+        self._commit(everywhere)
+        if self._wanted or self._wants_libraries:
+            self._commit(False)
         for stream in self.streams:
             stream.history.used_offset = stream.place.offset
             stream.history.writes.release(stream.place.offset - KEPT_BYTES)
+            for lane in self.target.lanes if self.has_source else ():
+                advance(lane.confirmed, stream.name, stream.place)
+
+    def _commit(self, everywhere: bool) -> None:
+        self._fetch()
+        for lane in self.target.lanes:
+            for stream in self.streams:
+                advance(lane.places, stream.name, stream.place)
+        lanes = [lane for lane in self.target.lanes if lane.is_open or everywhere]
+        for lane in lanes:
+            lane.commit(rewrites_mark=lane in self._emptied)
+        self._emptied.clear()
+        for lane, result in zip(lanes, results(lanes), strict=True):
+            if result.failed:
+                self._make_up_for(lane, result)
 
     # One command.
 
-    def _apply(self, stream: Stream, database: int, call: calls.Call, end: int) -> None:
+    def _apply(self, stream: Stream, database: int, call: Call, end: int) -> None:
         name = call[0].upper()
         if name in calls.EMPTYING:
             self._empty(stream, database, call, end)
         elif name in calls.EVERYWHERE:
-            for lane in self.target.lanes:
-                self._give(lane, stream, 0, call, end)
+            self._broadcast(stream, call, end)
         elif self._crosses(database, calls.other_database(call)):
-            raise CopyAnew("a key has gone into another database, and one of the two is left out")
-        elif not self.target.takes(database):
+            raise CopyAnew("a key moved between a followed database and one that is left out")
+        elif not self.target.takes(database) or (len(call) > 1 and is_own(database, call[1])):
             pass
-        elif not self.target.is_cluster:
-            # One server has all keys, as the source has, and knows the same commands.
-            self._give(self.target.lanes[0], stream, database, call, end)
-        elif database:
-            raise in_other_database(database)
+        elif self.target.is_cluster and (other := database or calls.other_database(call)):
+            raise in_other_database(other)
+        elif self._needs_no_keys(stream, name, end):
+            self.target.lanes[0].apply(database, call, is_replayed=True)
         else:
-            self._route(stream, call, end)
+            self._route(stream, database, call, end)
+
+    def _needs_no_keys(self, stream: Stream, name: bytes, end: int) -> bool:
+        """Return whether a command can be replayed without finding its keys, which is faster."""
+        lane = self.target.lanes[0]
+        if self.target.is_cluster or self.changes.is_tracking or self._wanted or lane.ahead:
+            return False
+        return end > lane.places[stream.name].offset and name not in self._refusals.unsupported
 
     def _crosses(self, one: int, other: int | None) -> bool:
-        """Say whether of two databases only one is wanted."""
+        """Return whether only one of two databases is followed."""
         return other is not None and self.target.takes(one) is not self.target.takes(other)
 
-    def _route(self, stream: Stream, call: calls.Call, end: int) -> None:
-        """Find the lanes of a command's keys."""
-        keys = calls.keys_in(call)
-        if keys is None:
-            self._wanted.update(dict.fromkeys(stream.fetcher.keys_of(call)))
+    def _broadcast(self, stream: Stream, call: Call, end: int) -> None:
+        name = call[0].upper()
+        for lane in self.target.lanes:
+            if end <= lane.confirmed[stream.name].offset:
+                continue
+            may_have_run = end <= lane.places[stream.name].offset
+            if name == b"FUNCTION" and (may_have_run or name in self._refusals.unsupported):
+                self._wants_libraries = True
+            else:
+                lane.apply(0, call, is_replayed=True)  # SCRIPT LOAD and SCRIPT FLUSH can run twice
+
+    def _route(self, stream: Stream, database: int, call: Call, end: int) -> None:
+        """Replay a command on the lane of its keys, or copy the keys that it writes."""
+        name = call[0].upper()
+        used, written = self._keys(database, call)
+        self.changes.add(written)
+        lanes = {self.target.lane(key) for _, key in used} or set(self.target.lanes)
+        if all(end <= lane.confirmed[stream.name].offset for lane in lanes):
             return
-        if not keys.all:
-            name = call[0].decode(errors="replace")
-            text = f"the source has used {name} without naming its keys, and the target is a cluster"
-            raise TransferError(Reason.TARGET_REFUSES, text)
-        lanes = {self.target.lane(key) for key in keys.all}
-        is_ahead = any(self._is_ahead(key, end) for key in keys.all)
-        if len(lanes) == 1 and not is_ahead and call[0].upper() not in calls.READS_ANYWHERE:
-            self._give(lanes.pop(), stream, 0, call, end)
-        elif len(keys.all) == 1 and is_ahead:
-            return  # its value has this already
+        may_have_run = any(end <= lane.places[stream.name].offset for lane in lanes)
+        is_ahead = any(self._is_ahead(ref, end) for ref in used)
+        if not used:
+            self._apply_keyless(database, call, may_have_run)
+        elif may_have_run or name in self._refusals.unsupported:
+            self._want(written)
+        elif len(lanes) == 1 and not is_ahead and name not in calls.READS_ANYWHERE:
+            lanes.pop().apply(database, call, is_replayed=True)
+        elif len(used) == 1 and is_ahead:
+            pass  # the copied value contains this write
         elif (parts := calls.parts(call)) is not None:
             for part in parts:
-                self._route(stream, part, end)
+                self._route(stream, database, part, end)
         else:
-            self._wanted.update(dict.fromkeys(keys.written))
+            self._want(written)
 
-    def _is_ahead(self, key: bytes, end: int) -> bool:
-        """Say whether the value of a key has this part of the history, or will have it."""
-        return key in self._wanted or end <= self.target.lane(key).ahead.get((0, key), 0)
+    def _apply_keyless(self, database: int, call: Call, may_have_run: bool) -> None:
+        name = calls.name_of(call)
+        if self.target.is_cluster:
+            text = f"the source used {name} without naming its keys, and the target is a cluster"
+            raise TransferError(Reason.TARGET_REFUSES, text)
+        if may_have_run:
+            raise CopyAnew(f"the result of {name} on the target is unknown")
+        self.changes.is_everything = True
+        self.target.lanes[0].apply(database, call, is_replayed=True)
 
-    def _give(self, lane: Lane, stream: Stream, database: int, call: calls.Call, end: int) -> None:
-        if not self._has(lane, stream, end):
-            lane.apply(database, call)
+    def _keys(self, database: int, call: Call) -> tuple[list[KeyRef], list[KeyRef]]:
+        """Return all keys of a command, and the keys that it writes."""
+        keys = calls.keys_in(call)
+        if keys is None:
+            named = self.streams[0].reader.keys_of(call)
+            keys = calls.Keys(named, named)
+        return calls.located(database, call, keys)
 
-    def _has(self, lane: Lane, stream: Stream, end: int) -> bool:
-        """Say whether a lane was further than this when its marks were read."""
-        return end <= stream.skipping_until and end <= lane.places[stream.name].offset
+    def _is_ahead(self, ref: KeyRef, end: int) -> bool:
+        """Return whether a key contains the writes up to this offset, or will after this step."""
+        return ref in self._wanted or end <= self.target.lane(ref[1]).ahead.get(ref, 0)
 
-    def _fetch(self, stream: Stream) -> None:
-        """Give the wanted keys the values that they have at the source."""
-        found = stream.fetcher.fetch(0, list(self._wanted))
-        for key, call in found.calls.items():
-            lane = self.target.lane(key)
-            lane.apply(0, call)
-            lane.fetched(0, key, found.offset)
+    # Copying keys.
+
+    def _want(self, refs: Iterable[KeyRef]) -> None:
+        self._wanted.update(dict.fromkeys(refs))
+
+    def _make_up_for(self, lane: Lane, result: Result) -> None:
+        """Copy the keys of failed commands, and the keys that later commands derived from them."""
+        for position, (database, call, is_replayed) in enumerate(result.commands):
+            error = result.failed.get(position)
+            name = call[0].upper()
+            if not is_replayed:
+                if name == b"SWAPDB":
+                    self._want(calls.swapped(self._wanted, call))
+                continue
+            used, written = ([], []) if name in calls.EVERYWHERE else self._keys(database, call)
+            if error is not None and name == b"FUNCTION":
+                self._wants_libraries = True  # each master of a source cluster loads the same library
+            elif error is not None and not used:
+                raise refusal(lane.address, call, error)
+            elif (
+                error is not None or name in calls.READS_ANYWHERE or any(ref in self._wanted for ref in used)
+            ):
+                self._want(written)
+                if error:
+                    self._refusals.note(call, error)
+
+    def _fetch(self) -> None:
+        """Queue the commands that give the wanted keys their current state on the source."""
+        wanted, self._wanted = self._wanted, {}
+        wants_libraries, self._wants_libraries = self._wants_libraries, False
+        if not self.has_source:
+            self.stale.update(wanted)
+            return
+        self.changes.add(wanted)
+        groups: dict[tuple[Stream, int], list[bytes]] = {}
+        for ref in wanted:
+            groups.setdefault((self._stream(ref), ref[0]), []).append(ref[1])
+        for (stream, database), keys in groups.items():
+            for batch, offset in stream.reader.read_at_offset(database, keys, bool(stream.origin.slots)):
+                for key, dumped in batch.keys.items():
+                    lane = self.target.lane(key)
+                    lane.apply(database, restoring(key, dumped))
+                    lane.fetched((database, key), offset)
+        if wants_libraries:
+            libraries = libraries_of(stream.reader for stream in self.streams)
+            if libraries is None:
+                text = "the function libraries must be copied again, and the source refuses FUNCTION LIST"
+                raise TransferError(Reason.SOURCE_FORBIDS, text)
+            copy_libraries(libraries, self.target)
+
+    def _stream(self, ref: KeyRef) -> Stream:
+        return next((one for one in self.streams if one.origin.has_key(ref[1])), self.streams[0])
 
     # Emptying.
 
-    def _empty(self, stream: Stream, database: int, call: calls.Call, end: int) -> None:
-        """Empty databases, or exchange them."""
+    def _empty(self, stream: Stream, database: int, call: Call, end: int) -> None:
+        """Apply FLUSHALL, FLUSHDB or SWAPDB."""
         if stream.origin.slots:
-            raise CopyAnew("a master of the source was emptied, and the others were not")
+            raise CopyAnew("one master of the source cluster was flushed")
         name = call[0].upper()
         concerned = {int(word) for word in call[1:3]} if name == b"SWAPDB" else {database}
         if name != b"FLUSHALL":
             if self._crosses(min(concerned), max(concerned)):
-                raise CopyAnew("databases were exchanged, and one of the two is left out")
+                raise CopyAnew("a followed database was swapped with one that is left out")
             if not self.target.takes(min(concerned)):
                 return
         if self.target.is_cluster and name != b"FLUSHALL" and concerned != {0}:
             if name == b"SWAPDB":
                 raise in_other_database(max(concerned))
             return
+        self.changes.is_everything = True
         for lane in self.target.lanes:
-            # They have a later state than the emptied one, and get it once more.
-            self._wanted.update(dict.fromkeys(key for (_, key), at in lane.ahead.items() if at >= end))
-            if self._has(lane, stream, end):
+            if end <= lane.confirmed[stream.name].offset:
                 continue
-            loses_marks = name == b"FLUSHALL" or 0 in concerned
-            control = lane.control() if loses_marks else []
+            if end <= lane.places[stream.name].offset:
+                raise CopyAnew(f"the result of {calls.name_of(call)} on the target is unknown")
+            # These keys hold a later state, which this command destroys.
+            self._want([ref for ref, at in lane.ahead.items() if at >= end])
+            if name == b"SWAPDB":
+                self._want(calls.swapped(self._wanted, call))
+            loses_mark = name == b"FLUSHALL" or 0 in concerned
+            control = lane.control() if loses_mark else []
             lane.apply(database, call)
-            if loses_marks:
+            if loses_mark:
                 self._emptied.add(lane)
-            if name == b"SWAPDB" and loses_marks:
+            if name == b"SWAPDB" and loses_mark:
                 lane.apply(max(concerned), [b"DEL", lane.mark, CONTROL])
             if control:
                 lane.apply(0, [b"HSET", CONTROL, *control])
-
-
-def in_other_database(database: int) -> TransferError:
-    """Say that the target has fewer databases."""
-    return TransferError(
-        Reason.TARGET_REFUSES,
-        f"the source uses database {database}, and a cluster has only database 0: choose a target of one "
-        "shard with several databases (`topology: Replicated`), or leave the others out (`databases`)",
-    )

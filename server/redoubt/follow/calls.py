@@ -1,19 +1,19 @@
-"""What one command of a source's history means to the target: for whom it is, and in which words.
+"""What a command of the replication stream means to the target: which keys it has, and where it goes.
 
-A history was made for one server with all data of the source. Mostly a command has one key, or several at the
-same master of the target, and goes there as it came. The rest is told apart here:
+Most commands have their keys on one master of the target and are replayed unchanged. The exceptions:
 
-- DEL, UNLINK and MSET fall apart into their keys;
-- scripts and functions go to everybody, messages to nobody;
-- what empties databases is left to `applying.py`;
-- whatever else has keys at several masters (SUNIONSTORE, RENAME, ...), or is unknown here, cannot run on the
-  target. Its keys are named, and their values fetched from the source (`fetching.py`).
+- DEL, UNLINK and MSET are split by key.
+- SCRIPT and FUNCTION go to every master. Pub/Sub messages are dropped.
+- `applying.py` handles the commands that empty or swap databases.
+- Other commands with keys on several masters (SUNIONSTORE, RENAME, ...) cannot run on the target. The keys
+  that they write are copied from the source instead.
 
 Pure. Source: what Redis 2.8 to 8 and Valkey 9 send to replicas.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from redoubt import node as _node  # noqa: F401 - it registers the commands
@@ -23,6 +23,8 @@ from redoubt.command_table.keyspecs import OW, RM, RW
 
 Key = bytes
 Call = list[bytes]
+KeyRef = tuple[int, bytes]
+"""A database number and a key."""
 
 NOTHING: Final = frozenset((b"PING", b"REPLCONF", b"PUBLISH", b"SPUBLISH"))
 EVERYWHERE: Final = frozenset((b"SCRIPT", b"FUNCTION"))
@@ -63,6 +65,26 @@ def other_database(call: Call) -> int | None:
         words = [word.upper() for word in call]
         return int(call[words.index(b"DB", 3) + 1]) if b"DB" in words[3:] else None
     return None
+
+
+def located(database: int, call: Call, keys: Keys) -> tuple[list[KeyRef], list[KeyRef]]:
+    """Return all keys of a call and the keys that it writes, each with its database."""
+    other = other_database(call)
+    if other is None:
+        return [(database, key) for key in keys.all], [(database, key) for key in keys.written]
+    both = [(database, keys.all[0]), (other, keys.all[-1])]
+    return both, both if call[0].upper() == b"MOVE" else both[1:]
+
+
+def swapped(refs: Iterable[KeyRef], call: Call) -> list[KeyRef]:
+    """Return where SWAPDB moves these keys. Keys of other databases are left out."""
+    one, other = int(call[1]), int(call[2])
+    return [(one + other - database, key) for database, key in refs if database in (one, other)]
+
+
+def name_of(call: Call) -> str:
+    """Return the command name for a message."""
+    return call[0].upper().decode(errors="replace")
 
 
 def parts(call: Call) -> list[Call] | None:

@@ -1,95 +1,250 @@
-"""Whether the target has what the source has: the number of keys of each database, and a sample of values.
+"""Compares every key of the source and the target while writes continue.
 
-Made while nobody writes, so that both must be equal. Values are compared by what they contain, since two
-versions write the same value in different ways.
+A scan of the source finds keys that are missing or different. A scan of the target finds extra keys. The feed
+records each key that it writes (`changes.py`), and those keys are compared again in rounds. Only the keys
+written since the last round are left for the write pause.
+
+A mismatch may only mean that the target lags. It counts as a difference once the feed has applied everything
+that the source had at the time, without writing that key.
+
+The work is done by generators, one batch per iteration. The caller runs the feed between iterations. Every
+method raises TransferError.
 """
 
 from __future__ import annotations
 
-import re
 from collections import Counter
-from typing import Any, Final
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import Final
 
-from redoubt.backup.links import fields_of
-from redoubt.cli.cluster_nodes import Node
-from redoubt.data.digest import value_digest
-from redoubt.follow.lanes import CONTROL, Target
-from redoubt.persist.payload import BadPayload, UntrustedPayload, restore
-from redoubt.resp.replies import encode_command
+from redoubt.backup.errors import Reason, TransferError
+from redoubt.follow.calls import KeyRef
+from redoubt.follow.feeds import Feed
+from redoubt.follow.lanes import CONTROL, Lane, Target, is_own
+from redoubt.follow.libraries import copy_libraries, libraries_of, library_differences
+from redoubt.follow.reading import KEYS_AT_ONCE, Reader
+from redoubt.follow.values import Dumped, difference
 
-SAMPLE: Final = 200
-KEYS: Final = re.compile(r"keys=(\d+)")
-EXPIRING: Final = re.compile(r"expires=(\d+)")
+FEW_KEYS: Final = KEYS_AT_ONCE
+"""With so few written keys left, another round would not shorten the write pause."""
+SHRINKING: Final = 0.8
+"""Another round is worthwhile if the last one reduced the written keys to this share."""
+MISMATCHES_MAX: Final = 10_000
+"""Bounds memory: the scan waits for the feed to settle this many mismatches."""
+NAMED_MAX: Final = 10
+"""The number of differences that an error message lists."""
 
-
-def difference(sources: list[Node], target: Target, lacks_expired: bool = False) -> str:
-    """Say what is different; empty if nothing is. Raises ClusterError.
-
-    lacks_expired: the target was not given keys whose time is over, and a source that takes no writes counts
-    them still.
-    """
-    wanted, found = _wanted(sources, target), _counts([lane.node for lane in target.lanes])
-    found[0] -= len(target.lanes) + int(target.lane(CONTROL).node.demand("EXISTS", CONTROL))
-    found = +found  # without databases of no keys
-    if lacks_expired:
-        expiring = _wanted(sources, target, EXPIRING)
-        found += Counter({one: min(max(0, wanted[one] - found[one]), expiring[one]) for one in wanted})
-    if wanted != found:
-        database = next(one for one in sorted(wanted | found) if wanted[one] != found[one])
-        there, here = wanted[database], found[database]
-        return f"database {database} has {there} keys at the source and {here} at the target"
-    for source in sources:
-        for database in _wanted([source], target):
-            key = _different_key(source, target, database)
-            if key:
-                return f"key {key} of database {database} has another value"
-    return ""
+Work = Iterator[bool]
+"""Yields True after a batch, and False while it waits for the feed."""
 
 
-def _wanted(sources: list[Node], target: Target, what: re.Pattern[str] = KEYS) -> Counter[int]:
-    found = _counts(sources, what)
-    return Counter({database: count for database, count in found.items() if target.takes(database)})
+class Comparison:
+    """One comparison of all data."""
 
+    def __init__(self, feed: Feed, target: Target, repairs: bool) -> None:
+        """repairs: copy each key that differs from the source, and compare it again."""
+        self.compared = 0
+        """The number of source keys that the scan has compared."""
+        self.repaired: set[KeyRef] = set()
+        self.has_libraries = False
+        """Whether the source listed its function libraries, so that they were compared."""
+        self._feed = feed
+        self._target = target
+        self._repairs = repairs
+        self._sources = {origin: Reader(origin.find) for origin in feed.origins}
+        self._mismatches: dict[KeyRef, str] = {}
+        self._different: dict[KeyRef, str] = {}
+        self._own_keys: set[bytes] = set()
+        """Keys that another redoubt-follow has left on the source."""
+        feed.changes.track(True)
+        feed.changes.is_everything = True
 
-def _counts(nodes: list[Node], what: re.Pattern[str] = KEYS) -> Counter[int]:
-    counts: Counter[int] = Counter()
-    for node in nodes:
-        for name, text in fields_of(node, "keyspace").items():
-            keys = what.search(text)
-            if name.startswith("db") and keys:
-                counts[int(name.removeprefix("db"))] += int(keys[1])
-    return counts
+    def close(self) -> None:
+        """Stop tracking writes, and close the connections to the source."""
+        self._feed.changes.track(False)
+        for source in self._sources.values():
+            source.close()
 
+    @property
+    def is_current(self) -> bool:
+        """Whether every key was compared after its last write."""
+        return not self._feed.changes.keys and not self._feed.changes.is_everything
 
-def _different_key(source: Node, target: Target, database: int) -> str:
-    """Compare some keys; return one that differs."""
-    select = [b"SELECT", b"%d" % database]
-    keys = [key for key in _together(source, [select, *[[b"RANDOMKEY"]] * SAMPLE])[1:] if key]
-    there = _together(source, [select, *[[b"DUMP", key] for key in keys]])[1:]
-    here: dict[bytes, Any] = {}
-    for lane in target.lanes:
-        own = [key for key in keys if target.lane(key) is lane]
-        if own:
-            dumps = _together(lane.node, [select, *[[b"DUMP", key] for key in own], [b"SELECT", b"0"]])[1:-1]
-            here.update(zip(own, dumps, strict=True))
-    for key, payload in zip(keys, there, strict=True):
-        # What has just expired is nothing at the source, and waits for its end at the target.
-        if payload is not None and _content(payload) != _content(here[key]):
-            return str(key)[1:]
-    return ""
+    def in_background(self) -> Work:
+        """Compare everything, until further rounds would not shorten the write pause."""
+        changes = self._feed.changes
+        while True:
+            before = len(changes.keys)
+            was_scan = changes.is_everything
+            yield from self.round()
+            left = len(changes.keys)
+            if not changes.is_everything and (
+                left <= FEW_KEYS or (not was_scan and left > before * SHRINKING)
+            ):
+                return
 
+    def round(self) -> Work:
+        """Compare the keys written since the last round, or all keys if those are unknown."""
+        changes = self._feed.changes
+        if changes.is_everything:
+            changes.track(True)
+            self.compared, self._mismatches, self._different = 0, {}, {}
+            work = self._scan()
+        else:
+            work = self._compare_all(sorted(changes.keys))
+        for is_busy in work:
+            yield is_busy
+            if changes.is_everything:
+                return
+            if len(self._mismatches) >= MISMATCHES_MAX:
+                yield from self._settle()
+        yield from self._settle()
 
-def _together(node: Node, questions: list[list[bytes]]) -> list[Any]:
-    node.ask("PING")  # connected, or a ClusterError
-    node.client.send_bytes(b"".join(map(encode_command, questions)))
-    return [node.client.read_reply() for _ in questions]
+    def catch_up(self) -> Work:
+        """Wait until the target has every write that the source has finished."""
+        position = self._feed.position()
+        while not self._feed.has(position):
+            yield False
 
+    def check_keys(self) -> None:
+        """Raise DataDiffer if a key differs and was not written since."""
+        written = self._feed.changes.keys
+        different = {ref: text for ref, text in self._different.items() if ref not in written}
+        if different and not self._feed.changes.is_everything:
+            named = islice(different.items(), NAMED_MAX)
+            texts = [f"key {str(key)[1:]} of database {database} {text}" for (database, key), text in named]
+            raise self._error(texts, len(different))
 
-def _content(payload: Any) -> Any:
-    """Return what is equal for equal values."""
-    if not isinstance(payload, bytes):
-        return payload
-    try:
-        return value_digest(restore(payload), False)
-    except (BadPayload, UntrustedPayload):
-        return payload
+    def check_libraries(self) -> None:
+        """Raise DataDiffer if a function library differs. The source must not be taking writes."""
+        wanted = libraries_of(self._sources.values())
+        self.has_libraries = wanted is not None
+        if wanted is not None and self._repairs:
+            copy_libraries(wanted, self._target)
+            self._target.commit()
+        if wanted is not None and (texts := library_differences(wanted, self._target)):
+            raise self._error(texts[:NAMED_MAX], len(texts))
+
+    def count(self) -> tuple[int, str]:
+        """Return the number of keys on the target, and how it contradicts the source's, if it does.
+
+        This finds keys that another client added to the target, or deleted there, after the scan. Only keys
+        without a TTL must match, because the two sides delete expired keys at different moments.
+        """
+        sources = [
+            (source, [key for key in self._own_keys if origin.has_key(key)])
+            for origin, source in self._sources.items()
+        ]
+        lanes = [(lane.reader, self._own_keys_of(lane)) for lane in self._target.lanes]
+        _, wanted = self._counts(sources)
+        total, found = self._counts(lanes)
+        for database in sorted(wanted | found):
+            if wanted[database] != found[database]:
+                return total, (
+                    f"database {database} has {wanted[database]} keys without a TTL on the source and "
+                    f"{found[database]} on the target. Stop all clients that write to the target"
+                )
+        return total, ""
+
+    def _own_keys_of(self, lane: Lane) -> list[bytes]:
+        return [lane.mark, CONTROL] if self._target.lane(CONTROL) is lane else [lane.mark]
+
+    def _counts(self, servers: list[tuple[Reader, list[bytes]]]) -> tuple[int, Counter[int]]:
+        """Return the number of all keys, and by database of those without a TTL, except our own keys."""
+        total = 0
+        persistent: Counter[int] = Counter()
+        for reader, own_keys in servers:
+            for database, (keys, expiring) in reader.databases().items():
+                if self._target.takes(database):
+                    total += keys
+                    persistent[database] += keys - expiring
+            if own_keys and self._target.takes(0):
+                present = [one for one in reader.read(0, own_keys).keys.values() if one is not None]
+                total -= len(present)
+                persistent[0] -= sum(not one.expires_ms for one in present)
+        return total, persistent
+
+    def _error(self, texts: list[str], count: int) -> TransferError:
+        more = f", and {count - len(texts)} more differences" if count > len(texts) else ""
+        advice = (
+            "Copying again did not remove the difference. Stop all clients that write to the target"
+            if self._repairs
+            else "Run `redoubt-follow cutover --repair` to overwrite the target's version with the source's"
+        )
+        return TransferError(Reason.DATA_DIFFER, f"{', '.join(texts)}{more}. {advice}")
+
+    # Batches.
+
+    def _scan(self) -> Work:
+        takes = self._target.takes
+        for source in self._sources.values():
+            for database in filter(takes, source.databases()):
+                for found in source.scan(database):
+                    self._own_keys.update(key for key in found if is_own(database, key))
+                    keys = [key for key in found if not is_own(database, key)]
+                    self._compare(source, database, keys)
+                    self.compared += len(keys)
+                    yield True
+        for lane in self._target.lanes:
+            for database in filter(takes, lane.reader.databases()):
+                for found in lane.reader.scan(database):
+                    refs = [(database, key) for key in found if not is_own(database, key)]
+                    for (source, _), keys in self._grouped(refs).items():
+                        self._compare(source, database, source.absent(database, keys))
+                    yield True
+
+    def _compare_all(self, refs: list[KeyRef]) -> Work:
+        for first in range(0, len(refs), KEYS_AT_ONCE):
+            for (source, database), keys in self._grouped(refs[first : first + KEYS_AT_ONCE]).items():
+                self._compare(source, database, keys)
+            yield True
+
+    def _grouped(self, refs: Iterable[KeyRef]) -> dict[tuple[Reader, int], list[bytes]]:
+        groups: dict[tuple[Reader, int], list[bytes]] = {}
+        for database, key in refs:
+            source = next((one for origin, one in self._sources.items() if origin.has_key(key)), None)
+            if source is None:
+                raise TransferError(Reason.SLOTS_MOVE, f"no source master serves key {str(key)[1:]}")
+            groups.setdefault((source, database), []).append(key)
+        return groups
+
+    def _compare(self, source: Reader, database: int, keys: list[bytes]) -> None:
+        if not keys:
+            return
+        wanted, now_ms = source.read(database, keys)
+        by_lane: dict[Lane, list[bytes]] = {}
+        for key in keys:
+            by_lane.setdefault(self._target.lane(key), []).append(key)
+        found: dict[bytes, Dumped | None] = {}
+        for lane, own in by_lane.items():
+            batch = lane.reader.read(database, own)
+            found |= batch.keys
+            now_ms = max(now_ms, batch.now_ms)
+        for key in keys:
+            ref = (database, key)
+            self._feed.changes.keys.discard(ref)
+            self._different.pop(ref, None)
+            self._mismatches.pop(ref, None)
+            if text := difference(wanted[key], found[key], now_ms):
+                self._mismatches[ref] = text
+
+    def _settle(self) -> Work:
+        """Decide which mismatches are differences, and repair those if that was requested."""
+        if not self._mismatches:
+            return
+        yield from self.catch_up()
+        changes = self._feed.changes
+        different = {ref: text for ref, text in self._mismatches.items() if ref not in changes.keys}
+        self._mismatches = {}
+        if changes.is_everything:
+            return
+        self._different |= different
+        refs = [ref for ref in different if ref not in self.repaired] if self._repairs else []
+        for first in range(0, len(refs), KEYS_AT_ONCE):
+            batch = refs[first : first + KEYS_AT_ONCE]
+            self._feed.repair(batch)
+            self.repaired.update(batch)
+            yield True
+        if refs:
+            yield from self.catch_up()

@@ -1,8 +1,10 @@
-"""What people and the operator see of a `redoubt-follow`, and what they order: by a key of the target.
+"""The status of `redoubt-follow start`, and cutover requests to it, stored in a key of the target.
 
-The hash `redoubt:follow` has a field `status`, written twice a second, and takes an `order`. So whoever has
-the target's password, and nobody else, can look and cut over, from wherever the target can be reached; and
-nothing has to be opened for it.
+The hash `redoubt:follow` has the field `status`, written twice a second, and takes a request in `order`. Any
+client with the target's password can use it, and no other port is needed.
+
+Comparing all keys can take long. The requesting command renews the field `waiting` meanwhile, so that an
+interrupted command does not cause a cutover later.
 """
 
 from __future__ import annotations
@@ -19,10 +21,11 @@ from redoubt.follow.lanes import CONTROL, Target, unavailable
 
 STATUS: Final = b"status"
 ORDER: Final = b"order"
+WAITING: Final = b"waiting"
 FRESH_S_MAX: Final = 5.0
-"""A status that is older was left by one that does not run any more."""
+"""An older status was left by a process that no longer runs."""
 ORDER_S_MAX: Final = 30.0
-"""Nobody waits any more for an answer to an older order."""
+"""A request that was not renewed for this long is abandoned."""
 KEPT_S: Final = 3600
 """How long the last status can be read after the end."""
 
@@ -39,32 +42,44 @@ class Board:
         return Board(another(self._node))
 
     def write(self, status: dict[str, Any]) -> None:
-        """Show how far the work is. Raises TransferError."""
+        """Publish the status. Raises TransferError."""
         text = json.dumps({**status, "at": round(time.time(), 3)})
         self._demand("HSET", CONTROL, STATUS, text)
 
     def read(self) -> dict[str, Any]:
-        """Return what was shown last; empty if nothing was. Raises TransferError."""
+        """Return the last status, or an empty one. Raises TransferError."""
         text = self._demand("HGET", CONTROL, STATUS)
         found: dict[str, Any] = json.loads(text) if text else {}
         return found
 
     def order(self, order: dict[str, Any]) -> None:
-        """Leave an order. Raises TransferError."""
+        """Request a cutover. Raises TransferError."""
         self._demand("HSET", CONTROL, ORDER, json.dumps({**order, "at": self._time_s()}))
 
     def see_order(self) -> dict[str, Any] | None:
-        """Return an order and leave it there; None if nobody waits for one. Raises TransferError."""
+        """Return the current request without removing it, or None. Raises TransferError."""
         text = self._demand("HGET", CONTROL, ORDER)
         found: dict[str, Any] = json.loads(text) if text else {}
-        return found if found and self._time_s() - found["at"] <= ORDER_S_MAX else None
+        return found if found and self.is_awaited(found) else None
 
     def take_order(self) -> dict[str, Any] | None:
-        """Take an order away; None if nobody waits for one. Raises TransferError."""
+        """Remove and return the current request, or None. Raises TransferError."""
         found = self.see_order()
         if found is not None:
             self._demand("HDEL", CONTROL, ORDER)
         return found
+
+    def renew(self, order_id: str, is_waiting: bool = True) -> None:
+        """Confirm or withdraw a request. Raises TransferError."""
+        at = self._time_s() if is_waiting else 0
+        self._demand("HSET", CONTROL, WAITING, json.dumps({"id": order_id, "at": at}))
+
+    def is_awaited(self, order: dict[str, Any]) -> bool:
+        """Return whether the requesting command still waits for the outcome. Raises TransferError."""
+        text = self._demand("HGET", CONTROL, WAITING)
+        waiting = json.loads(text) if text else {}
+        at: float = waiting["at"] if waiting and waiting["id"] == order.get("id") else order["at"]
+        return self._time_s() - at <= ORDER_S_MAX
 
     def _time_s(self) -> float:
         """Return the target's time, which both sides can ask for."""
@@ -88,7 +103,7 @@ def board_of(target: Target) -> Board:
 
 
 def fresh_status(board: Board) -> dict[str, Any]:
-    """Return the status of one that runs. Raises TransferError if none does."""
+    """Return the status of a running process. Raises TransferError if there is none."""
     found = board.read()
     if found.get("step") != "Done" and time.time() - found.get("at", 0) > FRESH_S_MAX:
         raise TransferError(Reason.NOT_RUNNING, "no `redoubt-follow start` runs for this target")

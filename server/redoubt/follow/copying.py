@@ -1,10 +1,8 @@
-"""The first copy: the snapshots of all origins, read by the server's own reader and sent key by key.
-
-It is read from where `history.py` puts it aside, so that a source never waits for the target.
-"""
+"""The first copy: reads the snapshot of one origin from the spool and sends it to the target key by key."""
 
 from __future__ import annotations
 
+import threading
 from typing import Final
 
 from redoubt.backup.errors import Reason, TransferError
@@ -12,39 +10,93 @@ from redoubt.backup.history import History, Place
 from redoubt.backup.origins import Origin
 from redoubt.backup.progress import Progress
 from redoubt.backup.sending import Counts, KeySender
-from redoubt.follow.lanes import Target
+from redoubt.data.text import Value
+from redoubt.follow.lanes import Target, is_own
 from redoubt.persist.rdb_format import CorruptFile
-from redoubt.persist.rdb_read import RdbReader
+from redoubt.persist.rdb_read import RdbReader, RdbSink
 
-CHUNK_BYTES: Final = 1024 * 1024
+CHUNK_BYTES: Final = 256 * 1024
 WAIT_S: Final = 0.5
 
 
-def copy(origin: Origin, history: History, target: Target, progress: Progress) -> Place:
-    """Bring the snapshot of one origin; return the place from which its history goes on.
+class Interrupted(Exception):
+    """A signal asked the process to stop."""
 
-    Raises TransferError.
-    """
+
+class _Sender(KeySender):
+    """Also learns which database is selected where the replication stream starts."""
+
+    stream_database = 0
+
+    def field(self, name: bytes, text: bytes) -> None:
+        """Read `repl-stream-db`. A replica's stream does not start with SELECT."""
+        super().field(name, text)
+        if name == b"repl-stream-db":
+            self.stream_database = max(0, int(text))
+
+    def entry(self, database: int, key: bytes, value: Value, expires_ms: int) -> None:
+        """Send one key, unless it belongs to another redoubt-follow."""
+        if is_own(database, key):
+            self.left_out(key)
+        else:
+            super().entry(database, key, value, expires_ms)
+
+
+class _Discarder(RdbSink):
+    def entry(self, database: int, key: bytes, value: Value, expires_ms: int) -> None:
+        """Drop the key. Decoding it was the check."""
+
+
+def check_snapshot(origin: Origin, history: History, stopped: threading.Event) -> None:
+    """Wait for the whole snapshot and decode it, without writing anything. Raises TransferError."""
+    _read(origin, history, _Discarder(), stopped, None)
+
+
+def copy(
+    origin: Origin, history: History, target: Target, progress: Progress, stopped: threading.Event
+) -> Place:
+    """Copy the snapshot. Return the position where the replication stream starts. Raises TransferError."""
+    assert history.snapshot is not None
+    replid, offset = history.replid, history.used_offset
+    # Expired keys are copied too. The stream either deletes them or extends their TTL.
+    counts, keys_before = Counts(), progress.counts()["keys"]
+    sender = _Sender(target, origin.slots, counts, progress, keeps_expired=True)
+    _read(origin, history, sender, stopped, progress)
+    for lane in target.lanes:
+        lane.send(0, [b"PING"])  # transactions start in database 0
+    target.finish()
+    history.snapshot.discard()
+    progress.add(keys=keys_before + counts.restored - progress.counts()["keys"])
+    return Place(replid, offset, sender.stream_database)
+
+
+def _read(
+    origin: Origin, history: History, sink: RdbSink, stopped: threading.Event, progress: Progress | None
+) -> None:
+    """Feed the snapshot to a sink. Without `progress` the snapshot stays in the spool for a second read."""
     snapshot = history.snapshot
     assert snapshot is not None
-    place = Place(history.replid, history.used_offset)
-    # What has expired is brought, too: the history says when it ends, or that it does not.
-    counts, keys_before = Counts(), progress.counts()["keys"]
-    sender = KeySender(target, origin.slots, counts, progress, keeps_expired=True)
-    reader = RdbReader(f"the snapshot of {origin.find().address}", sender)
+    reader = RdbReader(f"the snapshot of {origin.find().address}", sink)
     at = 0
-    try:
-        while not reader.is_done:
-            data = snapshot.read(at, CHUNK_BYTES, WAIT_S)
-            if not data and snapshot.is_spent(at):
-                raise TransferError(Reason.SOURCE_UNAVAILABLE, f"the snapshot broke off: {history.trouble}")
-            at += len(data)
+    while not reader.is_done:
+        if stopped.is_set():
+            raise Interrupted
+        data = snapshot.read(at, CHUNK_BYTES, WAIT_S)
+        if not data and snapshot.is_spent(at):
+            raise_failure(history)
+            raise TransferError(Reason.SOURCE_UNAVAILABLE, f"the snapshot is incomplete: {history.trouble}")
+        at += len(data)
+        try:
             reader.take(data)
+        except CorruptFile as error:
+            raise TransferError(Reason.TARGET_REFUSES, str(error)) from None
+        if progress is not None:
             progress.add(len(data))
             snapshot.release(at)
-    except CorruptFile as error:
-        raise TransferError(Reason.TARGET_REFUSES, str(error)) from None
-    target.finish()
-    snapshot.discard()
-    progress.add(keys=keys_before + counts.restored - progress.counts()["keys"])
-    return place
+
+
+def raise_failure(history: History) -> None:
+    """Raise the local error that ended a replication link, such as a full spool disk."""
+    failure = getattr(history, "failure", None)
+    if failure is not None:
+        raise failure

@@ -1,98 +1,218 @@
-"""The moment at which the target takes the source's place.
+"""The cutover: the target takes the source's place.
 
-    hold writes at the source -> bring the last of them -> compare -> close the source -> open the target
+    compare all keys -> pause writes -> apply the last writes -> compare the keys written meanwhile
+                     -> close the source -> open the target
 
-Or, where the source is lost: open the target with what it has.
+The first step runs in the background of the main loop. If the pause takes too long, data differ or a signal
+arrives, the source accepts writes again and following continues.
 
-Writers wait meanwhile; if it takes longer than they are to wait, or something differs, the source goes on as
-if nothing had been, and so does the copy.
+If the source is lost, the target is opened with the data that it has.
 """
 
 from __future__ import annotations
 
+import threading
 import time
+from collections.abc import Iterator
 from typing import Any, Final
 
 from redoubt.backup.errors import Reason, TransferError
 from redoubt.backup.links import fields_of, told
 from redoubt.cli.cluster_nodes import ClusterError
 from redoubt.cli.connection import LinkError
-from redoubt.follow.compare import difference
+from redoubt.follow.checks import Evictions
+from redoubt.follow.compare import Comparison, Work
 from redoubt.follow.feeds import Feed
 from redoubt.follow.gate import Gate
 from redoubt.follow.lanes import Target, unavailable
 
 HOLD_MS: Final = 5_000
 REPLICA_MS_MAX: Final = 1_000
-# Of the time that writers wait at most: what is left is for opening the target.
+# The share of the pause for applying and comparing the last writes. The rest is for opening the target.
 SHARE_FOR_LAST_WRITES: Final = 0.8
+COUNTS_MAX: Final = 3
+"""A source that is not paused can delete an expired hash between two counts, so they are repeated."""
+WAIT_S: Final = 0.001
+
+Outcome = dict[str, Any]
+"""The result of a cutover. `reason` is empty if the target has taken over."""
 
 
-def cut_over(feed: Feed, target: Target, order: dict[str, Any]) -> dict[str, Any]:
-    """Try it; return how it went: `reason` is empty if the target has taken over."""
-    began_s = time.monotonic()
-    hold_ms = int(order.get("holdMs", HOLD_MS))
-    gates: list[Gate] = []
-    outcome: dict[str, Any] = {"id": order.get("id", ""), "reason": "", "message": ""}
-    try:
-        gates += [Gate(origin.find()) for origin in feed.origins]
-        closes = not order.get("writersStopped")
-        offsets = [gate.close(hold_ms) if closes else gate.offset() for gate in gates]
-        _bring_last_writes(feed, offsets, began_s + hold_ms / 1000 * SHARE_FOR_LAST_WRITES)
-        nodes = [gate.node for gate in gates]
-        if not order.get("unchecked") and (found := difference(nodes, target, feed.lacks_expired)):
-            raise TransferError(Reason.DATA_DIFFER, found)
-        if closes:
+class FeedFailed(Exception):
+    """Carries an error of the feed out of the cutover. The main loop must reconnect after it."""
+
+    def __init__(self, error: TransferError) -> None:
+        super().__init__(str(error))
+        self.error = error
+
+
+class Cutover:
+    """One cutover request, from its arrival to its outcome."""
+
+    def __init__(
+        self,
+        feed: Feed,
+        target: Target,
+        order: dict[str, Any],
+        evictions: Evictions,
+        stopped: threading.Event,
+    ) -> None:
+        self.order = order
+        self.is_busy = True
+        """Whether the last step did work. If not, it waits for the feed."""
+        self._feed = feed
+        self._target = target
+        self._evictions = evictions
+        self._stopped = stopped
+        self._hold_s = int(order.get("holdMs", HOLD_MS)) / 1000
+        self._closes = not order.get("writersStopped")
+        self._compares = not order.get("unchecked")
+        self._gates: list[Gate] = []
+        self._comparison = Comparison(feed, target, bool(order.get("repair")))
+        self._results: dict[str, Any] = {}
+        self._work = self._run()
+
+    def progress(self) -> dict[str, Any]:
+        """Return the status fields of a cutover that is comparing keys."""
+        return {"id": self.order.get("id", ""), "comparedKeys": self._comparison.compared}
+
+    def step(self) -> Outcome | None:
+        """Do one batch of the comparison, or the whole write pause. Return the outcome at the end.
+
+        Raises TransferError if the feed cannot continue on its connections.
+        """
+        try:
+            self.is_busy = next(self._work)
+        except StopIteration:
+            return {"id": self.order.get("id", ""), "reason": "", "message": "", **self._results}
+        except FeedFailed as failed:
+            raise failed.error from None
+        except (TransferError, ClusterError, LinkError) as error:
+            trouble = error if isinstance(error, TransferError) else told(error, Reason.SOURCE_UNAVAILABLE)
+            return failure(self.order, trouble.reason, str(trouble))
+        return None
+
+    def close(self) -> None:
+        """Release the connections."""
+        self._comparison.close()
+        for gate in self._gates:
+            gate.node.client.close()
+
+    def _run(self) -> Iterator[bool]:
+        self._connect_gates()  # fails before the long comparison if the source cannot be closed
+        if self._compares:
+            yield from self._comparison.in_background()
+            self._comparison.check_keys()
+        self._feed.check()
+        self._connect_gates()  # a master may have failed over meanwhile
+        self._switch(self._gates)
+
+    def _connect_gates(self) -> None:
+        for gate in self._gates:
+            gate.node.client.close()
+        self._gates = [Gate(origin.find()) for origin in self._feed.origins] if self._closes else []
+        for gate in self._gates:
+            gate.check()
+
+    def _switch(self, gates: list[Gate]) -> None:
+        """Run the write pause. The source accepts writes again after any failure."""
+        began_s = time.monotonic()
+        try:
+            for gate in gates:
+                gate.close(round(self._hold_s * 1000))
+            self._finish(began_s + self._hold_s * SHARE_FOR_LAST_WRITES)
             for gate in gates:
                 gate.seal()
-            # Writers were held for a limited time; should it have been over before the door was closed, some
-            # of them have written once more.
-            offsets = [gate.offset() for gate in gates]
-            _bring_last_writes(feed, offsets, time.monotonic() + hold_ms / 1000)
-        open_target(target)
-    except (TransferError, ClusterError, LinkError) as error:
-        trouble = error if isinstance(error, TransferError) else told(error, Reason.SOURCE_UNAVAILABLE)
-        for gate in gates:
-            gate.open()
-        outcome |= {"reason": str(trouble.reason), "message": str(trouble)}
-    else:
-        outcome["heldMs"] = round((time.monotonic() - began_s) * 1000)
-        if closes:
+            if gates and time.monotonic() > began_s + self._hold_s * SHARE_FOR_LAST_WRITES:
+                # The pause may have ended before the source was closed, and let more writes in.
+                self._finish(time.monotonic() + self._hold_s)
+            self._open()
+        except BaseException:
             for gate in gates:
-                gate.send_away()
-    return outcome
+                gate.open()
+            raise
+        self._results["heldMs"] = round((time.monotonic() - began_s) * 1000)
+        for gate in gates:
+            gate.send_away()
 
-
-def _bring_last_writes(feed: Feed, offsets: list[int], deadline_s: float) -> None:
-    while True:
-        is_busy = feed.step()
-        if not is_busy and feed.has(offsets):
+    def _finish(self, deadline_s: float) -> None:
+        """Apply and compare the last writes."""
+        comparison = self._comparison
+        self._drive(comparison.catch_up(), deadline_s)
+        if not self._compares:
+            self._results["verifiedKeys"] = None
             return
+        for _ in range(COUNTS_MAX):
+            while not comparison.is_current:
+                self._drive(comparison.round(), deadline_s)
+                self._drive(comparison.catch_up(), deadline_s)
+            comparison.check_keys()
+            count, contradiction = comparison.count()
+            if not contradiction:
+                break
+            self._drive(comparison.catch_up(), deadline_s)
+        else:
+            raise TransferError(Reason.DATA_DIFFER, contradiction)
+        comparison.check_libraries()
+        self._results |= {
+            "verifiedKeys": count,
+            "repairedKeys": len(comparison.repaired),
+            "verifiedFunctions": comparison.has_libraries,
+        }
+
+    def _drive(self, work: Work, deadline_s: float) -> None:
+        self._check_time(deadline_s)
+        for is_busy in work:
+            try:
+                is_busy = self._feed.step() or is_busy
+            except TransferError as error:
+                raise FeedFailed(error) from None
+            self._check_time(deadline_s)
+            if not is_busy:
+                time.sleep(WAIT_S)
+
+    def _check_time(self, deadline_s: float) -> None:
+        if self._stopped.is_set():
+            raise TransferError(Reason.NOT_RUNNING, "`redoubt-follow start` was stopped during the cutover")
         if time.monotonic() > deadline_s:
-            behind = feed.behind().get("behindBytes")
-            raise TransferError(
-                Reason.TOO_FAR_BEHIND,
-                f"the last writes were not there in time ({behind} bytes are missing): wait until the target "
-                "is closer, or let writers wait longer (--hold)",
+            advice = (
+                "Wait until the target has caught up, or allow a longer pause with --hold"
+                if self._closes
+                else "Make sure that all writers are stopped, or allow more time with --hold"
             )
+            text = f"the last writes were not applied and compared within {self._hold_s:g} s. {advice}"
+            raise TransferError(Reason.TOO_FAR_BEHIND, text)
+
+    def _open(self) -> None:
+        try:
+            self._evictions.check(self._target)
+            self._target.commit(everywhere=True)  # a target that is out of memory refuses this
+            open_target(self._target)
+        except TransferError as error:
+            raise FeedFailed(error) from None
 
 
-def open_without_source(feed: Feed | None, target: Target, order: dict[str, Any]) -> dict[str, Any]:
-    """Have the target go on alone with what has come, since its source is lost. Raises TransferError."""
-    try:
-        if feed is not None:
-            feed.bring_rest()
-        open_target(target)
-    except ClusterError as error:
-        raise unavailable(error) from None
-    return {"id": order.get("id", ""), "reason": "", "message": "", "heldMs": 0}
+def failure(order: dict[str, Any], reason: Reason, message: str) -> Outcome:
+    """Return the outcome of a cutover that did not happen."""
+    return {"id": order.get("id", ""), "reason": str(reason), "message": message}
+
+
+def open_without_source(feed: Feed | None, target: Target, order: dict[str, Any]) -> Outcome:
+    """Open the target with the writes that have arrived from a lost source. Raises TransferError."""
+    stale = 0 if feed is None else feed.bring_rest()
+    open_target(target)
+    results = {"heldMs": 0, "verifiedKeys": None, "staleKeys": stale}
+    return {"id": order.get("id", ""), "reason": "", "message": "", **results}
 
 
 def open_target(target: Target) -> None:
-    """Make the target a server like any other. Its replicas have what writers are to rely on."""
-    for lane in target.lanes:
-        if int(fields_of(lane.node, "replication").get("connected_slaves", "0")):
-            lane.node.demand("WAIT", 1, REPLICA_MS_MAX)
-    for lane in target.lanes:
-        lane.node.demand("DEL", lane.mark)
-    target.release_members()
+    """Wait for the target's replicas, delete the marks and leave `import-mode`. Raises TransferError."""
+    try:
+        for lane in target.lanes:
+            if int(fields_of(lane.node, "replication").get("connected_slaves", "0")):
+                lane.node.demand("WAIT", 1, REPLICA_MS_MAX)
+        for lane in target.lanes:
+            lane.node.demand("DEL", lane.mark)
+        target.release_members()
+    except ClusterError as error:
+        raise unavailable(error) from None

@@ -1,159 +1,192 @@
-"""The two ways in which writes come from a source, with one face for whoever brings them to the target.
+"""The two ways to get a source's writes, behind one interface.
 
-`HistoryFeed` is what replicas get; `PassesFeed` is for sources that let nobody be their replica.
+`HistoryFeed` uses the replication stream. `PassesFeed` is for sources that do not allow PSYNC.
 """
 
 from __future__ import annotations
 
+import time
+from collections.abc import Callable
 from typing import Any, Final, Protocol
 
 from redoubt.backup.errors import TransferError
-from redoubt.backup.links import fields_of
 from redoubt.backup.origins import Origin
-from redoubt.cli.cluster_nodes import ClusterError, Node
 from redoubt.follow.applying import Applier, CopyAnew
+from redoubt.follow.calls import KeyRef
+from redoubt.follow.changes import Changes
+from redoubt.follow.copying import raise_failure
+from redoubt.follow.lanes import Target
+from redoubt.follow.libraries import Libraries, copy_libraries, libraries_of
 from redoubt.follow.passes import Passes
+from redoubt.follow.reading import Reader
+
+STREAMS_S: Final = 10.0
+"""How often `PassesFeed` copies the streams again while their consumer groups are in use."""
 
 
 class Feed(Protocol):
-    """What comes from all origins of a source."""
+    """The writes of all origins of a source. Every method except `behind` raises TransferError."""
 
-    lacks_expired: bool
-    """Whether keys whose time is over are left out, instead of waiting for the source to delete them."""
-
-    @property
-    def origins(self) -> list[Origin]:
-        """The parts of the source."""
-        ...
+    changes: Changes
+    origins: list[Origin]
 
     def step(self) -> bool:
-        """Bring what has come; say whether there was anything. Raises TransferError."""
+        """Apply a bounded amount of writes. Return whether there were any."""
         ...
 
     def mark(self) -> None:
-        """Write down how far the target is. Raises TransferError."""
+        """Update the progress marks, and do other periodic work."""
         ...
 
-    def bring_rest(self) -> None:
-        """Bring what has arrived of a source that is lost. Raises TransferError."""
+    def check(self) -> None:
+        """Make sure that the source still reports every write."""
+        ...
+
+    def position(self) -> list[int]:
+        """Return a position for each origin that covers every write the source has finished."""
+        ...
+
+    def has(self, position: list[int]) -> bool:
+        """Return whether the target has every write up to this position."""
+        ...
+
+    def repair(self, refs: list[KeyRef]) -> None:
+        """Copy these keys from the source, now or in the next steps."""
+        ...
+
+    def bring_rest(self) -> int:
+        """Apply what has arrived from a lost source. Return how many keys are known to be out of date."""
         ...
 
     def behind(self) -> dict[str, Any]:
-        """Say how far the target is behind the source."""
-        ...
-
-    def has(self, offsets: list[int]) -> bool:
-        """Say whether everything up to these offsets, one for each origin, is in the target."""
+        """Return the status fields that describe the lag."""
         ...
 
 
 class HistoryFeed:
-    """Writes as replicas get them."""
-
-    lacks_expired = False
+    """Writes from the replication stream. See `Feed` for the methods."""
 
     def __init__(self, applier: Applier) -> None:
         self._applier = applier
-        self._sources = [Offset(stream.origin) for stream in applier.streams]
-
-    @property
-    def origins(self) -> list[Origin]:
-        """The parts of the source."""
-        return [stream.origin for stream in self._applier.streams]
+        self.changes = applier.changes
+        self.origins = [stream.origin for stream in applier.streams]
+        self._sources = [Reader(origin.find) for origin in self.origins]
 
     def step(self) -> bool:
-        """Apply what has arrived. Raises TransferError."""
         for stream in self._applier.streams:
+            raise_failure(stream.history)
             if stream.history.needs_copy:
-                raise CopyAnew("the source has forgotten where we were")
+                raise CopyAnew("the source's replication backlog no longer has our position")
         return self._applier.step()
 
     def mark(self) -> None:
-        """Have all lanes know how far they are."""
         self._applier.settle(everywhere=True)
 
-    def bring_rest(self) -> None:
-        """Apply what has arrived; what would have to be fetched stays as it is. Raises TransferError."""
+    def check(self) -> None:
+        """The replication stream has every write."""
+
+    def position(self) -> list[int]:
+        return [_offset(source) for source in self._sources]
+
+    def has(self, position: list[int]) -> bool:
+        streams = self._applier.streams
+        return all(stream.place.offset >= offset for stream, offset in zip(streams, position, strict=True))
+
+    def repair(self, refs: list[KeyRef]) -> None:
+        self._applier.repair(refs)
+
+    def bring_rest(self) -> int:
         self._applier.has_source = False
         while self._applier.step():
             pass
+        return len(self._applier.stale)
 
     def behind(self) -> dict[str, Any]:
-        """Compare with the source's own offset."""
         streams = self._applier.streams
-        missing = [
-            max(0, source.ask() - stream.place.offset)
-            for source, stream in zip(self._sources, streams, strict=True)
-        ]
+        missing = 0
+        for source, stream in zip(self._sources, streams, strict=True):
+            try:
+                missing += max(0, _offset(source) - stream.place.offset)
+            except TransferError:
+                continue  # the replication link reports why the source is unreachable
         return {
-            "behindBytes": sum(missing),
+            "behindBytes": missing,
             "behindMs": round(1000 * max(stream.history.waiting_s() for stream in streams)),
             "trouble": "; ".join(stream.history.trouble for stream in streams if stream.history.trouble),
         }
 
-    def has(self, offsets: list[int]) -> bool:
-        """Say whether the last write is in the target."""
-        places = [stream.place.offset for stream in self._applier.streams]
-        return all(place >= offset for place, offset in zip(places, offsets, strict=True))
+
+def _offset(source: Reader) -> int:
+    fields = source.info("replication")
+    if fields.get("role") != "master":  # it has failed over, and a replica's offset may lag
+        source.close()
+        fields = source.info("replication")
+    return int(fields.get("master_repl_offset", "0"))
 
 
 class PassesFeed:
-    """Keys read one by one."""
+    """Keys that are copied one by one. See `Feed` for the methods."""
 
-    lacks_expired = True
-
-    def __init__(self, passes: list[Passes]) -> None:
-        self._passes = passes
-        self._quiet = 0
+    def __init__(self, origins: list[Origin], target: Target, count: Callable[[int], None]) -> None:
+        self.changes = Changes()
+        self.origins = origins
+        self._target = target
+        self._passes = [Passes(origin, target, self.changes, count) for origin in origins]
+        self._libraries: Libraries = {}
+        self._streams_due_s = 0.0
 
     @property
-    def origins(self) -> list[Origin]:
-        """The parts of the source."""
-        return [one.origin for one in self._passes]
+    def is_in_pass(self) -> bool:
+        """Whether a full pass is unfinished, so that the target may lack keys."""
+        return any(one.is_in_pass for one in self._passes)
 
-    def step(self) -> bool:
-        """Bring the keys that have changed. Raises TransferError."""
+    def begin(self) -> None:
+        """Subscribe and check every origin, without writing to the target. Call `end` in any case."""
+        for one in self._passes:
+            one.begin()
+
+    def end(self) -> None:
+        """Restore the source's configuration."""
+        for one in self._passes:
+            one.end()
+
+    def step(self, is_complete: bool = True) -> bool:
         found = [one.step() for one in self._passes]
-        is_busy = any(found)
-        self._quiet = 0 if is_busy else self._quiet + 1
-        return is_busy
+        self._target.commit(is_complete=is_complete)
+        return any(found)
 
     def mark(self) -> None:
-        """Nothing can be told: whoever comes after us begins anew."""
+        includes_streams = time.monotonic() >= self._streams_due_s
+        if includes_streams:
+            self._streams_due_s = time.monotonic() + STREAMS_S
+        self._look(includes_streams)
+        self._target.commit(everywhere=True)
 
-    def bring_rest(self) -> None:
-        """Nothing has arrived but names of keys."""
+    def check(self) -> None:
+        for one in self._passes:
+            one.check()
+
+    def position(self) -> list[int]:
+        position = self._look(includes_streams=True)
+        self._target.commit()
+        return position
+
+    def has(self, position: list[int]) -> bool:
+        return all(one.has(sequence) for one, sequence in zip(self._passes, position, strict=True))
+
+    def repair(self, refs: list[KeyRef]) -> None:
+        for one in self._passes:
+            one.add(ref for ref in refs if one.origin.has_key(ref[1]))
+
+    def bring_rest(self) -> int:
+        return sum(one.waiting for one in self._passes)
 
     def behind(self) -> dict[str, Any]:
-        """Say whether anything has changed since the last look."""
         return {"behindBytes": None, "behindMs": None, "trouble": ""}
 
-    def has(self, offsets: list[int]) -> bool:
-        """Say whether the source has told of no change for a while; the next yes needs a new while.
-
-        Offsets say nothing here.
-        """
-        is_quiet = self._quiet >= QUIET_STEPS
-        self._quiet = 0 if is_quiet else self._quiet
-        return is_quiet
-
-
-QUIET_STEPS: Final = 10
-"""A change is told within the same command, so that it is on its way when the last answer is."""
-
-
-class Offset:
-    """How far one source is, asked by a connection that stays."""
-
-    def __init__(self, origin: Origin) -> None:
-        self._origin = origin
-        self._node: Node | None = None
-
-    def ask(self) -> int:
-        """Return the offset; 0 if nobody answers, of which the history knows why."""
-        try:
-            self._node = self._node or self._origin.find()
-            return int(fields_of(self._node, "replication").get("master_repl_offset", "0"))
-        except (ClusterError, TransferError):
-            self._node = None
-            return 0
+    def _look(self, includes_streams: bool) -> list[int]:
+        libraries = libraries_of(one.reader for one in self._passes)
+        if libraries is not None and libraries != self._libraries:
+            copy_libraries(libraries, self._target, deletable=self._libraries)
+            self._libraries = libraries
+        return [one.look(includes_streams) for one in self._passes]

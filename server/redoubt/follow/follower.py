@@ -1,12 +1,11 @@
-"""Follows a source for as long as it is wanted: copies, goes on, and begins again where something broke.
+"""The main loop: copies the source, applies its writes, and reconnects after every failure.
 
-    connect -> are there marks of an earlier run, and does the source still know what followed?
-                 yes: go on from there        no: empty the target, copy everything
-            -> apply what comes, until somebody stops us or orders the cutover
+    connect -> does the target have progress marks, and does the source's backlog still reach back to them?
+                 yes: resume there        no: check both sides, empty the target, copy everything
+            -> apply writes until the cutover or a signal
 
-Every trouble leads back to the beginning, where the marks in the target decide. Trouble that another attempt
-may end is waited for, for ever: a second cluster elsewhere is worth having when the first one has been away.
-Only before anything was brought, and where the target refuses what the source has, the work is given up.
+Temporary failures are retried without limit, because a standby cluster must outlast an outage of its source.
+The process exits on a failure before the first copy has started, and when the target keeps refusing data.
 """
 
 from __future__ import annotations
@@ -15,12 +14,13 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, Final
 
 from redoubt.backup.errors import PASSING, Reason, TransferError
 from redoubt.backup.history import History, Place
+from redoubt.backup.links import told
 from redoubt.backup.manifest import SlotRange
 from redoubt.backup.origins import Origin, Sources
 from redoubt.backup.progress import Progress
@@ -28,13 +28,17 @@ from redoubt.cli.cluster_nodes import ClusterError
 from redoubt.cli.connection import LinkError
 from redoubt.cli.options import Options
 from redoubt.follow import lanes
-from redoubt.follow.applying import Applier, CopyAnew, Stream
+from redoubt.follow.applying import Applier, CopyAnew, Refusals
+from redoubt.follow.checks import Evictions, TargetEvicts, check_before_copy
 from redoubt.follow.control import Board, board_of
-from redoubt.follow.copying import copy
-from redoubt.follow.cutover import cut_over, open_without_source
+from redoubt.follow.copying import Interrupted, check_snapshot, copy
+from redoubt.follow.cutover import failure, open_without_source
 from redoubt.follow.feeds import Feed, HistoryFeed, PassesFeed
 from redoubt.follow.lanes import Target
-from redoubt.follow.passes import Passes
+from redoubt.follow.libraries import copy_libraries
+from redoubt.follow.requests import Requests
+from redoubt.follow.streams import Stream
+from redoubt.follow.transactions import Unsupported
 
 IDLE_S: Final = 0.003
 STATUS_S: Final = 0.5
@@ -43,39 +47,45 @@ LAYOUT_S: Final = 2.0
 MEMBERS_S: Final = 2.0
 RETRY_S: Final = 1.0
 FAILURES_BORNE: Final = 2
-"""After so many attempts nobody is kept waiting for a cutover."""
-COPIES_MAX: Final = 3
-"""So often the target may refuse what it was given before it is given up."""
+"""After this many failed attempts, a cutover request is refused instead of kept waiting."""
+REFUSALS_MAX: Final = 3
+"""The process exits when the target refuses data more often than this."""
+REFUSALS_FORGOTTEN_S: Final = 60.0
+"""Following for this long resets the count of refusals."""
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """What is wanted."""
+    """The options of `redoubt-follow start`."""
 
     sources: Sources
     target: list[str]
-    """Some of its members."""
+    """The addresses of some members."""
     options: Options
-    """How to log in at the target."""
+    """The target's credentials and TLS options."""
     databases: frozenset[int] | None = None
-    """Those that are taken over; None: all."""
+    """The databases to follow. None stands for all."""
     replaces: bool = False
     directory: str | None = None
 
 
 class Due:
-    """What is done from time to time."""
+    """Timers for periodic work."""
 
     def __init__(self) -> None:
         self._next_s: dict[str, float] = {}
 
     def now(self, name: str, period_s: float) -> bool:
-        """Say whether it is time; then the next time is a period later."""
+        """Return whether the work is due. If so, restart its timer."""
         now_s = time.monotonic()
         if now_s < self._next_s.get(name, 0.0):
             return False
         self._next_s[name] = now_s + period_s
         return True
+
+
+class NoReplication(TransferError):
+    """The source does not allow PSYNC."""
 
 
 class Follower:
@@ -86,101 +96,130 @@ class Follower:
         self.say = say
         self.progress = Progress()
         self.stopped = threading.Event()
+        self.latest: dict[str, Any] = {"step": "Starting"}
+        """The last published status."""
         self._histories: dict[str, History] = {}
         self._has_begun = False
         self._must_copy = False
         self._origins: list[Origin] = []
         self._trouble = ""
         self._members: list[str] = []
-        """Of the target, as they were last."""
-        self.latest: dict[str, Any] = {"step": "Starting"}
-        """The last status that was told."""
-        self._refusals = 0
+        """The last known addresses of the target's members."""
+        self._refusals = Refusals(say)
+        self._refusal_count = 0
         self._failures = 0
-        """Attempts in a row that did not come to follow."""
+        """Consecutive attempts that did not reach the step Following."""
         self._way = "history"
         self._keeps_expired = True
-        self._last_cutover: dict[str, Any] | None = None
+        self._evictions = Evictions()
+        self._requests = Requests(self._evictions, self.stopped)
 
     def run(self) -> dict[str, Any]:
-        """Follow until the cutover, or until `stopped`; return the last status. Raises TransferError."""
-        while True:
-            try:
-                return self._attempt()
-            except TransferError as trouble:
-                self._weigh(trouble)
-                self._tell(f"{trouble.reason}: {trouble}")
-            except (ClusterError, LinkError) as error:
-                self._tell(" ".join(str(error).split()))
-            self._failures += 1
-            if self.stopped.wait(RETRY_S):
-                return {"step": "Stopped"}
+        """Follow until the cutover or `stopped`. Return the last status. Raises TransferError."""
+        try:
+            while not self.stopped.is_set():
+                try:
+                    return self._attempt()
+                except TransferError as trouble:
+                    self._weigh(trouble)
+                except (ClusterError, LinkError) as error:
+                    self._weigh(told(error, Reason.TARGET_UNAVAILABLE))
+        except Interrupted:
+            pass
+        finally:
+            self._forget()
+        return {"step": "Stopped"}
+
+    def _weigh(self, trouble: TransferError) -> None:
+        """Prepare the next attempt, or raise the error if no attempt can succeed."""
+        if isinstance(trouble, Unsupported) and trouble.errors.keys() - self._refusals.unsupported:
+            for name, error in trouble.errors.items():
+                self._refusals.unsupported.add(name)
+                self._refusals.note([name], error)
+            return
+        is_refusal = trouble.reason is Reason.TARGET_REFUSES and not isinstance(trouble, TargetEvicts)
+        may_pass = trouble.reason in PASSING or (is_refusal and self._refusal_count < REFUSALS_MAX)
+        if not self._has_begun or not may_pass:
+            raise trouble
+        self._refusal_count += is_refusal
+        self._must_copy = self._must_copy or isinstance(trouble, CopyAnew)
+        self._failures += 1
+        self._tell(f"{trouble.reason}: {trouble}")
+        self.stopped.wait(RETRY_S)
 
     def _tell(self, trouble: str) -> None:
-        """Say what keeps us from following, once."""
+        """Log why following is interrupted, unless that was the last message."""
         if trouble != self._trouble:
             self.say(trouble)
         self._trouble = trouble
-
-    def _weigh(self, trouble: TransferError) -> None:
-        """Raise it again if no other attempt can end it."""
-        is_refusal = trouble.reason is Reason.TARGET_REFUSES
-        may_pass = trouble.reason in PASSING or (is_refusal and self._refusals < COPIES_MAX)
-        if not self._has_begun or not may_pass:
-            raise trouble
-        self._refusals += is_refusal
-        self._must_copy = self._must_copy or is_refusal or isinstance(trouble, CopyAnew)
 
     def _attempt(self) -> dict[str, Any]:
         target = lanes.connect(self.settings.options, [*self._members, *self.settings.target])
         target.databases = self.settings.databases
         board = board_of(target)
-        self._prepare(target)
-        if self._is_ours(target):
-            order = board.see_order()  # it may have come while nothing was followed
-            if order is not None and order.get("sourceLost"):
-                return self._end(board, open_without_source(self._rest(target), target, order))
-            if order is not None and self._failures >= FAILURES_BORNE:
-                board.take_order()
-                told = f"nothing is followed at the moment: {self._trouble}"
-                reason = Reason.SOURCE_UNAVAILABLE
-                self._last_cutover = {"id": order.get("id"), "reason": reason, "message": told}
-            board.write(self.status("Waiting", trouble=self._trouble))
-        self._origins = origins = self.settings.sources.origins()
         try:
-            streams = self._resumed(target, origins) or self._copied(target, origins, board)
+            if self._has_begun:
+                self._evictions.check(target)
+            if all(lane.read_marks() for lane in target.lanes) and self._wait_for_source(target, board):
+                return self._end(board)
+            self._origins = origins = self.settings.sources.origins()
+            try:
+                streams = self._resumed(target, origins) or self._copied(target, origins, board)
+            except NoReplication as trouble:
+                self._forget()
+                if self._way != "passes":
+                    self.say(f"{trouble}: using SCAN and keyspace notifications instead")
+                return self._follow_by_passes(target, origins, board)
+            self._way = "history"
+            return self._follow(target, board, HistoryFeed(Applier(target, streams, self._refusals)))
         except TransferError as trouble:
-            if trouble.reason is not Reason.SOURCE_FORBIDS:
-                raise
-            self.say(f"{trouble}; its keys are read instead")
-            return self._follow_by_passes(target, origins, board)
-        feed = HistoryFeed(Applier(target, streams))
-        return self._follow(target, board, feed)
+            self._fail_cutover(board, trouble)
+            raise
+        finally:
+            self._requests.cancel(Reason.TARGET_UNAVAILABLE, "the connection to the target was lost")
+            target.close()
+
+    def _fail_cutover(self, board: Board, trouble: TransferError) -> None:
+        if self._requests.progress() is not None:
+            self._requests.cancel(trouble.reason, str(trouble))
+            with suppress(TransferError):
+                board.write(self.status("Waiting", trouble=str(trouble)))
+
+    def _wait_for_source(self, target: Target, board: Board) -> bool:
+        """Serve a target that has a complete copy. Return whether it took over from a lost source."""
+        self._prepare(target)
+        order = board.see_order()
+        if order is not None and order.get("sourceLost"):
+            self._requests.last = open_without_source(self._rest(target), target, order)
+            return True
+        if order is not None and self._failures >= FAILURES_BORNE:
+            board.take_order()
+            text = f"following is interrupted: {self._trouble}"
+            self._requests.last = failure(order, Reason.SOURCE_UNAVAILABLE, text)
+        board.write(self.status("Waiting", trouble=self._trouble))
+        return False
 
     def _prepare(self, target: Target) -> None:
         self._keeps_expired = target.prepare()
         self._members = target.addresses
 
-    # Where to begin.
+    # Where to start.
 
     def _resumed(self, target: Target, origins: list[Origin]) -> list[Stream] | None:
-        """Go on from the marks; None if they do not say from where, or the source has forgotten it."""
-        are_valid = [lane.read_marks() for lane in target.lanes]
-        if self._must_copy or not all(are_valid):
+        """Resume at the marks. Return None if they are incomplete or the source's backlog has moved on."""
+        if self._must_copy or not all(lane.read_marks() for lane in target.lanes):
             return None
         streams = []
         for origin in origins:
-            places = [lane.places.get(origin.name) for lane in target.lanes]
-            known = [place for place in places if place is not None]
-            if len(known) < len(places):
+            if any(origin.name not in lane.places for lane in target.lanes):
                 return None
-            place = min(known, key=lambda one: one.offset)
+            place = min((lane.confirmed[origin.name] for lane in target.lanes), key=lambda one: one.offset)
             history = self._history(origin, place)
             if history is None:
                 return None
             streams.append(Stream(origin, history, place))
         self._has_begun = True
-        self.say("goes on from where it was")
+        self.say("resuming from the progress marks on the target")
         return streams
 
     def _history(self, origin: Origin, place: Place) -> History | None:
@@ -188,121 +227,149 @@ class Follower:
         if history is not None and not history.needs_copy and history.writes.start <= place.offset:
             return history
         if history is not None:
-            history.stop()
+            self._histories.pop(origin.name).stop()
         history = History(origin.find, self.settings.directory)
+        if not _begin(history, place):
+            history.stop()
+            return None
         self._histories[origin.name] = history
-        return history if history.begin(place) else None
+        return history
 
     def _copied(self, target: Target, origins: list[Origin], board: Board) -> list[Stream]:
-        """Copy everything."""
+        """Copy everything. The target keeps its keys until the snapshots are known to be readable."""
         self._forget()
+        has_keys = self._check(target, origins)
+        histories = self._histories
         try:
-            for origin in origins:
-                self._histories[origin.name] = History(origin.find, self.settings.directory)
-            with ThreadPoolExecutor(len(origins)) as pool:  # each of them may wait some seconds for others
-                list(pool.map(lambda history: history.begin(None), self._histories.values()))
+            with self._telling(board, "Copying", target.has_marks()):
+                for origin in origins:
+                    histories[origin.name] = History(origin.find, self.settings.directory)
+                with ThreadPoolExecutor(len(origins)) as pool:  # each source may delay its snapshot
+                    list(pool.map(lambda history: _begin(history, None), histories.values()))
+                for origin in origins if has_keys else ():
+                    check_snapshot(origin, histories[origin.name], self.stopped)
             self._claim(target)
-            places = {}
-            for origin in origins:
-                with self._telling(board, "Copying"):
-                    places[origin.name] = copy(origin, self._histories[origin.name], target, self.progress)
+            with self._telling(board, "Copying"):
+                places = {
+                    one.name: copy(one, histories[one.name], target, self.progress, self.stopped)
+                    for one in origins
+                }
+            self._evictions.check(target)
+            for lane in target.lanes:
+                lane.places, lane.confirmed = dict(places), dict(places)
+            target.commit(everywhere=True)
         except BaseException:
             self._forget()
             raise
-        streams = [Stream(one, self._histories[one.name], places[one.name]) for one in origins]
-        for lane in target.lanes:
-            lane.places = places
-            lane.commit(places, is_whole=True)
-            lane.finish()
         self._must_copy = False
         self.say(f"copied {self.progress.counts()['keys']} keys")
-        return streams
+        return [Stream(one, histories[one.name], places[one.name]) for one in origins]
+
+    def _check(self, target: Target, origins: list[Origin]) -> bool:
+        return check_before_copy(origins, target, self._may_replace(target))
+
+    def _may_replace(self, target: Target) -> bool:
+        return self.settings.replaces or self._has_begun or target.has_marks()
 
     def _claim(self, target: Target) -> None:
-        target.claim_for_copy(self.settings.replaces or self._has_begun)
+        """Empty the target. This is the first step that changes a target without marks."""
+        self._check(target, [])  # a client may have written to it since the first check
+        if self.stopped.is_set():
+            raise Interrupted
+        replaces = self._may_replace(target)
+        self._prepare(target)
         self._has_begun = True
+        for lane in target.lanes:
+            lane.clear()
+        if replaces:
+            copy_libraries({}, target)
+            target.commit(is_complete=False)
+        self._evictions.reset(target)
 
     def _forget(self) -> None:
-        """End all histories."""
+        """Close all replication links."""
         for history in self._histories.values():
             history.stop()
         self._histories.clear()
 
     def _follow_by_passes(self, target: Target, origins: list[Origin], board: Board) -> dict[str, Any]:
         self._way = "passes"
-        self._claim(target)
-        passes = [Passes(origin, target, lambda keys: self.progress.add(keys=keys)) for origin in origins]
+        self._check(target, origins)
+        feed = PassesFeed(origins, target, lambda keys: self.progress.add(keys=keys))
         try:
+            feed.begin()
+            self._claim(target)
             with self._telling(board, "Copying"):
-                for one in passes:
-                    one.begin()
-            return self._follow(target, board, PassesFeed(passes))
+                while feed.is_in_pass:
+                    if self.stopped.is_set():
+                        raise Interrupted
+                    feed.step(is_complete=False)
+                    self._evictions.check(target)
+            feed.mark()
+            return self._follow(target, board, feed)
         finally:
-            for one in passes:
-                one.end()
+            feed.end()
 
-    # From then on.
+    # Following.
 
     def _follow(self, target: Target, board: Board, feed: Feed) -> dict[str, Any]:
-        """Bring what comes; return the last status. Raises TransferError."""
-        due = Due()
-        known = set(self.settings.sources.layout())
+        """Apply writes and serve cutover requests. Return the last status. Raises TransferError."""
+        due, requests = Due(), self._requests
+        known = {origin.slots for origin in feed.origins}
         self._failures = 0
+        due.now("refusals", REFUSALS_FORGOTTEN_S)
         while not self.stopped.is_set():
             is_busy = feed.step()
-            if due.now("status", STATUS_S):
-                board.write(self.status("Following", **feed.behind()))
-                if (order := board.take_order()) is not None:
-                    is_lost = bool(order.get("sourceLost"))
-                    outcome = (
-                        open_without_source(feed, target, order) if is_lost else cut_over(feed, target, order)
-                    )
-                    if not outcome["reason"]:
-                        return self._end(board, outcome)
-                    self._last_cutover = outcome
+            if due.now("members", MEMBERS_S):
+                self._evictions.check(target)
+                self._prepare(target)  # a replica may have joined
             if due.now("marks", MARKS_S):
                 feed.mark()
-            if due.now("members", MEMBERS_S):
-                self._prepare(target)  # somebody may have joined
+            if due.now("status", STATUS_S):
+                board.write(self.status("Following", **feed.behind()))
+                requests.poll(board, feed, target)
+            is_busy = requests.step() or is_busy
+            if requests.is_done:
+                return self._end(board)
             if due.now("layout", LAYOUT_S) and self._layout() not in (None, known):
                 raise CopyAnew("slots of the source have moved")
+            if due.now("refusals", REFUSALS_FORGOTTEN_S):
+                self._refusal_count = 0
             if not is_busy:
                 time.sleep(IDLE_S)
+        requests.cancel(Reason.NOT_RUNNING, "`redoubt-follow start` was stopped during the cutover")
         feed.mark()
-        self._forget()
         stopped = self.status("Stopped")
         board.write(stopped)
         return stopped
 
-    def _end(self, board: Board, outcome: dict[str, Any]) -> dict[str, Any]:
-        """Leave a target that goes on alone."""
-        done = self.status("Done", cutover=outcome)
-        board.close(done)
-        self._forget()
+    def _end(self, board: Board) -> dict[str, Any]:
+        """Publish the last status. No error may cause another attempt, which would empty the live target."""
+        done = self.status("Done")
+        try:
+            board.close(done)
+        except TransferError as error:
+            self.say(f"the target has taken over, but the status could not be written: {error}")
         return done
 
     def _rest(self, target: Target) -> Feed | None:
-        """Return what has arrived and is not applied yet; None if this process has heard nothing."""
+        """Return the writes that have arrived and are not applied, or None if this process has none."""
         if len(self._histories) < len(self._origins) or not self._origins:
             return None
         streams = self._resumed(target, self._origins)
-        return None if streams is None else HistoryFeed(Applier(target, streams))
-
-    def _is_ours(self, target: Target) -> bool:
-        """Say whether the target has a whole copy that we have made."""
-        return all(lane.read_marks() and bool(lane.places) for lane in target.lanes)
+        return None if streams is None else HistoryFeed(Applier(target, streams, self._refusals))
 
     def _layout(self) -> set[tuple[SlotRange, ...]] | None:
-        """Say how the source's slots are spread; None if nobody answers, which the histories notice, too."""
+        """Return the slots of each source master, or None if the source is unreachable."""
         try:
             return set(self.settings.sources.layout())
         except TransferError:
             return None
 
-    # What is told.
+    # The status.
 
     def status(self, step: str, **more: Any) -> dict[str, Any]:
-        """Say how far the work is."""
+        """Build the status, and keep it in `latest`."""
         counts = self.progress.counts()
         self.latest = {
             "step": step,
@@ -310,23 +377,25 @@ class Follower:
             "keys": counts["keys"],
             "bytes": counts["bytes"],
             "keepsExpired": self._keeps_expired,
-            "cutover": self._last_cutover,
+            "refusedCommands": list(self._refusals.names),
+            "comparing": self._requests.progress(),
+            "cutover": self._requests.last,
             **more,
         }
         return self.latest
 
     @contextmanager
-    def _telling(self, board: Board, step: str) -> Iterator[None]:
-        """Write the status now and then while something long goes on, by a connection of its own."""
+    def _telling(self, board: Board, step: str, may_write: bool = True) -> Iterator[None]:
+        """Publish the status from another thread during a long step."""
         ended = threading.Event()
         own = board.another()
 
         def tell() -> None:
-            while not ended.wait(STATUS_S):
+            while may_write and not ended.wait(STATUS_S):
                 try:
                     own.write(self.status(step))
                 except TransferError:
-                    return  # whoever copies finds out as well
+                    return  # the main thread meets the same failure
 
         teller = threading.Thread(target=tell, daemon=True, name="status")
         teller.start()
@@ -335,3 +404,12 @@ class Follower:
         finally:
             ended.set()
             teller.join()
+
+
+def _begin(history: History, place: Place | None) -> bool:
+    try:
+        return history.begin(place)
+    except TransferError as error:
+        if error.reason is Reason.SOURCE_FORBIDS:
+            raise NoReplication(error.reason, str(error)) from None
+        raise

@@ -1,36 +1,60 @@
-"""The target's masters, each with its own transactions and its own mark of how far it is.
+"""The masters of the target. Each is a lane with its own transactions and its own progress mark.
 
-What a lane is given goes into a transaction that ends with a new mark: from where on the source's history is
-still to be applied here. So whatever breaks, the target itself says where to go on, and no write is applied
-twice or left out: a link that ends before the answer, a master that fails over and has lost the last moment,
-a `redoubt-follow` that is killed.
+Every transaction ends by writing the lane's mark, a hash named `redoubt:follow:{N}`. The mark holds two
+positions in the replication stream of each origin:
 
-Marks are hashes named `redoubt:follow:{N}`, with an N whose slot the master has. The key `redoubt:follow` has
-what people and the operator read and order (`control.py`). All of them go at the cutover.
+- `place`: the target has executed the commands up to here, so they must not run again.
+- `confirmed`: up to here, every reply was read and every failed command was made up for.
 
-Members are told that data are being imported (`import-mode`): a key whose time is over stays until the source
-deletes it, since the source may have prolonged its life in a part of the history that is still on its way.
+A restart resumes at `confirmed`. Commands between the two positions may have failed, so their keys are copied
+from the source. No write is skipped or applied twice, whenever the process is killed or a master fails over.
+
+The key `redoubt:follow` holds the status and cutover requests (`control.py`). The cutover deletes the marks.
+
+Members run in `import-mode`: an expired key stays until the source deletes it, because a command that extends
+its TTL may still be on its way.
 """
 
 from __future__ import annotations
 
+import re
+from collections.abc import Callable
 from itertools import count
 from typing import Final
 
 from redoubt.backup import targets
 from redoubt.backup.errors import Reason, TransferError
 from redoubt.backup.history import Place
-from redoubt.backup.links import another, fields_of, node_at, replica_addresses, told
+from redoubt.backup.links import another, fields_of, node_at, replica_addresses, text_of, told
 from redoubt.backup.manifest import SlotRange
 from redoubt.cli.cluster_nodes import ClusterError, Node, ranges
 from redoubt.cli.options import Options
 from redoubt.data.key_slot import key_slot
+from redoubt.follow import transactions
+from redoubt.follow.calls import Call, KeyRef
+from redoubt.follow.reading import Reader
+from redoubt.follow.transactions import Queued, Result
 from redoubt.resp.replies import ErrorReply
 
 CONTROL: Final = b"redoubt:follow"
+OWN_KEY: Final = re.compile(rb"redoubt:follow(:\{\d+\}(:probe:\w+)?)?")
 SLOTS_FIELD: Final = b"slots"
 PLACE_FIELD: Final = b"place "
+CONFIRMED_FIELD: Final = b"confirmed "
 KEY_FIELD: Final = b"key "
+
+
+def is_own(database: int, key: bytes) -> bool:
+    """Return whether a key belongs to redoubt-follow. Such keys are neither copied nor compared.
+
+    A source has them if it is or was the target of another redoubt-follow.
+    """
+    return key.startswith(CONTROL) and not database and OWN_KEY.fullmatch(key) is not None
+
+
+def own_key(accepts: Callable[[bytes], bool]) -> bytes:
+    """Return the first name of the form `redoubt:follow:{N}` that a master accepts."""
+    return next(name for n in count() if accepts(name := b"redoubt:follow:{%d}" % n))
 
 
 class Lane(targets.Master):
@@ -40,106 +64,136 @@ class Lane(targets.Master):
         super().__init__(node)
         slots = node.slots
         self.slots: tuple[SlotRange, ...] = tuple(ranges(slots))
-        self.mark = next(
-            name for n in count() if key_slot(name := b"redoubt:follow:{%d}" % n) in slots or not slots
-        )
+        self.mark = own_key(lambda name: not slots or key_slot(name) in slots)
+        self.reader = Reader(lambda: another(node), is_target=True)
         self.places: dict[str, Place] = {}
-        """By origin, how far this lane was when its marks were read."""
-        self.ahead: dict[tuple[int, bytes], int] = {}
-        """Keys whose values were fetched from the source, with the offset of their state there."""
-        self._is_open = False
+        """By origin, the position up to which commands were executed."""
+        self.confirmed: dict[str, Place] = {}
+        """By origin, the position up to which commands are known to have succeeded."""
+        self.ahead: dict[KeyRef, int] = {}
+        """Keys that were copied from the source, with the replication offset of the copy."""
+        self._queued: list[Queued] = []
+        self._sent: list[Queued] = []
 
     def read_marks(self) -> bool:
-        """Learn how far this lane is; say whether it says so, for the slots that it has now."""
+        """Read the mark. Return whether it describes a complete copy of the lane's current slots."""
+        self.node.ask("WATCH", self.mark)
         found = self.node.demand("HGETALL", self.mark)
         fields = dict(zip(found[::2], found[1::2], strict=True))
-        self.places, self.ahead = {}, {}
+        self.places = _places(fields, PLACE_FIELD)
+        self.confirmed = self.places | _places(fields, CONFIRMED_FIELD)  # older marks have only `place`
+        self.ahead = {}
         for name, value in fields.items():
-            if name.startswith(PLACE_FIELD):
-                replid, offset, database = value.decode().split()
-                place = Place(replid, int(offset), int(database))
-                self.places[name.removeprefix(PLACE_FIELD).decode()] = place
-            elif name.startswith(KEY_FIELD):
+            if name.startswith(KEY_FIELD):
                 database, _, key = name.removeprefix(KEY_FIELD).partition(b" ")
                 self.ahead[int(database), key] = int(value)
-        return fields.get(SLOTS_FIELD) == self.slots_text()
+        return fields.get(SLOTS_FIELD) == self._slots_text()
 
-    def slots_text(self) -> bytes:
-        """Return the slots as the mark has them."""
+    def invalidate(self) -> None:
+        """Make the next start copy everything again. Raises ClusterError."""
+        self.node.ask("HDEL", self.mark, SLOTS_FIELD)
+
+    def _slots_text(self) -> bytes:
         return ",".join(f"{first}-{last}" for first, last in self.slots).encode()
 
     # Transactions.
 
-    def apply(self, database: int, call: list[bytes]) -> None:
-        """Take a command into the transaction under way."""
-        self._open()
-        self.send(database, call)
+    def apply(self, database: int, call: Call, is_replayed: bool = False) -> None:
+        """Add a command to the next transaction."""
+        self._queued.append(Queued(database, call, is_replayed))
 
-    def fetched(self, database: int, key: bytes, offset: int) -> None:
-        """Note that the key has the state of a later place in the history than the others."""
-        self.ahead[database, key] = offset
-        self.apply(0, [b"HSET", self.mark, _key_field(database, key), b"%d" % offset])
+    def fetched(self, ref: KeyRef, offset: int) -> None:
+        """Record that a key already contains the writes up to this offset."""
+        self.ahead[ref] = offset
+        self.apply(0, [b"HSET", self.mark, _key_field(ref), b"%d" % offset])
 
-    def passed(self, offset: int) -> None:
-        """Forget the keys that the others have caught up with."""
-        passed = [name for name, at in self.ahead.items() if at <= offset]
-        for name in passed:
-            del self.ahead[name]
-        if passed:
-            self.apply(0, [b"HDEL", self.mark, *[_key_field(*name) for name in passed]])
+    def passed(self, refs: list[KeyRef]) -> None:
+        """Forget copied keys that the replication stream has caught up with."""
+        for ref in refs:
+            del self.ahead[ref]
+        if refs:
+            self.apply(0, [b"HDEL", self.mark, *map(_key_field, refs)])
 
     def control(self) -> list[bytes]:
-        """Return the fields of the control key and their values, while a transaction may be under way."""
+        """Return the fields and values of the control key if this lane has it. Raises TransferError."""
         if self.node.slots and key_slot(CONTROL) not in self.node.slots:
             return []
-        reader = another(self.node)
-        try:
-            found: list[bytes] = reader.demand("HGETALL", CONTROL)
-            return found
-        except ClusterError as error:
-            raise unavailable(error) from None
-        finally:
-            reader.client.close()
+        self.reader.select(0)
+        found: list[bytes] = self.reader.demand([[b"HGETALL", CONTROL]])[0]
+        return found
 
     def clear(self) -> None:
-        """Delete everything but what people see and order, and take the rest. Raises TransferError."""
+        """Delete all keys except the control key, and mark the lane as ours. Raises TransferError."""
         control = self.control()
+        self.node.ask("UNWATCH")
+        if self.would_refuse([b"HSET", self.mark, b"copying", b"1"]).startswith("OOM"):
+            self.node.demand("FLUSHALL")  # a full server accepts it only outside a transaction
+        self.places, self.confirmed, self.ahead = {}, {}, {}
         self.apply(0, [b"FLUSHALL"])
-        self.apply(0, [b"HSET", self.mark, b"copying", b"1"])
         if control:
             self.apply(0, [b"HSET", CONTROL, *control])
-        self.send(0, [b"EXEC"])
-        self._is_open = False
-        self.finish()
+        self.apply(0, [b"HSET", self.mark, b"copying", b"1"])
+        self._send_queued()
+        self.result()
 
-    def commit(self, places: dict[str, Place], is_whole: bool = False) -> None:
-        """End the transaction with marks; is_whole: nothing of them is there."""
-        self._open()
-        words = [b"HSET", self.mark]
-        if is_whole:
-            words += [SLOTS_FIELD, self.slots_text()]
-            for (database, key), offset in self.ahead.items():
-                words += [_key_field(database, key), b"%d" % offset]
-        for name, place in places.items():
-            text = f"{place.replid} {place.offset} {place.database}"
-            words += [PLACE_FIELD + name.encode(), text.encode()]
-        self.send(0, words)
-        self.send(0, [b"EXEC"])
-        self._is_open = False
+    def would_refuse(self, call: Call) -> str:
+        """Queue a command without running it. Return the error, if any. Raises TransferError."""
+        self.reader.demand([[b"MULTI"]])
+        reply = self.reader.ask([call, [b"DISCARD"]])[0]
+        self.reader.close()  # ends the transaction even if DISCARD is not allowed
+        return text_of(reply) if isinstance(reply, ErrorReply) else ""
+
+    def commit(self, is_complete: bool = True, rewrites_mark: bool = False) -> None:
+        """Send the transaction with the mark at its end. Call `result` next. Raises TransferError.
+
+        is_complete: the first copy is finished. rewrites_mark: the transaction has deleted the mark.
+        """
+        words = [
+            b"HSET",
+            self.mark,
+            *([SLOTS_FIELD, self._slots_text()] if is_complete else [b"copying", b"1"]),
+        ]
+        if rewrites_mark:
+            for ref, offset in self.ahead.items():
+                words += [_key_field(ref), b"%d" % offset]
+        for prefix, places in ((PLACE_FIELD, self.places), (CONFIRMED_FIELD, self.confirmed)):
+            for name, place in places.items():
+                words += [prefix + name.encode(), f"{place.replid} {place.offset} {place.database}".encode()]
+        self.apply(0, words)
+        self._send_queued()
+
+    def result(self) -> Result:
+        """Wait for the transaction that was sent last. Raises TransferError."""
+        sent, self._sent = self._sent, []
+        return transactions.receive(self.node, sent)
 
     @property
     def is_open(self) -> bool:
-        """Whether a transaction is under way."""
-        return self._is_open
+        """Whether the next transaction has commands."""
+        return bool(self._queued)
 
-    def _open(self) -> None:
-        if not self._is_open:
-            self._is_open = True
-            self.send(0, [b"MULTI"])
+    def _send_queued(self) -> None:
+        queued, self._queued = self._queued, []
+        self._sent = transactions.send(self.node, queued, self.mark)
 
 
-def _key_field(database: int, key: bytes) -> bytes:
-    return KEY_FIELD + b"%d " % database + key
+def advance(places: dict[str, Place], name: str, place: Place) -> None:
+    """Move a position forward. After a restart a lane can be ahead of the stream, and must stay there."""
+    if name not in places or place.offset >= places[name].offset:
+        places[name] = place
+
+
+def _places(fields: dict[bytes, bytes], prefix: bytes) -> dict[str, Place]:
+    found = {}
+    for name, value in fields.items():
+        if name.startswith(prefix):
+            replid, offset, database = value.decode().split()
+            found[name.removeprefix(prefix).decode()] = Place(replid, int(offset), int(database))
+    return found
+
+
+def _key_field(ref: KeyRef) -> bytes:
+    return KEY_FIELD + b"%d " % ref[0] + ref[1]
 
 
 class Target(targets.Target):
@@ -147,10 +201,10 @@ class Target(targets.Target):
 
     lanes: list[Lane]
     addresses: list[str]
-    """Of all members, once it was prepared."""
+    """The addresses of all members. `prepare` sets them."""
 
     def prepare(self) -> bool:
-        """Have all members keep what has expired until the source says so; False if they cannot."""
+        """Turn on `import-mode` on all members. Return False if a member does not have it."""
         found = members(self.lanes)
         self.addresses = [node.address for node in found]
         replies = [node.ask("CONFIG", "SET", "import-mode", "yes") for node in found]
@@ -160,29 +214,45 @@ class Target(targets.Target):
         return not any(isinstance(reply, ErrorReply) for reply in replies)
 
     def release_members(self) -> None:
-        """Have them delete what has expired, as always."""
+        """Turn off `import-mode` on all members."""
         for node in members(self.lanes):
             node.ask("CONFIG", "SET", "import-mode", "no")
 
     def lane(self, key: bytes) -> Lane:
         """Return the lane of a key."""
-        found = self.owner(key_slot(key))
+        found = self.owner(key_slot(key)) if self.is_cluster else self.lanes[0]
         assert isinstance(found, Lane)
         return found
 
-    def claim_for_copy(self, replaces: bool) -> None:
-        """Empty a target that is ours. Raises TransferError if it has keys of somebody else."""
-        found = {lane.address: targets.key_count(lane.node) for lane in self.lanes}
-        is_ours = replaces or any(lane.node.demand("EXISTS", lane.mark) for lane in self.lanes)
-        if any(found.values()) and not is_ours:
-            address = max(found, key=lambda one: found[one])
-            raise TransferError(
-                Reason.TARGET_NOT_EMPTY,
-                f"{address} has {found[address]} keys: choose an empty target, or have them deleted "
-                "(--replace)",
-            )
+    def has_marks(self) -> bool:
+        """Return whether redoubt-follow has written to this target. Raises ClusterError."""
+        return any(lane.node.demand("EXISTS", lane.mark) for lane in self.lanes)
+
+    def commit(self, everywhere: bool = False, is_complete: bool = True) -> None:
+        """Run the open transactions, which must not have replayed commands. Raises TransferError."""
+        lanes = [lane for lane in self.lanes if lane.is_open or everywhere]
+        for lane in lanes:
+            lane.commit(is_complete)
+        results(lanes)
+
+    def close(self) -> None:
+        """Close all connections."""
         for lane in self.lanes:
-            lane.clear()
+            lane.node.client.close()
+            lane.reader.close()
+
+
+def results(lanes: list[Lane]) -> list[Result]:
+    """Wait for the transactions of all these lanes, even if one fails. Raises the first TransferError."""
+    found, errors = [], []
+    for lane in lanes:
+        try:
+            found.append(lane.result())
+        except TransferError as error:
+            errors.append(error)
+    if errors:
+        raise errors[0]
+    return found
 
 
 def connect(options: Options, addresses: list[str]) -> Target:
@@ -204,7 +274,7 @@ def _connect(options: Options, address: str) -> Target:
     target = Target(found.masters, found.owners)
     target.lanes = [master for master in found.masters if isinstance(master, Lane)]
     if target.is_cluster and "redoubt_version" not in fields_of(target.lanes[0].node, "server"):
-        text = f"{address} is a cluster of other servers, and only those of Redoubt take a whole history"
+        text = f"{address} is not a Redoubt cluster. Other servers can be targets only without cluster mode"
         raise TransferError(Reason.TARGET_REFUSES, text)
     return target
 
@@ -224,5 +294,16 @@ def members(lanes: list[Lane]) -> list[Node]:
 
 
 def unavailable(error: ClusterError) -> TransferError:
-    """Make a TransferError of what a member of the target said, or did not."""
+    """Convert an error reply or a connection error of the target."""
+    if "\nOOM " in str(error):
+        return transactions.refusal("the target", [], "OOM")
     return told(error, Reason.TARGET_UNAVAILABLE)
+
+
+def in_other_database(database: int) -> TransferError:
+    """Return the error for a source database that a cluster cannot hold."""
+    return TransferError(
+        Reason.TARGET_REFUSES,
+        f"there are keys in database {database}, and a cluster has only database 0. Choose a target without "
+        "cluster mode (`topology: Replicated`), or leave the other databases out (--databases 0)",
+    )

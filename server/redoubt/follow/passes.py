@@ -1,178 +1,174 @@
-"""For sources that let nobody be their replica: all keys by SCAN and DUMP, then those that have changed.
+"""Follows one source master that does not allow PSYNC: a full pass with SCAN and DUMP, then changed keys.
 
-The source tells which keys change (keyspace notifications, switched on for the time). Each is fetched after
-its change was told, so what is there in the end is what the source has. A large value is carried whole for
-each of its changes, which is why a history is preferred (`history.py`).
+A key is copied after each notification about it (`notifications.py`), so the target ends with the source's
+state. A large value is copied whole for each change, which is why the replication stream is preferred.
 
-What is told of nobody, an emptied database, and what was told while a connection was lost, is found by
-another pass, which also deletes what the source has no more.
+Some changes send no notification. `INFO commandstats` reveals them:
+
+- FLUSHDB, FLUSHALL and SWAPDB start another full pass, which also deletes keys that the source lacks.
+- XREADGROUP, XACK and the claim commands cause all streams to be copied again.
+
+A lost subscription also starts another full pass. Every method raises TransferError.
 """
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Callable, Iterator
-from typing import Any, Final
+from collections import OrderedDict
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final
 
 from redoubt.backup.errors import Reason, TransferError
-from redoubt.backup.links import PatientClient, another, fields_of, text_of, told
 from redoubt.backup.origins import Origin
-from redoubt.cli.cluster_nodes import ClusterError, Node
-from redoubt.cli.connection import LinkError
-from redoubt.follow.applying import in_other_database
-from redoubt.follow.fetching import Fetcher
-from redoubt.follow.lanes import CONTROL, Target
-from redoubt.resp.replies import ErrorReply
+from redoubt.follow.calls import KeyRef
+from redoubt.follow.changes import Changes
+from redoubt.follow.lanes import Target, in_other_database, is_own
+from redoubt.follow.notifications import Listener, ListenerLost
+from redoubt.follow.reading import KEYS_AT_ONCE, Reader
+from redoubt.follow.values import restoring
+from redoubt.persist.payload import BadPayload, UntrustedPayload, restore
 
-NOTIFICATIONS: Final = "notify-keyspace-events"
-NEEDED: Final = "EA"  # the names of keys, by event, of every kind of change
-PATTERN: Final = b"__keyevent@*__:*"
-KEYS_AT_ONCE: Final = 500
-READ_BYTES: Final = 1024 * 1024
-
-Changed = set[tuple[int, bytes]]
-
-
-class Listener:
-    """Collects the names of keys that change at one source, in a thread of its own."""
-
-    def __init__(self, node: Node) -> None:
-        self.has_missed = False
-        """The connection was lost: what has changed since is unknown."""
-        self._node = node
-        self._changed: Changed = set()
-        self._lock = threading.Lock()
-        self._flags_before = ""
-        self._client = PatientClient(node.client.options, node.client.host, node.client.port)
-
-    def begin(self) -> None:
-        """Listen from now on. Raises TransferError if the source tells nothing."""
-        try:
-            found = self._node.ask("CONFIG", "GET", NOTIFICATIONS)
-            self._flags_before = text_of(found[1]) if isinstance(found, list) and len(found) == 2 else ""
-            wanted = "".join(sorted(set(self._flags_before + NEEDED)))
-            reply = self._node.ask("CONFIG", "SET", NOTIFICATIONS, wanted)
-            self._client.connect()
-            answer = self._client.exchange([b"PSUBSCRIBE", PATTERN])
-        except (ClusterError, LinkError) as error:
-            raise told(error, Reason.SOURCE_UNAVAILABLE) from None
-        for refusal in (reply, answer):
-            if isinstance(refusal, ErrorReply):
-                raise TransferError(
-                    Reason.SOURCE_FORBIDS,
-                    f"{self._node.address} lets us neither be its replica nor hear what changes: "
-                    f"{text_of(refusal)}",
-                )
-        threading.Thread(target=self._run, daemon=True, name="listener").start()
-
-    def take(self) -> Changed:
-        """Return what has changed since the last time."""
-        with self._lock:
-            changed, self._changed = self._changed, set()
-        return changed
-
-    def end(self) -> None:
-        """Leave the source as it was."""
-        self._client.close()
-        try:
-            another(self._node).ask("CONFIG", "SET", NOTIFICATIONS, self._flags_before)
-        except ClusterError:
-            pass  # it is gone, or comes back with its own file
-
-    def _run(self) -> None:
-        try:
-            assert self._client.socket is not None
-            self._client.socket.settimeout(None)  # for long nothing may change
-            while True:
-                message = self._client.read()
-                if isinstance(message, list) and message[0] == b"pmessage":
-                    database = int(message[2].partition(b"@")[2].partition(b"__")[0])
-                    with self._lock:
-                        self._changed.add((database, message[3]))
-        except (LinkError, OSError, ValueError):
-            self.has_missed = True
+EMPTYING: Final = ("flushdb", "flushall", "swapdb")
+CHANGING_GROUPS: Final = ("xreadgroup", "xack", "xclaim", "xautoclaim", "xackdel", "xdelex")
+STREAM_TYPES: Final = frozenset((15, 19, 21, 26, 27))
+"""The first byte of a stream's DUMP payload."""
 
 
 class Passes:
-    """One origin that is read so."""
+    """One origin that is followed this way."""
 
-    def __init__(self, origin: Origin, target: Target, count: Callable[[int], None]) -> None:
+    def __init__(
+        self, origin: Origin, target: Target, changes: Changes, count: Callable[[int], None]
+    ) -> None:
         self.origin = origin
+        self.reader = Reader(origin.find)
         self._target = target
+        self._changes = changes
         self._count = count
-        self._fetcher = Fetcher(origin.find)
-        self._listener = Listener(origin.find())
+        self._listener = Listener(origin)
+        self._changed: OrderedDict[KeyRef, int] = OrderedDict()
+        """Keys to copy, oldest first, each with the sequence number of its first notification."""
+        self._sequence = 0
+        self._streams: set[KeyRef] = set()
+        self._calls: dict[tuple[str, ...], list[str]] = {}
+        self._pass: Iterator[bool] | None = self._full_pass()
+
+    @property
+    def is_in_pass(self) -> bool:
+        """Whether a full pass is unfinished."""
+        return self._pass is not None
+
+    @property
+    def waiting(self) -> int:
+        """The number of keys that have changed and are not copied yet."""
+        return len(self._changed)
 
     def begin(self) -> None:
-        """Listen, and bring everything once. Raises TransferError."""
+        """Subscribe, and check that the source's keys can be read. It does not write to the target."""
         self._listener.begin()
-        self.bring_all()
+        self._were_called(EMPTYING)
+        self._were_called(CHANGING_GROUPS)
+        for database in filter(self._target.takes, self.reader.databases() or [0]):
+            sample = next(self.reader.scan(database), [])
+            for key, dumped in self.reader.read(database, sample).keys.items():
+                try:
+                    if dumped is not None:
+                        restore(dumped.payload)
+                except (BadPayload, UntrustedPayload):
+                    text = f"key {str(key)[1:]} of the source has an unsupported type or DUMP version"
+                    raise TransferError(Reason.TARGET_REFUSES, text) from None
+
+    def check(self) -> None:
+        """Make sure that the source still sends the needed notifications."""
+        self._listener.check()
 
     def step(self) -> bool:
-        """Bring what has changed; say whether anything had. Raises TransferError."""
-        if self._listener.has_missed:
-            self._listener.end()
-            self._listener = Listener(self.origin.find())
-            self._listener.begin()
-            self.bring_all()
-        changed = self._listener.take()
-        by_database: dict[int, list[bytes]] = {}
-        for database, key in changed:
-            if self._target.takes(database):
-                by_database.setdefault(database, []).append(key)
-        for database, keys in by_database.items():
-            for at in range(0, len(keys), KEYS_AT_ONCE):
-                self._bring(database, keys[at : at + KEYS_AT_ONCE])
-        self._target.finish()
-        return bool(changed)
+        """Queue one batch of changed keys and one batch of a full pass. Return whether there was work."""
+        if self._listener.has_news():
+            self._listen()
+        batch: dict[int, list[bytes]] = {}
+        for _ in range(min(len(self._changed), 5 * KEYS_AT_ONCE)):
+            (database, key), _ = self._changed.popitem(last=False)
+            batch.setdefault(database, []).append(key)
+        for database, keys in batch.items():
+            self._copy(database, keys)
+        if self._pass is None:
+            return bool(batch)
+        if not next(self._pass, False):
+            self._pass = None
+        return True
 
-    def bring_all(self) -> None:
-        """Bring every key, and delete what the source has not. Raises TransferError."""
-        try:
-            for name in fields_of(self.origin.find(), "keyspace"):
-                database = int(name.removeprefix("db"))
-                if not self._target.takes(database):
-                    continue
-                if database and self._target.is_cluster:
-                    raise in_other_database(database)
-                for keys in _scanned(self.origin.find(), database):
-                    self._bring(database, keys)
-            self._target.finish()
-            self._delete_others()
-        except (ClusterError, LinkError) as error:
-            raise told(error, Reason.SOURCE_UNAVAILABLE) from None
+    def look(self, includes_streams: bool) -> int:
+        """Find all changes up to now. Return a sequence number for `has`."""
+        if self.origin.find().address != self._listener.address:
+            self._subscribe_again()
+        self._listen()
+        if self._were_called(EMPTYING):
+            self._start_pass()
+        if includes_streams and self._were_called(CHANGING_GROUPS):
+            self.add(self._streams)
+        return self._sequence
+
+    def has(self, sequence: int) -> bool:
+        """Return whether every change up to this sequence number was copied."""
+        return self._pass is None and next(iter(self._changed.values()), sequence + 1) > sequence
+
+    def add(self, refs: Iterable[KeyRef]) -> None:
+        """Copy these keys in one of the next steps."""
+        self._sequence += 1
+        for ref in refs:
+            if self._target.takes(ref[0]) and not is_own(*ref):
+                self._changed.setdefault(ref, self._sequence)
 
     def end(self) -> None:
-        """Leave the source as it was."""
+        """Restore the source's configuration. Never raises."""
         self._listener.end()
-        self._fetcher.close()
+        self.reader.close()
 
-    def _bring(self, database: int, keys: list[bytes]) -> None:
-        for key, call in self._fetcher.fetch(database, keys).calls.items():
-            self._target.lane(key).send(database, call)
-        self._count(len(keys))
+    def _listen(self) -> None:
+        try:
+            self.add(self._listener.receive())
+        except ListenerLost:
+            self._subscribe_again()
 
-    def _delete_others(self) -> None:
-        own = {CONTROL, *[lane.mark for lane in self._target.lanes]}
+    def _subscribe_again(self) -> None:
+        self.end()
+        self._listener = Listener(self.origin)
+        self._listener.begin()
+        self._start_pass()
+
+    def _start_pass(self) -> None:
+        self._pass = self._full_pass()
+        self._changes.is_everything = True
+
+    def _were_called(self, names: tuple[str, ...]) -> bool:
+        """Return whether the statistics of these commands changed since the last call."""
+        statistics = self.reader.info("commandstats")
+        before = self._calls.get(names)
+        self._calls[names] = [statistics.get(f"cmdstat_{name}", "") for name in names]
+        return before != self._calls[names]
+
+    def _full_pass(self) -> Iterator[bool]:
+        for database in filter(self._target.takes, self.reader.databases()):
+            for keys in self.reader.scan(database):
+                self._copy(database, [key for key in keys if not is_own(database, key)])
+                yield True
         for lane in self._target.lanes:
-            for name in fields_of(lane.node, "keyspace"):
-                database = int(name.removeprefix("db"))
-                for found in _scanned(another(lane.node), database):
-                    keys = [key for key in found if key not in own and self.origin.has_key(key)]
-                    for key, call in self._fetcher.fetch(database, keys).calls.items():
-                        if call[0] == b"DEL":
-                            lane.send(database, [b"DEL", key])
-        self._target.finish()
+            for database in filter(self._target.takes, lane.reader.databases()):
+                for found in lane.reader.scan(database):
+                    keys = [key for key in found if not is_own(database, key) and self.origin.has_key(key)]
+                    self._copy(database, self.reader.absent(database, keys))
+                    yield True
 
-
-def _scanned(node: Node, database: int) -> Iterator[list[bytes]]:
-    """List the keys of a database, some at a time."""
-    cursor = b"0"
-    while True:
-        node.demand("SELECT", database)
-        reply: Any = node.demand("SCAN", cursor, "COUNT", KEYS_AT_ONCE)
-        cursor = reply[0]
-        yield reply[1]
-        if cursor == b"0":
-            node.demand("SELECT", 0)
+    def _copy(self, database: int, keys: list[bytes]) -> None:
+        if not keys:
             return
+        if database and self._target.is_cluster:
+            raise in_other_database(database)
+        for key, dumped in self.reader.read(database, keys).keys.items():
+            self._target.lane(key).apply(database, restoring(key, dumped))
+            if dumped is not None and dumped.payload[0] in STREAM_TYPES:
+                self._streams.add((database, key))
+            else:
+                self._streams.discard((database, key))
+        self._changes.add((database, key) for key in keys)
+        self._count(len(keys))

@@ -1,9 +1,9 @@
 """The command line of `redoubt-follow`.
 
-`start` runs until the cutover, or until it is told to end; then it can be started again and goes on. `status`
-and `cutover` talk to it through the target, with the target's password, from any machine.
+`start` runs until the cutover or a signal, and resumes when it is started again. `status` and `cutover` talk
+to it through the target, with the target's password, from any machine.
 
-Exit codes and `--json` are as those of `redoubt-backup`. Secrets are never arguments.
+Exit codes and `--json` work as in `redoubt-backup`. Secrets are never arguments.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ import json
 import os
 import signal
 import sys
+import threading
 import time
 from collections.abc import Callable, Mapping
 from typing import Any, Final
@@ -24,15 +25,18 @@ from redoubt.backup.origins import Sources
 from redoubt.backup.tables import size_text
 from redoubt.backup.watching import add_watching, report, show
 from redoubt.follow import lanes
-from redoubt.follow.control import board_of, fresh_status
+from redoubt.follow.control import Board, board_of, fresh_status
 from redoubt.follow.cutover import HOLD_MS
-from redoubt.follow.follower import Follower, Settings
+from redoubt.follow.follower import Due, Follower, Settings
 from redoubt.version import REDOUBT_VERSION
 
 SWITCH_S: Final = 0.0005
 """The thread that empties the socket gets its turn that soon: a source drops a replica that is slow."""
 ANSWER_S_MAX: Final = 30.0
+WITHDRAWAL_S_MAX: Final = 3.0
 LOOK_S: Final = 0.05
+RENEWAL_S: Final = 1.0
+PROGRESS_S: Final = 5.0
 
 Outcome = tuple[dict[str, Any], str]  # for programs, for people
 
@@ -61,8 +65,7 @@ def _start(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome
         sources, given.target.split(","), target, databases, given.replace, given.spool or None
     )
     follower = Follower(settings, lambda line: print(line, file=sys.stderr, flush=True))
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lambda *_: follower.stopped.set())
+    _on_signals(follower.stopped)
     show(lambda: follower.latest, given)
     status = follower.run()
     report(given, {"reason": "", **status})
@@ -77,26 +80,73 @@ def _status(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcom
 
 def _cutover(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
     board = board_of(lanes.connect(login_of(given, environment), given.target.split(",")))
-    if not given.source_lost:  # then nothing may have been told for long
+    if not given.source_lost:  # the status may be old while the source is unreachable
         fresh_status(board)
+    order_id = str(uuid4())
     order = {
-        "id": str(uuid4()),
+        "id": order_id,
         "holdMs": round(given.hold * 1000),
         "writersStopped": given.writers_stopped,
         "sourceLost": given.source_lost,
         "unchecked": given.unchecked,
+        "repair": given.repair,
     }
+    interrupted = threading.Event()
+    _on_signals(interrupted)
     board.order(order)
-    deadline_s = time.monotonic() + given.hold + ANSWER_S_MAX
+    outcome = _await_outcome(board, order_id, given.hold + ANSWER_S_MAX, interrupted)
+    if outcome["reason"]:
+        raise TransferError(Reason(outcome["reason"]), f"the source goes on: {outcome['message']}")
+    return outcome, cutover_text(given.target, outcome)
+
+
+def _await_outcome(
+    board: Board, order_id: str, timeout_s: float, interrupted: threading.Event
+) -> dict[str, Any]:
+    """Wait while the comparison makes progress. After a signal, withdraw the request and await the answer."""
+    deadline_s = time.monotonic() + timeout_s
+    due, last_at, is_withdrawn = Due(), None, False
+    due.now("progress", PROGRESS_S)
     while time.monotonic() < deadline_s:
         found = board.read()
-        outcome = found.get("cutover") or {}
-        if outcome.get("id") == order["id"]:
-            if outcome["reason"]:
-                raise TransferError(Reason(outcome["reason"]), f"the source goes on: {outcome['message']}")
-            return outcome, f"{given.target} has taken over; writes were held for {outcome['heldMs']} ms"
+        outcome: dict[str, Any] = found.get("cutover") or {}
+        if outcome.get("id") == order_id:
+            return outcome
+        comparing = found.get("comparing") or {}
+        if interrupted.is_set() and not is_withdrawn:
+            board.renew(order_id, is_waiting=False)
+            is_withdrawn, deadline_s = True, time.monotonic() + WITHDRAWAL_S_MAX
+        if not is_withdrawn and due.now("renewal", RENEWAL_S):
+            board.renew(order_id)
+        if comparing.get("id") == order_id and found["at"] != last_at:
+            last_at, deadline_s = found["at"], time.monotonic() + timeout_s
+            if due.now("progress", PROGRESS_S):
+                print(f"compared {comparing['comparedKeys']} keys", file=sys.stderr, flush=True)
         time.sleep(LOOK_S)
-    raise TransferError(Reason.NOT_RUNNING, "`redoubt-follow start` has not answered: see what it says")
+    board.renew(order_id, is_waiting=False)
+    why = "interrupted" if is_withdrawn else "`redoubt-follow start` did not answer"
+    raise TransferError(Reason.NOT_RUNNING, f"{why}. The request is withdrawn. Check `redoubt-follow status`")
+
+
+def _on_signals(event: threading.Event) -> None:
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: event.set())
+    if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # nohup ignores it
+        signal.signal(signal.SIGHUP, lambda *_: event.set())
+
+
+def cutover_text(target: str, outcome: Mapping[str, Any]) -> str:
+    """Describe a successful cutover in one line."""
+    words = [f"{target} has taken over", f"writes were held for {outcome['heldMs']} ms"]
+    verified = outcome.get("verifiedKeys")
+    words.append("the data were not verified" if verified is None else f"{verified} keys verified")
+    if outcome.get("repairedKeys"):
+        words.append(f"{outcome['repairedKeys']} keys repaired")
+    if outcome.get("verifiedFunctions") is False:
+        words.append("function libraries were not verified, because the source does not list them")
+    if outcome.get("staleKeys"):
+        words.append(f"{outcome['staleKeys']} keys may lack their last writes")
+    return "; ".join(words)
 
 
 VERBS: Final[dict[str, Callable[[argparse.Namespace, Mapping[str, str]], Outcome]]] = {
@@ -107,67 +157,80 @@ VERBS: Final[dict[str, Callable[[argparse.Namespace, Mapping[str, str]], Outcome
 
 
 def status_text(status: Mapping[str, Any]) -> str:
-    """Say in one line how far the work is."""
+    """Describe the status in one line."""
     words = [status["step"]]
     if status.get("keys"):
         words.append(f"{status['keys']} keys copied")
     if status.get("behindBytes") is not None:
         words.append(f"{size_text(status['behindBytes'])} and {status['behindMs']} ms behind")
     if status.get("way") == "passes":
-        words.append("by reading keys, since the source has no replicas of us")
+        words.append("using keyspace notifications, because the source does not allow PSYNC")
     if status.get("keepsExpired") is False:
         words.append("keys may expire too early, since the target has no import-mode")
+    if status.get("refusedCommands"):
+        words.append(
+            f"copying keys for commands that the target refused: {' '.join(status['refusedCommands'])}"
+        )
+    if status.get("comparing"):
+        words.append(f"{status['comparing']['comparedKeys']} keys compared for the cutover")
     if status.get("trouble"):
         words.append(status["trouble"])
     if (status.get("cutover") or {}).get("reason"):
         words.append(f"the last cutover failed: {status['cutover']['message']}")
+    elif (status.get("cutover") or {}).get("verifiedKeys") is not None:
+        words.append(f"{status['cutover']['verifiedKeys']} keys verified")
     return ", ".join(words)
 
 
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="redoubt-follow",
-        description="Bring the data of a running Redis, Valkey or Redoubt into another server or cluster, "
-        "and every later write.",
+        description="Copy a running Redis, Valkey or Redoubt to another server or cluster, and apply every "
+        "later write.",
     )
     parser.add_argument("--version", action="version", version=f"redoubt-follow {REDOUBT_VERSION}")
     verbs = parser.add_subparsers(dest="verb", required=True, metavar="VERB")
     start = _verb(verbs, "start", "copy everything, then follow until the cutover")
     add = start.add_argument
-    add("--from", dest="source", required=True, metavar="HOST:PORT[,...]", help="the source; of several, any")
+    add("--from", dest="source", required=True, metavar="HOST:PORT[,...]", help="addresses of the source")
     add(
         "--master-name",
         default="",
         metavar="NAME",
-        help="the addresses are those of Sentinels: whom to ask for",
+        help="treat the source addresses as Sentinels, and follow the master with this name",
     )
-    about = "take over these databases and leave the others out (default: all)"
+    about = "follow only these databases (default: all)"
     add("--databases", type=_numbers, default=[], metavar="N[,...]", help=about)
-    add("--replace", action="store_true", help="delete the data that the target has")
+    add("--replace", action="store_true", help="delete the target's keys and function libraries first")
     add(
         "--spool",
         default="",
         metavar="DIRECTORY",
-        help="for what arrives faster than it is used (default: /tmp)",
+        help="directory that buffers the snapshot and the replication stream (default: /tmp)",
     )
     add_watching(start)
     add_login(start, "from-", "the source", "$REDOUBT_SOURCE_AUTH")
-    _verb(verbs, "status", "say how far it is")
-    cutover = _verb(verbs, "cutover", "have the target take the source's place")
+    _verb(verbs, "status", "show the progress")
+    cutover = _verb(verbs, "cutover", "verify all keys, then switch from the source to the target")
     cutover.add_argument(
         "--hold",
         type=float,
         default=HOLD_MS / 1000,
         metavar="SECONDS",
-        help="how long writers may have to wait",
+        help="maximum length of the write pause (default: 5)",
     )
     cutover.add_argument(
-        "--writers-stopped", action="store_true", help="nobody writes to the source any more: leave it open"
+        "--writers-stopped",
+        action="store_true",
+        help="all writers are stopped: do not pause or close the source",
     )
     cutover.add_argument(
-        "--source-lost", action="store_true", help="the source is gone: go on with what the target has"
+        "--source-lost", action="store_true", help="the source is lost: open the target with the data it has"
     )
-    cutover.add_argument("--unchecked", action="store_true", help="without comparing the data first")
+    cutover.add_argument("--unchecked", action="store_true", help="skip the comparison")
+    cutover.add_argument(
+        "--repair", action="store_true", help="overwrite or delete target keys that differ from the source"
+    )
     return parser
 
 
@@ -185,7 +248,7 @@ def _verb(verbs: Any, name: str, text: str) -> argparse.ArgumentParser:
         dest="target",
         required=True,
         metavar="HOST:PORT[,...]",
-        help="the target; of several members, any",
+        help="addresses of the target",
     )
     verb.add_argument("--json", action="store_true", help="print the outcome as JSON")
     add_login(verb)

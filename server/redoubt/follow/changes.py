@@ -1,0 +1,26 @@
+"""Records which keys a feed writes while the cutover compares data (`compare.py`)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from redoubt.follow.calls import KeyRef
+
+
+class Changes:
+    """The keys written since the comparison last looked."""
+
+    def __init__(self) -> None:
+        self.is_tracking = False
+        self.keys: set[KeyRef] = set()
+        self.is_everything = False
+        """Any key may have changed, for example after SWAPDB."""
+
+    def track(self, is_tracking: bool) -> None:
+        """Start or stop recording, and forget what was recorded."""
+        self.is_tracking, self.keys, self.is_everything = is_tracking, set(), False
+
+    def add(self, refs: Iterable[KeyRef]) -> None:
+        """Record written keys."""
+        if self.is_tracking:
+            self.keys.update(refs)

@@ -1,0 +1,96 @@
+"""Checks of the source and the target that do not change either of them.
+
+`check_before_copy` runs before the target is emptied, so a refused `--replace` leaves the target untouched.
+`Evictions` watches for keys that the target drops by itself. Everything raises TransferError.
+"""
+
+from __future__ import annotations
+
+from redoubt.backup.errors import Reason, TransferError
+from redoubt.backup.origins import Origin
+from redoubt.follow.lanes import Lane, Target, in_other_database
+from redoubt.follow.reading import Reader
+from redoubt.follow.transactions import refusal
+
+
+def check_before_copy(origins: list[Origin], target: Target, may_replace: bool) -> bool:
+    """Check that a full copy can start. Return whether it will delete keys on the target."""
+    counts = {
+        lane.address: sum(keys for keys, _ in lane.reader.databases().values()) for lane in target.lanes
+    }
+    address = max(counts, key=lambda one: counts[one])
+    if counts[address] and not may_replace:
+        raise TransferError(
+            Reason.TARGET_NOT_EMPTY,
+            f"{address} has {counts[address]} keys: choose an empty target, or delete them with --replace",
+        )
+    run_ids = {lane.reader.info("server").get("run_id"): lane.address for lane in target.lanes}
+    for origin in origins:
+        source = Reader(origin.find)
+        try:
+            run_id = source.info("server").get("run_id")
+            databases = list(filter(target.takes, source.databases()))
+        finally:
+            source.close()
+        if run_id and run_id in run_ids:
+            text = f"{run_ids[run_id]} is both the source and the target. Check --from and --to"
+            raise TransferError(Reason.INVALID_OPTIONS, text)
+        _check_database(target, max(databases, default=0))
+    for lane in target.lanes:
+        _check_permissions(lane)
+    return bool(counts[address])
+
+
+def _check_database(target: Target, database: int) -> None:
+    if database and target.is_cluster:
+        raise in_other_database(database)
+    lane = target.lanes[0]
+    if not lane.reader.select(database):
+        raise TransferError(
+            Reason.TARGET_REFUSES,
+            f"there are keys in database {database}, and {lane.address} has fewer databases. Raise its "
+            "`databases` setting, or choose the databases to copy (--databases)",
+        )
+
+
+def _check_permissions(lane: Lane) -> None:
+    mark = lane.mark
+    for call in ([b"FLUSHALL"], [b"RESTORE", mark, b"0", b""], [b"HSET", mark, b"", b""], [b"DEL", mark]):
+        error = lane.would_refuse(call)
+        if error and not error.startswith("OOM"):  # emptying the target makes room
+            raise refusal(lane.address, call, error)
+
+
+class Evictions:
+    """Detects that the target evicts keys. A target in `import-mode` refuses writes instead."""
+
+    def __init__(self) -> None:
+        self._counts: dict[str, int] = {}
+        """`evicted_keys` of each master when it was last read."""
+
+    def reset(self, target: Target) -> None:
+        """Ignore the evictions up to now."""
+        self._counts = {lane.address: _evicted(lane) for lane in target.lanes}
+
+    def check(self, target: Target) -> None:
+        """Raise TargetEvicts if a master has evicted keys since the last call."""
+        for lane in target.lanes:
+            count = _evicted(lane)
+            evicted = count - self._counts.get(lane.address, count)
+            self._counts[lane.address] = count
+            if evicted > 0:
+                for one in target.lanes:
+                    one.invalidate()
+                raise TargetEvicts(
+                    Reason.TARGET_REFUSES,
+                    f"{lane.address} evicted {evicted} keys, so the copy is incomplete. Give the target more "
+                    "memory, then start again with --replace",
+                )
+
+
+class TargetEvicts(TransferError):
+    """The target has lost keys. Another attempt would lose them again."""
+
+
+def _evicted(lane: Lane) -> int:
+    return int(lane.reader.info("stats").get("evicted_keys", "0"))

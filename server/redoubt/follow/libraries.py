@@ -1,0 +1,50 @@
+"""Copies and compares function libraries. They are not keys, so SCAN and notifications do not cover them."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable
+
+from redoubt.follow.lanes import Target
+from redoubt.follow.reading import Reader
+from redoubt.follow.values import EXTRA, MISSING
+
+Libraries = dict[bytes, bytes]
+"""The code of each library, by name."""
+
+
+def libraries_of(sources: Iterable[Reader]) -> Libraries | None:
+    """Return the libraries of all source masters, or None if one cannot list them. Raises TransferError."""
+    found: Libraries = {}
+    for source in sources:
+        own = source.libraries()
+        if own is None:
+            return None
+        found |= own
+    return found
+
+
+def library_differences(wanted: Libraries, target: Target) -> list[str]:
+    """Describe each library that differs on some master of the target. Raises TransferError."""
+    texts: dict[bytes, str] = {}
+    for lane in target.lanes:
+        found = lane.reader.libraries() or {}
+        for name in sorted(wanted | found):
+            if wanted.get(name) != found.get(name):
+                texts[name] = MISSING if name not in found else "has other code" if name in wanted else EXTRA
+    return [f"function library {str(name)[1:]} {text}" for name, text in texts.items()]
+
+
+def copy_libraries(wanted: Libraries, target: Target, deletable: Container[bytes] | None = None) -> None:
+    """Queue the commands that give every lane these libraries. Raises TransferError.
+
+    deletable: the other libraries that may be deleted. None stands for all.
+    """
+    for lane in target.lanes:
+        found = lane.reader.libraries() or {}
+        for name, code in found.items():
+            # A changed library is deleted first, because one of its functions may have moved to another.
+            if wanted.get(name) != code and (name in wanted or deletable is None or name in deletable):
+                lane.apply(0, [b"FUNCTION", b"DELETE", name])
+        for name, code in wanted.items():
+            if found.get(name) != code:
+                lane.apply(0, [b"FUNCTION", b"LOAD", b"REPLACE", code])

@@ -1,0 +1,66 @@
+"""Serves cutover requests for the main loop: takes them from the control key, and keeps the last outcome."""
+
+from __future__ import annotations
+
+import threading
+from typing import Any
+
+from redoubt.backup.errors import Reason
+from redoubt.follow.checks import Evictions
+from redoubt.follow.control import Board
+from redoubt.follow.cutover import Cutover, Outcome, failure, open_without_source
+from redoubt.follow.feeds import Feed
+from redoubt.follow.lanes import Target
+
+
+class Requests:
+    """At most one cutover runs at a time. A new request replaces it."""
+
+    def __init__(self, evictions: Evictions, stopped: threading.Event) -> None:
+        self._evictions = evictions
+        self._stopped = stopped
+        self._running: Cutover | None = None
+        self.last: Outcome | None = None
+
+    @property
+    def is_done(self) -> bool:
+        """Whether the target has taken over."""
+        return self.last is not None and not self.last["reason"]
+
+    def progress(self) -> dict[str, Any] | None:
+        """Return the status fields of the running cutover."""
+        return None if self._running is None else self._running.progress()
+
+    def poll(self, board: Board, feed: Feed, target: Target) -> None:
+        """Start a requested cutover, or cancel an abandoned one. Raises TransferError."""
+        order = board.take_order()
+        if order is None:
+            if self._running is not None and not board.is_awaited(self._running.order):
+                self.cancel(Reason.NOT_RUNNING, "the `cutover` command was interrupted")
+            return
+        self.cancel(Reason.NOT_RUNNING, "another `cutover` command replaced this one")
+        if order.get("sourceLost"):
+            self._evictions.check(target)
+            self.last = open_without_source(feed, target, order)
+        else:
+            self._running = Cutover(feed, target, order, self._evictions, self._stopped)
+
+    def step(self) -> bool:
+        """Advance the running cutover. Return whether it did work. Raises TransferError."""
+        running = self._running
+        if running is None:
+            return False
+        outcome = running.step()
+        if outcome is not None:
+            self._end(outcome)
+        return running.is_busy
+
+    def cancel(self, reason: Reason, message: str) -> None:
+        """Fail the running cutover, if there is one."""
+        if self._running is not None:
+            self._end(failure(self._running.order, reason, message))
+
+    def _end(self, outcome: Outcome) -> None:
+        assert self._running is not None
+        self._running.close()
+        self._running, self.last = None, outcome

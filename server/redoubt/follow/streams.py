@@ -1,0 +1,62 @@
+"""Parses the replication stream of one source master into units: single commands and whole transactions."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from redoubt.backup.history import History, Place
+from redoubt.backup.origins import Origin
+from redoubt.follow import calls
+from redoubt.follow.reading import Reader
+from redoubt.resp.requests import RequestParser
+
+CHUNK_BYTES: Final = 256 * 1024
+
+
+class Unit(NamedTuple):
+    """One command or one transaction, and its end offset in the replication stream."""
+
+    end: int
+    calls: list[tuple[int, calls.Call]]
+    """Each call with its database."""
+
+
+class Stream:
+    """The replication stream of one origin, and the position up to which it was read."""
+
+    def __init__(self, origin: Origin, history: History, place: Place) -> None:
+        self.origin = origin
+        self.name = origin.name
+        self.history = history
+        self.place = place
+        self.reader = Reader(origin.find)
+        self._base = self._read = place.offset
+        self._database = place.database
+        self._parser = RequestParser()
+        self._transaction: list[tuple[int, calls.Call]] | None = None
+
+    def take(self) -> list[Unit]:
+        """Return the complete units that have arrived, and advance `place` past them."""
+        data = self.history.writes.read(self._read, CHUNK_BYTES)
+        self._read += len(data)
+        self._parser.feed(data)
+        units: list[Unit] = []
+        while (call := self._parser.next()) is not None:
+            end = self._base + self._parser.consumed_bytes()
+            name = call[0].upper()
+            if name == b"SELECT":
+                self._database = int(call[1])
+            elif name == b"MULTI":
+                self._transaction = []
+            elif name == b"EXEC":
+                units.append(Unit(end, self._transaction or []))
+                self._transaction = None
+            elif name in calls.NOTHING:
+                pass
+            elif self._transaction is not None:
+                self._transaction.append((self._database, call))
+            else:
+                units.append(Unit(end, [(self._database, call)]))
+            if self._transaction is None:
+                self.place = Place(self.history.replid, end, self._database)
+        return units

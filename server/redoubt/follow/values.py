@@ -1,0 +1,109 @@
+"""Decides whether a key is equal on the source and the target, given its DUMP payload and expiry time.
+
+Servers encode the same value in different ways, so payloads that differ are decoded and compared by content.
+Keys and hash fields that have expired count as absent, because each server deletes them at its own moment.
+
+Some state is not compared, because Redis does not replicate it exactly: the cached cardinality of a
+HyperLogLog and, in consumer groups, delivery times and counts, `entries-read` and consumers without pending
+entries. Pure.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from redoubt.data import hyperloglog
+from redoubt.data.hash import Hash
+from redoubt.data.list import TextList
+from redoubt.data.set import MemberSet
+from redoubt.data.sorted_set import SortedSet
+from redoubt.data.stream import Stream
+from redoubt.data.stream_id import ID_MAX
+from redoubt.data.structure import Structure
+from redoubt.data.text import Value, text_bytes
+from redoubt.persist.payload import FOOTER_BYTES, BadPayload, UntrustedPayload, restore
+
+# Before Redis 7 there is no PEXPIRETIME, and replicas receive relative TTLs.
+ESTIMATE_ERROR_MS: Final = 2_000
+MISSING: Final = "is missing on the target"
+EXTRA: Final = "exists only on the target"
+
+
+class Dumped(NamedTuple):
+    """One key as a server returned it."""
+
+    payload: bytes
+    expires_ms: int = 0
+    """Unix time in milliseconds, or 0 without a TTL."""
+    is_estimate: bool = False
+    """The expiry time was computed from PTTL."""
+
+
+def difference(source: Dumped | None, target: Dumped | None, now_ms: int) -> str:
+    """Return how the target's key differs, as the end of a sentence. Empty if the keys are equal."""
+    source, target = _unless_expired(source, now_ms), _unless_expired(target, now_ms)
+    if source and target and source.payload[:-FOOTER_BYTES] == target.payload[:-FOOTER_BYTES]:
+        return _ttl_difference(source, target)
+    try:
+        wanted, found = _aspects(source, now_ms), _aspects(target, now_ms)
+    except (BadPayload, UntrustedPayload):
+        return MISSING if target is None else "has a value that redoubt-follow cannot decode"
+    if not wanted or not found:
+        return MISSING if wanted else EXTRA if found else ""
+    assert source is not None and target is not None
+    other = next((text for text in wanted if wanted[text] != found[text]), "")
+    return other or _ttl_difference(source, target)
+
+
+def _unless_expired(key: Dumped | None, now_ms: int) -> Dumped | None:
+    return None if key is None or 0 < key.expires_ms <= now_ms else key
+
+
+def _ttl_difference(source: Dumped, target: Dumped) -> str:
+    tolerance_ms = ESTIMATE_ERROR_MS if source.is_estimate or target.is_estimate else 0
+    return "has another TTL" if abs(source.expires_ms - target.expires_ms) > tolerance_ms else ""
+
+
+def _aspects(key: Dumped | None, now_ms: int) -> dict[str, object]:
+    """Return the comparable parts of a value, each under the text that reports a difference in it."""
+    if key is None:
+        return {}
+    value = restore(key.payload)
+    kind = value.type_name() if isinstance(value, Structure) else b"string"
+    aspects: dict[str, object] = {"has another type": kind}
+    if isinstance(value, Hash):
+        live = [pair for pair in value.pairs() if not 0 < value.due_ms(pair[0]) <= now_ms]
+        if not live:
+            return {}
+        aspects["has another value"] = dict(live)
+        aspects["has other hash field TTLs"] = {field: value.due_ms(field) for field, _ in live}
+        return aspects
+    aspects["has another value"] = _content(value)
+    if isinstance(value, Stream):
+        aspects["has other consumer groups"] = {
+            name: (group.last_id, [(entry, one.owner) for entry, one in group.pending.slice(0, ID_MAX, 0)])
+            for name, group in value.groups.items()
+        }
+    return aspects
+
+
+def _content(value: Value) -> object:
+    if isinstance(value, TextList | SortedSet):
+        return value.slice(0, value.count())
+    if isinstance(value, MemberSet):
+        return frozenset(value.members())
+    if isinstance(value, Stream):
+        return value.last_id, [(entry.entry_id, entry.items) for entry in value.range(0, ID_MAX, 0)]
+    assert not isinstance(value, Structure), "every data type needs a comparable form here"
+    text = text_bytes(value)
+    try:
+        return (hyperloglog.registers_of(text),) if hyperloglog.is_hyperloglog(text) else text
+    except hyperloglog.InvalidHyperLogLog:
+        return text
+
+
+def restoring(key: bytes, dumped: Dumped | None) -> list[bytes]:
+    """Return the command that gives a key this state."""
+    if dumped is None:
+        return [b"DEL", key]
+    return [b"RESTORE", key, b"%d" % dumped.expires_ms, dumped.payload, b"REPLACE", b"ABSTTL"]
