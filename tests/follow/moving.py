@@ -9,8 +9,8 @@ import tempfile
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -21,15 +21,36 @@ from redis.exceptions import RedisError
 from bench.ports import free_port
 from redoubt.resp.replies import ErrorReply
 from tests.backup.clusters import address, ask, is_master
-from tests.redoubt.harness import ServerProcess, environment, until
+from tests.redoubt.harness import Connection, ServerProcess, environment, until
 
 COMMAND = [sys.executable, "-m", "redoubt.follow"]
+
+
+def published(target: ServerProcess) -> dict[str, Any]:
+    """Read the status as the `status` command does, without the cost of a process. Empty if there is none."""
+    question = ("HGET", "redoubt:follow", "status")
+    text = ask(target, *question)
+    if isinstance(text, ErrorReply) and text.text.startswith(b"MOVED"):
+        port = int(text.text.rpartition(b":")[2])
+        text = None
+        with suppress(OSError), closing(Connection(port)) as owner:  # it may be failing over
+            text = owner.ask(*question)
+    found: dict[str, Any] = json.loads(text) if isinstance(text, bytes) else {}
+    return found
+
+
+def set_keys(server: ServerProcess, count: int, size: int = 1) -> None:
+    """Write the keys k1, k2, ... with values of this size."""
+    script = "for i = 1, ARGV[1] do redis.call('SET', 'k' .. i, ARGV[2]) end"
+    assert ask(server, "EVAL", script, 0, count, "x" * size) is None
 
 
 class Follow:
     """One `redoubt-follow start`."""
 
     def __init__(self, source: str, target: ServerProcess, *words: str) -> None:
+        self.target = target
+        self._started_s = time.time()
         self.to = ("--to", address(target))
         self.output = self.said = ""
         self._has_ended = False
@@ -43,21 +64,37 @@ class Follow:
         command = [*COMMAND, *words, *self.to, "--json"]
         return subprocess.run(command, env=environment(), capture_output=True, text=True, timeout=60)
 
+    def wait_until_following(self) -> None:
+        """Wait until the first copy is complete."""
+        self.wait_for(lambda: self.status().get("step") == "Following", "the first copy")
+
+    def wait_for(self, condition: Callable[[], object], what: str) -> None:
+        """Wait for a condition while the process runs."""
+
+        def is_met() -> object:
+            assert self.process.poll() is None, self.end()[1]
+            return condition()
+
+        until(is_met, what)
+
     def status(self) -> dict[str, Any]:
         """Return what it shows; empty as long as it shows nothing."""
         if self.process.poll() is not None:
             raise AssertionError(self.end()[1])
-        done = self.run("status")
-        found: dict[str, Any] = json.loads(done.stdout) if done.returncode == 0 else {}
-        return found
+        found = published(self.target)
+        return found if found.get("at", 0) > self._started_s else {}
 
     def wait_until_close(self) -> dict[str, Any]:
         """Wait until the target has caught up."""
         found: dict[str, Any] = {}
 
+        began_s = time.time()
+
         def is_close() -> bool:
             found.update(self.status())
-            return found.get("step") == "Following" and (found["behindMs"] or 0) < 500
+            return (
+                found.get("step") == "Following" and found["at"] > began_s and (found["behindMs"] or 0) < 500
+            )
 
         until(is_close, f"the target to catch up: {found}")
         return found

@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from tests.backup.clusters import address, ask, cluster, is_master
+from tests.backup.clusters import AT_ONCE, address, ask, cluster, is_master
 from tests.follow.moving import ClusterWriter, Writer, everything, following, refuses_writes, sentinel_of
 from tests.judges import judge_program
 from tests.redoubt.harness import redis_process, server_process, until
@@ -15,11 +15,10 @@ pytestmark = [
     pytest.mark.process,
     pytest.mark.skipif(shutil.which("redis-server") is None, reason="needs a redis-server as the source"),
 ]
-HERE = ("--bind", "127.0.0.1")
 
 
 def test_from_one_redis_server_into_a_cluster() -> None:
-    with redis_process(*HERE) as source, cluster(3) as target:
+    with redis_process(*AT_ONCE) as source, cluster(3) as target:
         for number in range(2000):
             ask(source, "SET", f"old:{number}", number)
         writers = [Writer(source, seed) for seed in range(3)]
@@ -57,9 +56,9 @@ def test_from_a_redis_cluster_into_another_number_of_shards() -> None:
 def test_from_valkey_through_its_sentinel_with_several_databases() -> None:
     program = judge_program("valkey-8.1")
     with (
-        redis_process(*HERE, program=program) as source,
+        redis_process(*AT_ONCE, program=program) as source,
         sentinel_of(source) as sentinel,
-        server_process(*HERE) as target,
+        server_process(*AT_ONCE) as target,
     ):
         connection = source.connect()
         for database in range(3):
@@ -76,7 +75,7 @@ def test_from_valkey_through_its_sentinel_with_several_databases() -> None:
 
 
 def test_it_can_be_seen_and_told_while_the_source_is_emptied() -> None:
-    with redis_process(*HERE) as source, server_process(*HERE) as target:
+    with redis_process(*AT_ONCE) as source, server_process(*AT_ONCE) as target:
         connection = source.connect()
         with following(address(source), target) as follow:
             follow.wait_until_close()
@@ -93,7 +92,7 @@ def test_it_can_be_seen_and_told_while_the_source_is_emptied() -> None:
 
 @pytest.mark.parametrize("is_copied", [True, False], ids=["by its history", "by passes"])
 def test_databases_are_left_out(is_copied: bool) -> None:
-    with redis_process(*HERE) as source, cluster(3) as target:
+    with redis_process(*AT_ONCE) as source, cluster(3) as target:
         if not is_copied:
             ask(source, "ACL", "SETUSER", "default", "-psync", "-sync")
         connection = source.connect()
@@ -118,7 +117,7 @@ def test_databases_are_left_out(is_copied: bool) -> None:
 
 
 def test_from_a_server_that_lets_nobody_be_its_replica() -> None:
-    with redis_process(*HERE) as source, cluster(3) as target:
+    with redis_process(*AT_ONCE) as source, cluster(3) as target:
         assert ask(source, "ACL", "SETUSER", "default", "-psync", "-sync").text == b"OK"
         writer = Writer(source, 1)
         with following(address(source), target[0]) as follow:
@@ -132,7 +131,7 @@ def test_from_a_server_that_lets_nobody_be_its_replica() -> None:
 
 
 def test_writers_that_are_not_held_long_enough_lose_nothing() -> None:
-    with redis_process(*HERE, "--min-replicas-max-lag", "0") as source, cluster(3) as target:
+    with redis_process(*AT_ONCE, "--min-replicas-max-lag", "0") as source, cluster(3) as target:
         writers = [Writer(source, seed) for seed in range(2)]
         with following(address(source), target[0]) as follow:
             follow.wait_until_close()
@@ -146,7 +145,7 @@ def test_writers_that_are_not_held_long_enough_lose_nothing() -> None:
 
 
 def test_who_is_killed_goes_on_where_it_was() -> None:
-    with redis_process(*HERE) as source, cluster(3) as target:
+    with redis_process(*AT_ONCE) as source, cluster(3) as target:
         writer = Writer(source, 1)
         with following(address(source), target[0]) as first:
             first.wait_until_close()
@@ -160,14 +159,16 @@ def test_who_is_killed_goes_on_where_it_was() -> None:
 
 
 def test_a_source_that_has_forgotten_where_we_were_is_copied_anew() -> None:
-    with redis_process(*HERE, "--enable-debug-command", "yes") as source, cluster(3) as target:
+    with redis_process(*AT_ONCE, "--enable-debug-command", "yes") as source, cluster(3) as target:
         writer = Writer(source, 1)
         with following(address(source), target[0]) as follow:
             follow.wait_until_close()
             ask(source, "SET", "before", "1")
             ask(source, "DEBUG", "CHANGE-REPL-ID")
             ask(source, "CLIENT", "KILL", "TYPE", "replica")
-            until(lambda: follow.status().get("step") != "Following", "a new copy")
+            until(lambda: b"sync_partial_err:0" not in ask(source, "INFO", "stats"), "a refused PSYNC")
+            ask(source, "SET", "after", "1")
+            until(lambda: b"after" in everything(target), "a new copy")
             follow.wait_until_close()
             follow.cut_over()
             assert "no longer has our position: copying all keys again" in follow.said
@@ -176,7 +177,7 @@ def test_a_source_that_has_forgotten_where_we_were_is_copied_anew() -> None:
 
 
 def test_a_second_cluster_goes_on_alone_when_the_first_is_lost() -> None:
-    with redis_process(*HERE) as source, cluster(3) as target:
+    with redis_process(*AT_ONCE) as source, cluster(3) as target:
         writer = Writer(source, 1)
         with following(address(source), target[0]) as follow:
             follow.wait_until_close()
@@ -194,7 +195,7 @@ def test_a_second_cluster_goes_on_alone_when_the_first_is_lost() -> None:
 
 
 def test_a_master_of_the_target_that_fails_over_costs_nothing() -> None:
-    with redis_process(*HERE) as source, cluster(3, 1) as target:
+    with redis_process(*AT_ONCE) as source, cluster(3, 1) as target:
         writer = Writer(source, 1)
         with following(address(source), target[-1]) as follow:
             follow.wait_until_close()

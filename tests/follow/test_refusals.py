@@ -7,12 +7,11 @@ import shutil
 import pytest
 
 from bench.ports import free_port
-from tests.backup.clusters import address, ask, cluster
+from tests.backup.clusters import AT_ONCE, address, ask, cluster
 from tests.follow.moving import Follow, following
 from tests.redoubt.harness import redis_process, server_process, until
 
 pytestmark = pytest.mark.process
-HERE = ("--bind", "127.0.0.1")
 
 
 def refusal(follow: Follow) -> tuple[int, str]:
@@ -22,7 +21,7 @@ def refusal(follow: Follow) -> tuple[int, str]:
 
 
 def test_a_target_with_data_keeps_them() -> None:
-    with server_process(*HERE) as source, server_process(*HERE) as target:
+    with server_process(*AT_ONCE) as source, server_process(*AT_ONCE) as target:
         ask(target, "SET", "mine", "1")
         with following(address(source), target) as follow:
             code, said = refusal(follow)
@@ -38,7 +37,7 @@ def test_a_target_with_data_keeps_them() -> None:
 
 def test_who_does_not_answer_is_named() -> None:
     nobody = f"127.0.0.1:{free_port()}"
-    with server_process(*HERE, "--requirepass", "secret") as locked, server_process(*HERE) as target:
+    with server_process(*AT_ONCE, "--requirepass", "secret") as locked, server_process(*AT_ONCE) as target:
         with following(nobody, target) as follow:
             code, said = refusal(follow)
         assert code == 75
@@ -52,7 +51,7 @@ def test_who_does_not_answer_is_named() -> None:
 
 
 def test_other_databases_do_not_go_into_a_cluster() -> None:
-    with server_process(*HERE) as source, cluster(3) as target:
+    with server_process(*AT_ONCE) as source, cluster(3) as target:
         connection = source.connect()
         connection.ask("SELECT", 7)
         connection.ask("SET", "key", "value")
@@ -64,7 +63,7 @@ def test_other_databases_do_not_go_into_a_cluster() -> None:
 
 @pytest.mark.skipif(shutil.which("redis-server") is None, reason="needs a redis-server as the source")
 def test_a_cutover_that_finds_a_difference_leaves_the_source_open() -> None:
-    with redis_process(*HERE) as source, server_process(*HERE) as target:
+    with redis_process(*AT_ONCE) as source, server_process(*AT_ONCE) as target:
         ask(source, "SET", "key", "value")
         with following(address(source), target) as follow:
             follow.wait_until_close()

@@ -23,7 +23,6 @@ from redoubt.follow.lanes import CONTROL, Lane, Target, advance, in_other_databa
 from redoubt.follow.libraries import copy_libraries, libraries_of
 from redoubt.follow.streams import Stream
 from redoubt.follow.transactions import Result, refusal
-from redoubt.follow.values import restoring
 
 # The spool keeps this much of the applied stream, because a target that fails over may lose recent writes.
 KEPT_BYTES: Final = 64 * 1024 * 1024
@@ -244,9 +243,8 @@ class Applier:
         for (stream, database), keys in groups.items():
             for batch, offset in stream.reader.read_at_offset(database, keys, bool(stream.origin.slots)):
                 for key, dumped in batch.keys.items():
-                    lane = self.target.lane(key)
-                    lane.apply(database, restoring(key, dumped))
-                    lane.fetched((database, key), offset)
+                    self.target.restore(database, key, dumped)
+                    self.target.lane(key).fetched((database, key), offset)
         if wants_libraries:
             libraries = libraries_of(stream.reader for stream in self.streams)
             if libraries is None:

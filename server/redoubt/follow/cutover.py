@@ -89,6 +89,8 @@ class Cutover:
             raise failed.error from None
         except (TransferError, ClusterError, LinkError) as error:
             trouble = error if isinstance(error, TransferError) else told(error, Reason.SOURCE_UNAVAILABLE)
+            if trouble.reason in (Reason.TARGET_UNAVAILABLE, Reason.TARGET_REFUSES):
+                raise trouble from None  # a lane may have a broken connection
             return failure(self.order, trouble.reason, str(trouble))
         return None
 
@@ -123,9 +125,11 @@ class Cutover:
             self._finish(began_s + self._hold_s * SHARE_FOR_LAST_WRITES)
             for gate in gates:
                 gate.seal()
-            if gates and time.monotonic() > began_s + self._hold_s * SHARE_FOR_LAST_WRITES:
-                # The pause may have ended before the source was closed, and let more writes in.
-                self._finish(time.monotonic() + self._hold_s)
+            # The pause may have ended before the source was closed, and let more writes in.
+            deadline_s = time.monotonic() + self._hold_s
+            self._drive(self._comparison.catch_up(), deadline_s)
+            if self._compares and not self._comparison.is_current:
+                self._finish(deadline_s)
             self._open()
         except BaseException:
             for gate in gates:
@@ -184,12 +188,9 @@ class Cutover:
             raise TransferError(Reason.TOO_FAR_BEHIND, text)
 
     def _open(self) -> None:
-        try:
-            self._evictions.check(self._target)
-            self._target.commit(everywhere=True)  # a target that is out of memory refuses this
-            open_target(self._target)
-        except TransferError as error:
-            raise FeedFailed(error) from None
+        self._evictions.check(self._target)
+        self._target.commit(everywhere=True)  # a target that is out of memory refuses this
+        open_target(self._target)
 
 
 def failure(order: dict[str, Any], reason: Reason, message: str) -> Outcome:

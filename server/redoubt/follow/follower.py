@@ -247,6 +247,7 @@ class Follower:
                 with ThreadPoolExecutor(len(origins)) as pool:  # each source may delay its snapshot
                     list(pool.map(lambda history: _begin(history, None), histories.values()))
                 for origin in origins if has_keys else ():
+                    self.say(f"checking the snapshot of {origin.find().address} before emptying the target")
                     check_snapshot(origin, histories[origin.name], self.stopped)
             self._claim(target)
             with self._telling(board, "Copying"):
@@ -298,7 +299,10 @@ class Follower:
         feed = PassesFeed(origins, target, lambda keys: self.progress.add(keys=keys))
         try:
             feed.begin()
-            self._claim(target)
+            if all(lane.read_marks() and not lane.places for lane in target.lanes):
+                self._has_begun = True  # a pass updates an earlier copy, which stays usable meanwhile
+            else:
+                self._claim(target)
             with self._telling(board, "Copying"):
                 while feed.is_in_pass:
                     if self.stopped.is_set():

@@ -34,6 +34,7 @@ from redoubt.follow import transactions
 from redoubt.follow.calls import Call, KeyRef
 from redoubt.follow.reading import Reader
 from redoubt.follow.transactions import Queued, Result
+from redoubt.follow.values import Dumped, portable, restoring
 from redoubt.resp.replies import ErrorReply
 
 CONTROL: Final = b"redoubt:follow"
@@ -200,6 +201,7 @@ class Target(targets.Target):
     """All masters of the target, as lanes."""
 
     lanes: list[Lane]
+    is_redoubt: bool
     addresses: list[str]
     """The addresses of all members. `prepare` sets them."""
 
@@ -223,6 +225,10 @@ class Target(targets.Target):
         found = self.owner(key_slot(key)) if self.is_cluster else self.lanes[0]
         assert isinstance(found, Lane)
         return found
+
+    def restore(self, database: int, key: bytes, dumped: Dumped | None) -> None:
+        """Queue the command that gives a key this state."""
+        self.lane(key).apply(database, restoring(key, dumped if self.is_redoubt else portable(dumped)))
 
     def has_marks(self) -> bool:
         """Return whether redoubt-follow has written to this target. Raises ClusterError."""
@@ -273,7 +279,8 @@ def _connect(options: Options, address: str) -> Target:
     found = targets.connect(options, address, Lane)
     target = Target(found.masters, found.owners)
     target.lanes = [master for master in found.masters if isinstance(master, Lane)]
-    if target.is_cluster and "redoubt_version" not in fields_of(target.lanes[0].node, "server"):
+    target.is_redoubt = "redoubt_version" in fields_of(target.lanes[0].node, "server")
+    if target.is_cluster and not target.is_redoubt:
         text = f"{address} is not a Redoubt cluster. Other servers can be targets only without cluster mode"
         raise TransferError(Reason.TARGET_REFUSES, text)
     return target

@@ -53,8 +53,8 @@ class Listener:
         self._commands = Reader(lambda: another(self._node))
         self._flags_before: bytes | None = None
         """The directive's previous value, if this listener changed it."""
-        self._events: list[tuple[bytes, bytes, KeyRef]] = []
-        """The pattern, the event and the key of each notification that `receive` has not returned yet."""
+        self._events: list[tuple[bytes, KeyRef]] = []
+        """The event and the key of each notification that `receive` has not returned yet."""
 
     def begin(self) -> None:
         """Subscribe, and make sure that the source sends the needed notifications."""
@@ -73,7 +73,7 @@ class Listener:
         if flags is not None and _suffice(flags):
             return
         missing = self._probe()
-        if missing and all(pattern != BY_KEY for pattern, _, _ in self._events):
+        if missing:
             self._send("PSUBSCRIBE", BY_KEY)  # the source may have K instead of E
             missing = self._probe()
         if missing:
@@ -93,7 +93,7 @@ class Listener:
         """Return the keys that changed since the last call. Raises ListenerLost."""
         self._send("PING")
         events, self._events = self._events, []
-        return [ref for _, _, ref in events]
+        return [ref for _, ref in events]
 
     def end(self) -> None:
         """Unsubscribe, and restore the source's configuration. Never raises."""
@@ -127,7 +127,7 @@ class Listener:
         while not self._commands.absent(0, [key]) and time.monotonic() < deadline_s:
             time.sleep(0.002)
         self._send("PING")
-        heard = {event for _, event, ref in self._events if ref == (0, key)}
+        heard = {event for event, ref in self._events if ref == (0, key)}
         wanted = {"g": b"del", "x": b"expired"} | {flag: event for flag, (event, _) in PROBES.items()}
         return "".join(flag for flag, event in wanted.items() if event not in heard)
 
@@ -152,7 +152,7 @@ class Listener:
         database, _, rest = channel.partition(b"@")[2].partition(b"__:")
         event, key = (rest, message) if pattern == BY_EVENT else (message, rest)
         if database.isdigit():
-            self._events.append((pattern, event, (int(database), key)))
+            self._events.append((event, (int(database), key)))
 
 
 def _suffice(flags: str) -> bool:

@@ -24,7 +24,6 @@ from redoubt.follow.changes import Changes
 from redoubt.follow.lanes import Target, in_other_database, is_own
 from redoubt.follow.notifications import Listener, ListenerLost
 from redoubt.follow.reading import KEYS_AT_ONCE, Reader
-from redoubt.follow.values import restoring
 from redoubt.persist.payload import BadPayload, UntrustedPayload, restore
 
 EMPTYING: Final = ("flushdb", "flushall", "swapdb")
@@ -132,9 +131,9 @@ class Passes:
 
     def _subscribe_again(self) -> None:
         self.end()
+        self._start_pass()
         self._listener = Listener(self.origin)
         self._listener.begin()
-        self._start_pass()
 
     def _start_pass(self) -> None:
         self._pass = self._full_pass()
@@ -165,7 +164,7 @@ class Passes:
         if database and self._target.is_cluster:
             raise in_other_database(database)
         for key, dumped in self.reader.read(database, keys).keys.items():
-            self._target.lane(key).apply(database, restoring(key, dumped))
+            self._target.restore(database, key, dumped)
             if dumped is not None and dumped.payload[0] in STREAM_TYPES:
                 self._streams.add((database, key))
             else:

@@ -94,16 +94,17 @@ def _cutover(given: argparse.Namespace, environment: Mapping[str, str]) -> Outco
     interrupted = threading.Event()
     _on_signals(interrupted)
     board.order(order)
-    outcome = _await_outcome(board, order_id, given.hold + ANSWER_S_MAX, interrupted)
+    outcome = _await_outcome(board, order_id, given.hold, interrupted)
     if outcome["reason"]:
         raise TransferError(Reason(outcome["reason"]), f"the source goes on: {outcome['message']}")
     return outcome, cutover_text(given.target, outcome)
 
 
 def _await_outcome(
-    board: Board, order_id: str, timeout_s: float, interrupted: threading.Event
+    board: Board, order_id: str, hold_s: float, interrupted: threading.Event
 ) -> dict[str, Any]:
     """Wait while the comparison makes progress. After a signal, withdraw the request and await the answer."""
+    timeout_s = hold_s + ANSWER_S_MAX
     deadline_s = time.monotonic() + timeout_s
     due, last_at, is_withdrawn = Due(), None, False
     due.now("progress", PROGRESS_S)
@@ -115,7 +116,7 @@ def _await_outcome(
         comparing = found.get("comparing") or {}
         if interrupted.is_set() and not is_withdrawn:
             board.renew(order_id, is_waiting=False)
-            is_withdrawn, deadline_s = True, time.monotonic() + WITHDRAWAL_S_MAX
+            is_withdrawn, deadline_s = True, time.monotonic() + hold_s + WITHDRAWAL_S_MAX
         if not is_withdrawn and due.now("renewal", RENEWAL_S):
             board.renew(order_id)
         if comparing.get("id") == order_id and found["at"] != last_at:

@@ -21,7 +21,8 @@ from redoubt.data.stream import Stream
 from redoubt.data.stream_id import ID_MAX
 from redoubt.data.structure import Structure
 from redoubt.data.text import Value, text_bytes
-from redoubt.persist.payload import FOOTER_BYTES, BadPayload, UntrustedPayload, restore
+from redoubt.persist.payload import FOOTER_BYTES, BadPayload, UntrustedPayload, dump, restore, version_of
+from redoubt.persist.rdb_format import VERSION_WRITTEN
 
 # Before Redis 7 there is no PEXPIRETIME, and replicas receive relative TTLs.
 ESTIMATE_ERROR_MS: Final = 2_000
@@ -100,6 +101,16 @@ def _content(value: Value) -> object:
         return (hyperloglog.registers_of(text),) if hyperloglog.is_hyperloglog(text) else text
     except hyperloglog.InvalidHyperLogLog:
         return text
+
+
+def portable(dumped: Dumped | None) -> Dumped | None:
+    """Encode a value in the oldest format that can hold it. Servers refuse payloads of newer versions."""
+    try:
+        if dumped is None or version_of(dumped.payload) <= VERSION_WRITTEN:
+            return dumped
+        return dumped._replace(payload=dump(restore(dumped.payload)))
+    except (BadPayload, UntrustedPayload):
+        return dumped  # the target may know the type
 
 
 def restoring(key: bytes, dumped: Dumped | None) -> list[bytes]:

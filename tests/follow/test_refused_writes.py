@@ -1,0 +1,139 @@
+"""A write that the target refuses is made up for, or stops `redoubt-follow`. It is never skipped."""
+
+from __future__ import annotations
+
+import threading
+
+import pytest
+
+from redoubt.backup.errors import Reason
+from redoubt.backup.history import History
+from redoubt.backup.links import node_at
+from redoubt.backup.origins import Origin
+from redoubt.backup.progress import Progress
+from redoubt.cli.options import Options
+from redoubt.follow import lanes
+from redoubt.follow.copying import copy
+from tests.backup.clusters import AT_ONCE, address, ask
+from tests.follow.moving import everything, following, published, set_keys
+from tests.judges import judge_program
+from tests.redoubt.harness import redis_process, server_process, until
+
+pytestmark = pytest.mark.process
+
+
+def test_only_the_keys_of_refused_commands_are_copied() -> None:
+    """Redis 7.0 fails SET IFEQ during EXEC, and refuses to queue DELIFEQ."""
+    with (
+        redis_process(*AT_ONCE, program=judge_program("valkey-9")) as source,
+        redis_process(*AT_ONCE) as target,
+    ):
+        connection = source.connect()
+        connection.ask("MSET", "a", 0, "b", 0)
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            ask(target, "SET", "witness", "no second full copy")
+            for number in range(5):
+                for call in (
+                    ["MULTI"],
+                    ["SET", "a", number + 1, "IFEQ", number],
+                    ["COPY", "a", f"c{number}"],
+                ):
+                    connection.ask(*call)
+                connection.ask("INCR", "count")
+                connection.ask("EXEC")
+                follow.wait_for(
+                    lambda: ask(target, "GET", "a") == ask(source, "GET", "a"), "the refused write"
+                )
+            ask(target, "ACL", "SETUSER", "default", "-append")
+            connection.ask("INCR", "count")
+            connection.ask("APPEND", "b", "1")
+            follow.wait_for(lambda: ask(target, "GET", "b") == b"01", "the write of a discarded transaction")
+            assert ask(target, "DEL", "witness") == 1
+            assert everything([target]) == everything([source])
+            assert follow.cut_over()["refusedCommands"] == ["SET", "APPEND"]
+        assert "the target refused SET (ERR syntax error): copying the affected keys" in follow.said
+
+
+def test_a_restart_makes_up_for_a_write_that_failed_before_it() -> None:
+    with redis_process(*AT_ONCE) as source, server_process(*AT_ONCE) as target:
+        ask(source, "SET", "a", 0)
+        with following(address(source), target) as first:
+            first.wait_until_following()
+            # INCR fails during EXEC, and the key cannot be copied either.
+            ask(target, "SET", "a", "not a number")
+            ask(target, "ACL", "SETUSER", "default", "-restore")
+            for key in ("before", "a", "after"):
+                ask(source, "INCR", key)
+            assert "TargetRefuses" in first.end()[1]
+        ask(target, "ACL", "SETUSER", "default", "+restore")
+        with following(address(source), target) as second:
+            ask(source, "SET", "probe", 1)
+            second.wait_for(lambda: ask(target, "GET", "probe"), "a later write")
+            assert everything([target]) == dict.fromkeys((b"before", b"a", b"after", b"probe"), b"1")
+        assert "resuming from the progress marks" in second.said
+
+
+def test_a_ttl_that_is_extended_after_the_target_expired_the_key_is_not_lost() -> None:
+    with redis_process(*AT_ONCE) as source, redis_process(*AT_ONCE) as target:
+        ask(source, "SET", "session", "data", "EX", 1000)
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            ask(target, "PEXPIREAT", "session", 1)  # as a lagging target without import-mode does
+            ask(source, "EXPIRE", "session", 5000)
+            follow.wait_for(lambda: ask(target, "GET", "session") == b"data", "the key")
+            assert ask(target, "PEXPIRETIME", "session") == ask(source, "PEXPIRETIME", "session")
+
+
+def test_expired_keys_and_fields_are_copied_for_the_stream_to_extend() -> None:
+    program = judge_program("redis-8.0")
+    with (
+        redis_process(*AT_ONCE, "--enable-debug-command", "yes", program=program) as source,
+        server_process(*AT_ONCE) as target,
+    ):
+        ask(source, "DEBUG", "SET-ACTIVE-EXPIRE", 0)
+        ask(source, "SET", "key", "value", "PX", 1)
+        ask(source, "HSET", "hash", "a", 1, "b", 2)
+        ask(source, "HPEXPIRE", "hash", 1, "FIELDS", 1, "a")
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            importer = target.connect()
+            importer.ask("CLIENT", "IMPORT-SOURCE", "ON")
+            assert (importer.ask("GET", "key"), importer.ask("HGET", "hash", "a")) == (b"value", b"1")
+            follow.cut_over()
+        assert everything([target]) == {b"hash": [b"2", b"b"]}
+
+
+def test_the_stream_of_a_replica_starts_in_the_database_that_its_snapshot_names() -> None:
+    with (
+        redis_process(*AT_ONCE) as master,
+        redis_process(*AT_ONCE) as replica,
+        redis_process(*AT_ONCE) as server,
+    ):
+        ask(replica, "REPLICAOF", "127.0.0.1", master.port)
+        until(lambda: b"master_link_status:up" in ask(replica, "INFO", "replication"), "the replica")
+        connection = master.connect()
+        connection.ask("SELECT", 3)
+        connection.ask("SET", "key", "value")
+        until(lambda: b"db3" in ask(replica, "INFO", "keyspace"), "the write")
+        origin = Origin((), lambda: node_at(Options(), address(replica), Reason.SOURCE_UNAVAILABLE))
+        history, target = History(origin.find), lanes.connect(Options(), [address(server)])
+        history.begin(None)
+        try:
+            assert copy(origin, history, target, Progress(), threading.Event()).database == 3
+        finally:
+            history.stop()
+            target.close()
+
+
+@pytest.mark.parametrize("policy", ["allkeys-lru", "noeviction"])
+def test_a_target_that_is_too_small_is_an_error(policy: str) -> None:
+    small = ("--maxmemory", "3mb", "--maxmemory-policy", policy)
+    with redis_process(*AT_ONCE) as source, redis_process(*AT_ONCE, *small) as target:
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            set_keys(source, 3000, 2000)
+            said = follow.end()[1].splitlines()[-1]
+        assert follow.process.returncode == 1
+        assert said.startswith("TargetRefuses") and "more memory" in said
+        assert published(target).get("step") != "Done"
