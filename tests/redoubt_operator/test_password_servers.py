@@ -56,11 +56,11 @@ def server_at(ip: str, *words: str) -> Iterator[None]:
 def test_a_server_accepts_both_then_uses_the_new_one_and_last_knows_only_that(
     tmp_path: Path, written: str
 ) -> None:
-    """Also one that was started with an empty password, and is open until it is told."""
+    """Also a server without a password, which is how older versions start from an empty password file."""
     secret = tmp_path / "password"
     secret.write_text(written)
     ip = free_address()
-    files = ("--requirepass-file", str(secret), "--masterauth-file", str(secret))
+    files = ("--requirepass-file", str(secret), "--masterauth-file", str(secret)) if written else ()
 
     async def scenario() -> None:
         keyring, links = Keyring(["new", "old"]), Links(lambda _: None)
