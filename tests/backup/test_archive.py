@@ -1,30 +1,17 @@
-"""Archives: every second can be had back, whatever was written then and afterwards."""
+"""Point-in-time recovery with real processes: restores stay exact through restarts and resharding."""
 
-from __future__ import annotations
-
-import json
 import os
+import signal
 import subprocess
 import sys
-import threading
-import time
-from collections.abc import Iterator
-from contextlib import contextmanager
-from datetime import UTC, datetime
-from pathlib import Path
 
 import pytest
 
-from redoubt.backup.archive import Shard
-from redoubt.backup.buckets import StoreOptions
-from redoubt.backup.origins import Origin
-from redoubt.backup.segments import read_frames
-from redoubt.backup.stores import Store
-from redoubt.cli.cluster_nodes import Node
 from redoubt.data.key_slot import key_slot
 from redoubt.resp.replies import OK
+from tests.backup.archives import Archiver, Writer, archiving, checkpoints, now, ranges, reached, restored
 from tests.backup.clusters import (
-    AT_ONCE,
+    CLUSTER,
     HOST,
     address,
     ask,
@@ -35,161 +22,310 @@ from tests.backup.clusters import (
     outcome,
     owner,
 )
-from tests.redoubt.harness import ServerProcess, environment, server_process, until
+from tests.redoubt.harness import environment, redis_process, server_process, until
 
 pytestmark = pytest.mark.process
 
-EXACT_S = 0.5  # the archive looks five times a second
+OFTEN = ("--every", "0.3")
 
 
-@contextmanager
-def archiving(store: Path, source: str, *words: str) -> Iterator[subprocess.Popen[str]]:
-    """Run `redoubt-backup archive`; it has begun, and ends by a signal."""
-    command = [sys.executable, "-m", "redoubt.backup", "archive", "--store", str(store), "--from", source]
-    process = subprocess.Popen(
-        [*command, "--every", "0.5", *words], env=environment(), stderr=subprocess.PIPE, text=True
-    )
-    try:
-        until(lambda: list(store.glob("*/until.json")), "an archive")
-        yield process
-    finally:
-        process.terminate()
-        process.wait(30)
+@pytest.fixture
+def store(tmp_path):
+    return tmp_path / "store"
 
 
-def text_of(moment_s: float) -> str:
-    return datetime.fromtimestamp(moment_s, UTC).isoformat()
+def is_synced(replica):
+    return b"master_link_status:up" in ask(replica, "INFO", "replication")
 
 
-class Writer:
-    """Writes numbers, and knows when each was acknowledged."""
-
-    def __init__(self, server: ServerProcess) -> None:
-        self.times: list[float] = []
-        self._connection = server.connect()
-        self._stop = threading.Event()
-        self._thread = threading.Thread(target=self._run)
-        self._thread.start()
-
-    def _run(self) -> None:
-        while not self._stop.is_set():
-            number = len(self.times)
-            self._connection.ask("MULTI")
-            self._connection.ask("SET", "last", number)
-            self._connection.ask("RPUSH", "all", number)
-            self._connection.ask("EXEC")
-            self.times.append(time.time())
-
-    def end(self) -> None:
-        self._stop.set()
-        self._thread.join()
+def replica_of(master):
+    return server_process("--bind", HOST, "--replicaof", HOST, str(master.port))
 
 
-def test_a_server_comes_back_as_it_was_at_a_moment(tmp_path: Path) -> None:
-    store = tmp_path / "store"
-    store.mkdir()
-    with server_process(*AT_ONCE) as source, server_process("--bind", HOST) as target:
-        large = os.urandom(3_000_000)  # more than a socket takes at once
+def sync_at_once():
+    return server_process("--bind", HOST, "--repl-diskless-sync-delay", "0")
+
+
+def test_a_server_is_restored_to_the_moment_before_a_mistake(store):
+    with server_process("--bind", HOST) as source:
+        large = os.urandom(3_000_000)
         ask(source, "SET", "before", large)
-        with archiving(store, address(source)):
-            writer = Writer(source)
-            time.sleep(1.2)
-            moment_s = time.time()
-            time.sleep(0.8)
-            ask(source, "FLUSHALL")  # what nobody wanted
-            time.sleep(0.6)
-            writer.end()
-        told = outcome("restore", "--store", store, "--until", text_of(moment_s), "--to", address(target))
-        assert told["restored"] == 3
-        last = int(ask(target, "GET", "last"))
-        assert ask(target, "LRANGE", "all", 0, -1) == [b"%d" % number for number in range(last + 1)]
-        assert moment_s - EXACT_S < writer.times[last + 1] and writer.times[last] < moment_s + EXACT_S
+        with archiving(store, address(source)) as archiver:
+            with Writer(source) as writer:
+                moment_ms = writer.pass_time(1100)
+            ask(source, "FLUSHALL")
+            assert ask(source, "WAIT", 1, 300) == 0
+            ask(source, "SET", "after", "the mistake")
+            assert archiver.stop() == 0
+    writer.check(store, moment_ms)
+    with restored(store, moment_ms) as target:
         assert ask(target, "GET", "before") == large
+    with restored(store, "latest") as target:
+        assert contents([target]) == {b"after": b"the mistake"}
         late = backup("restore", "--store", store, "--until", "2050-01-01", "--to", address(target))
-        assert late.returncode == 1 and "has no archive of 2050-01-01T00:00:00Z" in late.stderr
+    assert late.returncode == 1
+    assert "has no archive of 2050-01-01T00:00:00Z. The nearest recoverable times are" in late.stderr
 
 
-def test_what_had_to_wait_keeps_the_time_at_which_it_came(tmp_path: Path) -> None:
-    shard, store = Shard(0, Origin((), Node), None), Store(StoreOptions(str(tmp_path)))
-    for data, time_ms in ((b"first", 1000), (b"second", 2000)):
-        shard.history.writes.append(data)
-        shard.history.marks.append((shard.history.writes.end, time_ms))
-    shard.look(9000)
-    shard.write(store, "chain", None)
-    found = read_frames(store, "chain", 0, 0, None)
-    assert [(one.time_ms, one.data) for one in found] == [(1000, b"first"), (2000, b"second")]
-    assert shard.reached_ms == 8500
+def test_a_restore_by_name_says_which_writes_it_leaves_out(store):
+    with server_process("--bind", HOST) as source, server_process("--bind", HOST) as target:
+        ask(source, "SET", "early", 1)
+        with archiving(store, address(source)):
+            ask(source, "SET", "late", 1)
+        [listed] = outcome("list", "--store", store)["backups"]
+        done = backup("restore", "--store", store, listed["name"], "--to", address(target))
+        assert done.returncode == 0 and contents([target]) == {b"early": b"1"}
+        assert listed["ranges"][0]["until"] in done.stdout and "--until latest" in done.stdout
 
 
-def test_chains_follow_one_another_and_old_ones_go(tmp_path: Path) -> None:
-    store = tmp_path / "store"
-    store.mkdir()
-    with server_process(*AT_ONCE) as source, server_process("--bind", HOST) as target:
-        with archiving(store, address(source), "--anew", "1.5", "--keep", "2"):
-            writer = Writer(source)
-            time.sleep(6)
-            writer.end()
-            moment_s = time.time() - 1
-        listed = outcome("list", "--store", store)["backups"]
-        assert len(listed) == 2 and all(one["archivedUntil"] for one in listed)
-        outcome("restore", "--store", store, "--until", text_of(moment_s), "--to", address(target))
-        last = int(ask(target, "GET", "last"))
-        assert moment_s - EXACT_S < writer.times[last + 1] and writer.times[last] < moment_s + EXACT_S
+def test_a_ttl_that_was_extended_after_the_base_backup_survives(store):
+    with server_process("--bind", HOST) as source:
+        with archiving(store, address(source)):
+            end_ms = now() + 1000
+            script = "for i=1,5000 do redis.call('set', 'k'..i, 'v', 'pxat', ARGV[1]) end"
+            extend = "for i=1,5000 do redis.call('expire', 'k'..i, 3600) end"
+            ask(source, "EVAL", f"{script} {extend}", 0, end_ms)
+            until(lambda: now() > end_ms, "the first TTL to pass")
+        with restored(store, "latest") as target:
+            assert ask(target, "DBSIZE") == ask(source, "DBSIZE") > 0
 
 
-def test_when_slots_have_moved_a_new_copy_begins(tmp_path: Path) -> None:
-    store = tmp_path / "store"
-    store.mkdir()
-    with cluster(3) as source, server_process("--bind", HOST) as target:
-        key = b"{user}:1"
-        ask(owner(source, key), "SET", key, "here")
-        with archiving(store, address(source[0])) as process:
-            before = owner(source, key)
-            other = next(one for one in source if one is not before)
-            slot, node_id = key_slot(key), ask(other, "CLUSTER", "MYID")
-            ask(before, "CONFIG", "SET", "cluster-slot-migration-max-write-pause-ms", 1000)
-            moved = ask(before, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", node_id)
-            assert moved == OK
-            until(lambda: owner(source, key) is other, "the slot has moved")
-            until(lambda: len(list(store.glob("*/until.json"))) == 2, "another copy")
-            ask(other, "SET", key, "there")
-            time.sleep(1.5)
-            moment_s = time.time() - 0.5
-        assert process.stderr is not None and "ends: slots have moved" in process.stderr.read()
-        outcome("restore", "--store", store, "--until", text_of(moment_s), "--to", address(target))
-        assert contents([target]) == {key: b"there"}
+def test_an_archive_of_a_replica_keeps_the_database_and_outlives_the_replicas_link(store):
+    with sync_at_once() as master, replica_of(master) as replica:
+        until(lambda: is_synced(replica), "a replica")
+        ask(master, "SET", "key", "zero")
+        three = master.connect()
+        assert (three.ask("SELECT", 3), three.ask("SET", "key", "old")) == (OK, OK)
+        with archiving(store, address(master), *OFTEN):
+            assert b"connected_slaves:1" in ask(replica, "INFO", "replication")
+            three.ask("SET", "key", "new")
+            reached(store)
+            ask(replica, "CONFIG", "SET", "masteruser", "nobody", "masterauth", "outdated")
+            ask(master, "CLIENT", "KILL", "TYPE", "replica")
+            with Writer(master) as writer:
+                moment_ms = writer.pass_time(1200)
+            reached(store)
+    assert len(ranges(store)) == 1
+    writer.check(store, moment_ms)
+    with restored(store, "latest") as target:
+        connection = target.connect()
+        found = [connection.ask(*words) for words in (("GET", "key"), ("SELECT", 3), ("GET", "key"))]
+        assert found == [b"zero", OK, b"new"]
 
 
-def test_a_cluster_comes_back_with_another_number_of_shards(tmp_path: Path) -> None:
-    store, key = tmp_path / "store", tmp_path / "key"
-    store.mkdir()
-    key.write_text(backup("key").stdout)
-    with cluster(3, 1) as source, server_process("--bind", HOST) as target:
-        names = [b"key:%d" % number for number in range(300)]
-        with archiving(store, address(source[0]), "--key", str(key)):
-            for name in names:
-                ask(owner(source, name), "SET", name, "old")
-            time.sleep(0.6)
-            moment_s = time.time()
-            time.sleep(0.6)
-            for name in names:
-                ask(owner(source, name), "SET", name, "new")
-        words = ("--store", store, "--until", text_of(moment_s), "--to", address(target))
-        assert backup("restore", *words).stderr.startswith("WrongKey: ")
-        outcome("restore", *words, "--key", key)
-        assert contents([target]) == dict.fromkeys(names, b"old")
+def test_a_stalled_or_killed_archiver_leaves_no_gap_and_needs_no_new_base_backup(store):
+    with server_process("--bind", HOST) as source, Writer(source) as writer:
+        with archiving(store, address(source), *OFTEN) as first:
+            first.process.send_signal(signal.SIGSTOP)
+            writer.pass_time(200)
+            stalled_ms = writer.pass_time(1500)
+            first.process.send_signal(signal.SIGCONT)
+            reached(store)
+            first.kill()
+        writer.pass_time(200)
+        killed_ms = writer.pass_time(1500)
+        with archiving(store, address(source), *OFTEN) as second:
+            until(lambda: "is resumed" in second.log(), "the log line")
+    assert len(list(store.iterdir())) == len(ranges(store)) == 1
+    writer.check(store, stalled_ms)
+    writer.check(store, killed_ms)
 
 
-def test_it_outlives_the_members_and_the_password_that_it_began_with(tmp_path: Path) -> None:
-    store, secret = tmp_path / "store", tmp_path / "password"
-    store.mkdir()
+@pytest.mark.differential
+def test_without_timestamps_the_time_of_a_stall_is_a_listed_gap(store):
+    with redis_process("--bind", HOST, "--repl-diskless-sync-delay", "0") as source, Writer(source) as writer:
+        with archiving(store, address(source), *OFTEN) as archiver:
+            connection = source.connect()
+            assert (connection.ask("SET", "key", 1), connection.ask("WAIT", 1, 500)) == (OK, 0)
+            archiver.process.send_signal(signal.SIGSTOP)
+            writer.pass_time(300)
+            stalled_ms = writer.pass_time(1500)
+            archiver.process.send_signal(signal.SIGCONT)
+            reached(store)
+        [archive] = outcome("list", "--store", store)["archives"]
+        assert archive["gaps"] and not any(first <= stalled_ms <= last for first, last in ranges(store))
+        refused = backup(
+            "restore", "--store", store, "--until", f"@{stalled_ms / 1000}", "--to", address(source)
+        )
+        assert refused.returncode == 1 and refused.stderr.startswith("BackupMissing: ")
+    writer.check(store, ranges(store)[-1][1])
+
+
+def test_timelines_follow_each_other_without_a_gap_and_expire_by_time(store):
+    with server_process("--bind", HOST) as source, Writer(source) as writer:
+        options = (*OFTEN, "--anew", "1", "--retention", "2")
+        with archiving(store, address(source), *options) as archiver:
+            first = min(store.iterdir())
+            (store / "notes.txt").write_text("mine")
+            until(lambda: not list(first.glob("*")), "the first timeline to expire")
+            assert f"Deleted {first}/manifest.json" in archiver.log()
+            moment_ms = reached(store)
+    [(first_ms, last_ms)] = ranges(store)
+    assert first_ms <= moment_ms - 2000 < moment_ms <= last_ms and (store / "notes.txt").exists()
+    writer.check(store, moment_ms)
+
+
+def test_restarts_of_the_source_do_not_use_up_the_retention(store):
+    with server_process("--bind", HOST) as source:
+        ask(source, "SET", "precious", 1)
+        with archiving(store, address(source), *OFTEN, "--keep", "1"):
+            moment_ms = reached(store)
+            for _ in range(2):
+                source.kill()
+                source.start()
+                reached(store)
+    assert len(list(store.iterdir())) == 3
+    with restored(store, moment_ms) as target:
+        assert contents([target]) == {b"precious": b"1"}
+
+
+def test_a_failed_base_backup_does_not_end_the_timeline(store):
+    with server_process("--bind", HOST) as source:
+        ask(source, "ACL", "SETUSER", "keeper", "on", ">secret", "~*", "&*", "+@all")
+        (store.parent / "password").write_text("secret")
+        login = ("--user", "keeper", "--password-file", store.parent / "password")
+        with archiving(store, address(source), *OFTEN, "--anew", "1", *login) as archiver:
+            ask(source, "ACL", "SETUSER", "keeper", "-psync")
+            until(lambda: "the new base backup failed" in archiver.log(), "a failed base backup")
+            ask(source, "SET", "after", "the failure")
+            moment_ms = reached(store)
+    assert len(ranges(store)) == 1
+    with restored(store, moment_ms) as target:
+        assert contents([target]) == {b"after": b"the failure"}
+
+
+def test_two_sources_share_a_store_and_neither_is_restored_by_accident(store):
+    with server_process("--bind", HOST) as prod, server_process("--bind", HOST) as staging:
+        ask(prod, "SET", "who", "prod")
+        ask(staging, "SET", "who", "staging")
+        with archiving(store, address(prod), "--source", "shop/prod"):
+            pass
+        hasty = ("--source", "shop/staging", "--anew", "0.5", "--retention", "0.5", *OFTEN)
+        with archiving(store, address(staging), *hasty) as archiver:
+            until(lambda: "Deleted" in archiver.log(), "retention")
+        refused = backup("restore", "--store", store, "--until", "latest", "--to", address(prod))
+    assert refused.returncode == 1 and "several sources: shop/prod, shop/staging" in refused.stderr
+    with restored(store, "latest", "--source", "shop/prod") as target:
+        assert contents([target]) == {b"who": b"prod"}
+
+
+def test_a_second_archiver_of_one_source_cannot_damage_the_timeline(store):
+    with server_process("--bind", HOST) as source, Writer(source) as writer:
+        words = (store, address(source), *OFTEN)
+        with archiving(*words) as first:
+            second = Archiver(*words)
+            try:
+                until(lambda: len(list(store.glob("*/checkpoint-0000000000.json"))) >= 2, "a second timeline")
+                moment_ms = reached(store)
+                assert first.process.poll() is None and second.process.poll() is None
+            finally:
+                second.stop()
+    for timeline in store.glob("*/checkpoint-0000000000.json"):
+        assert outcome("verify", "--store", store, timeline.parent.name)["verifiedUntil"]
+    writer.check(store, moment_ms)
+
+
+def migrate(source, target, tag):
+    slot = key_slot(tag.encode())
+    words = ("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", ask(target, "CLUSTER", "MYID"))
+    until(lambda: ask(source, *words) == OK, "the migration to begin")
+    until(lambda: owner([source, target], tag.encode()) is target, "the slot to move")
+
+
+def migrate_key_by_key(source, target, tag):
+    slot, ids = key_slot(tag.encode()), [ask(one, "CLUSTER", "MYID") for one in (source, target)]
+    assert ask(target, "CLUSTER", "SETSLOT", slot, "IMPORTING", ids[0]) == OK
+    assert ask(source, "CLUSTER", "SETSLOT", slot, "MIGRATING", ids[1]) == OK
+    keys = ask(source, "CLUSTER", "GETKEYSINSLOT", slot, 10)
+    assert ask(source, "MIGRATE", HOST, target.port, "", 0, 5000, "KEYS", *keys) == OK
+    assert ask(target, "CLUSTER", "SETSLOT", slot, "NODE", ids[1]) == OK
+    ask(source, "CLUSTER", "SETSLOT", slot, "NODE", ids[1])  # Refused if the source is already a replica.
+
+
+def handovers(store):
+    """Return the times of the marks at which a shard's slots change."""
+    slots, found = {}, []
+    for shard in (shard for checkpoint in checkpoints(store) for shard in checkpoint["shards"]):
+        for numbers, has_slots, text in (mark.partition("/") for mark in shard["marks"]):
+            if has_slots and slots.setdefault(shard["index"], text) != text:
+                slots[shard["index"]] = text
+                found.append(int(numbers.split()[1]))
+    return found
+
+
+def test_resharding_with_default_settings_keeps_one_timeline_without_a_gap(store):
+    with cluster(3) as source, server_process(*CLUSTER) as added:
+        first, second = owner(source, b"a"), owner(source, b"b")
+        with Writer(first, ("a", "b", "c")) as writer, archiving(store, address(source[0])) as archiver:
+            ask(added, "CLUSTER", "MEET", HOST, first.port)
+            until(lambda: all(is_formed(one, 4) for one in (*source, added)), "a fourth master")
+            until(lambda: b"state=online" in ask(added, "INFO", "replication"), "the archiver to find it")
+            migrate(first, added, "a")
+            writer.pass_time(300)
+            reached(store)
+            archiver.kill()
+            migrate(second, first, "b")
+            writer.pass_time(1200)
+            with archiving(store, address(source[0])):
+                migrate(added, first, "a")
+                last_ms = writer.pass_time(0)
+    assert len(list(store.iterdir())) == len(ranges(store)) == 1
+    times = handovers(store)
+    assert len(times) == 6
+    for time_ms in (min(times) - 1, min(times) + 50, sorted(times)[3], last_ms):
+        writer.check(store, time_ms)
+    assert outcome("verify", "--store", store, next(store.iterdir()).name)["verifiedKeysUntil"] == 6
+
+
+def test_a_shard_that_is_emptied_key_by_key_leaves_the_timeline(store):
+    with cluster(3) as source, server_process(*CLUSTER) as added:
+        first = owner(source, b"a")
+        with Writer(first) as writer, archiving(store, address(source[0]), *OFTEN):
+            ask(added, "CLUSTER", "MEET", HOST, first.port)
+            until(lambda: all(is_formed(one, 4) for one in (*source, added)), "a fourth master")
+            until(lambda: b"state=online" in ask(added, "INFO", "replication"), "the archiver to find it")
+            migrate_key_by_key(first, added, "a")
+            between_ms = writer.pass_time(300)
+            migrate_key_by_key(added, first, "a")
+            until(
+                lambda: any(one["has_left"] for c in checkpoints(store) for one in c["shards"]), "it leaves"
+            )
+            last_ms = writer.pass_time(0)
+    assert len(list(store.iterdir())) == 1
+    writer.check(store, between_ms)
+    writer.check(store, last_ms)
+
+
+@pytest.mark.differential
+def test_slots_that_move_without_a_record_start_a_new_timeline(store):
+    with cluster(3, start=redis_process) as source:
+        first = owner(source, b"a")
+        ask(first, "SET", "{a}key", "here")
+        with archiving(store, address(source[0]), *OFTEN) as archiver:
+            other = next(one for one in source if one is not first)
+            migrate_key_by_key(first, other, "a")
+            ask(other, "SET", "{a}key", "there")
+            until(lambda: "ends: slots have moved without a record" in archiver.log(), "the timeline's end")
+            reached(store)
+    assert len(list(store.glob("*/manifest.json"))) == 2
+    for time_ms, value in ((ranges(store)[0][0], b"here"), ("latest", b"there")):
+        with restored(store, time_ms) as target:
+            assert contents([target]) == {b"{a}key": value}
+
+
+def test_an_encrypted_archive_outlives_the_masters_and_the_password_that_it_began_with(store, tmp_path):
+    secret, key = tmp_path / "password", tmp_path / "key"
     secret.write_text("first\n")
-    with cluster(3, 1) as source, server_process("--bind", HOST) as target:
+    key.write_text(backup("key").stdout)
+    with cluster(3, 1) as source:
         for server in source:
             ask(server, "ACL", "SETUSER", "keeper", "on", ">first", "~*", "&*", "+@all")
-        login = ("--user", "keeper", "--password-file", str(secret))
-        with archiving(store, address(source[0]), *login) as process:
-            time.sleep(1)  # it looks at the cluster
+        names = [b"key:%d" % number for number in range(50)]
+        options = ("--user", "keeper", "--password-file", secret, "--key", key, *OFTEN)
+        with archiving(store, address(source[0]), *options) as archiver:
+            for name in names:
+                ask(owner(source, name), "SET", name, "old")
+            before_ms = reached(store)
             secret.write_text("second\n")
             masters, others = source[:3], source[3:]
             for server in others:
@@ -199,14 +335,36 @@ def test_it_outlives_the_members_and_the_password_that_it_began_with(tmp_path: P
             for server in others:
                 ask(server, "CLUSTER", "FAILOVER", "TAKEOVER")
             until(lambda: all(is_formed(server, 6) for server in others), "new masters")
-            ask(owner(others, b"after"), "SET", "after", "it")
-            moment_s = time.time() + EXACT_S
-            until(lambda: reach(store) > moment_s, "the archive to go on")
-            assert process.poll() is None
-        outcome("restore", "--store", store, "--until", text_of(moment_s), "--to", address(target))
-        assert ask(target, "GET", "after") == b"it"
+            until(lambda: ask(owner(others, b"after"), "SET", "after", "it") == OK, "a write")
+            reached(store)
+            assert archiver.process.poll() is None
+    assert len(list(store.iterdir())) == len(ranges(store)) == 1
+    with restored(store, "latest", "--key", key) as target:
+        assert contents([target]) == dict.fromkeys(names, b"old") | {b"after": b"it"}
+        words = ("--store", store, "--until", f"@{before_ms / 1000}", "--to", address(target))
+        assert backup("restore", *words).stderr.startswith("WrongKey: ")
 
 
-def reach(store: Path) -> float:
-    """Up to when the newest chain reaches."""
-    return max(json.loads(one.read_text())["untilMs"] for one in store.glob("*/until.json")) / 1000
+def test_a_full_spool_disk_is_not_blamed_on_the_source(store):
+    store.mkdir()
+    with server_process("--bind", HOST) as source:
+        ask(source, "SET", "large", os.urandom(1_000_000))
+        limited = 'trap "" XFSZ; ulimit -f 100; exec "$@"'
+        command = [
+            sys.executable,
+            "-m",
+            "redoubt.backup",
+            "archive",
+            "--store",
+            store,
+            "--from",
+            address(source),
+        ]
+        done = subprocess.run(
+            ["bash", "-c", limited, "bash", *command],
+            env=environment(),
+            capture_output=True,
+            text=True,
+            timeout=60,
+        )
+    assert done.returncode == 1 and "SpoolFull: " in done.stderr and "TMPDIR" in done.stderr

@@ -15,6 +15,7 @@ from redoubt.backup.watching import add_watching
 from redoubt.version import REDOUBT_VERSION
 
 UNITS: Final = {"K": 1 << 10, "M": 1 << 20, "G": 1 << 30}
+IDENTITY_LENGTH_MAX: Final = 400
 DURATION_S_MAX: Final = 100 * 365 * 86400
 """Much longer durations overflow the timeouts of threads and sockets."""
 _EXIT_CODES: Final = (
@@ -32,8 +33,8 @@ def parser() -> argparse.ArgumentParser:
     root.add_argument("--version", action="version", version=f"redoubt-backup {REDOUBT_VERSION}")
     verbs = root.add_subparsers(dest="verb", required=True, metavar="VERB")
     _add_create(verbs)
-    _verb(verbs, "list", "list the backups in the store")
-    _named(_verb(verbs, "verify", "check a backup's checksums and load its keys into a scratch server"))
+    _verb(verbs, "list", "list the backups in the store, and the recoverable ranges of its archives")
+    _named(_verb(verbs, "verify", "read everything that a restore would, and load it into a scratch server"))
     _add_archive(verbs)
     _add_restore(verbs)
     opened = _named(_verb(verbs, "open", "write the RDB file of one shard to standard output"))
@@ -68,7 +69,17 @@ def _add_archive(verbs: Any) -> None:
     add("--every", type=_interval, default=5.0, metavar="DURATION", help=about)
     about = "how often to take a new base backup, such as 12h (default: 1d)"
     add("--anew", type=_interval, default=86400.0, metavar="DURATION", help=about)
-    add("--keep", type=_count, default=7, metavar="N", help="number of base backups to keep (default: 7)")
+    about = "how far back a restore must stay possible, such as 30d (default: --keep times --anew)"
+    add("--retention", type=_interval, metavar="DURATION", help=about)
+    about = "the retention in units of --anew, if --retention is not given (default: 7)"
+    add("--keep", type=_count, default=7, metavar="N", help=about)
+    about = (
+        "identity of the source, such as shop/prod. It keeps the archives in one store apart, and a "
+        "restarted archiver resumes its own (default: the addresses of --from)"
+    )
+    add("--source", dest="identity", type=_identity, default="", metavar="NAME", help=about)
+    about = "also apply the retention to timelines of older releases, which have no source identity"
+    add("--prune-unidentified", action="store_true", help=about)
     add_login(verb)
 
 
@@ -82,6 +93,8 @@ def _add_restore(verbs: Any) -> None:
         "NAME, the newest archive that covers the time is used"
     )
     add("--until", type=_time, metavar="TIME", help=about)
+    about = "identity of the source whose archive to restore (required if the store has several)"
+    add("--source", dest="identity", type=_identity, default="", metavar="NAME", help=about)
     add("--to", dest="target", required=True, metavar="HOST:PORT", help="any node of the target")
     add_login(verb)
 
@@ -113,6 +126,15 @@ def _named(verb: argparse.ArgumentParser) -> argparse.ArgumentParser:
 
 def _sentence(text: str) -> str:
     return f"{text[0].upper()}{text[1:]}."
+
+
+def _identity(word: str) -> str:
+    if not word.isprintable() or len(word) > IDENTITY_LENGTH_MAX or word != word.strip():
+        text = (
+            f"expected a name of at most {IDENTITY_LENGTH_MAX} characters such as shop/prod, found {word!r}"
+        )
+        raise argparse.ArgumentTypeError(text)
+    return word
 
 
 def _time(word: str) -> int:

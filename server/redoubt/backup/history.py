@@ -1,27 +1,32 @@
-"""The history of one source: a snapshot of its data, then every write, as a replica gets them (PSYNC).
+"""Reads one source as a replica does (PSYNC): a snapshot, and then the replication stream.
 
-A thread takes whatever comes and puts it aside (`spool.py`), tells the source how far the target is, and
-comes back after a lost link, to whoever is master then. The source's backlog says whether the history goes on
-from the last byte; otherwise there is a new snapshot, and the whole copy is made anew.
+A thread spools whatever arrives (`spool.py`) and reconnects after a lost connection. If the source's backlog
+no longer has the next byte, `needs_copy` is set and the caller starts again with a new snapshot.
 
-Source: the Redis documentation on replication; what Redis 2.8 to 8 and Valkey 9 answer.
+The reader can never take over from the source, so it must not count for WAIT. It registers as an observer.
+A source that does not know observers gets acknowledgements of offset 0, which keep the connection alive.
+
+Source: the Redis documentation on replication, and the replies of Redis 2.8 to 8 and Valkey 9.
 """
 
 from __future__ import annotations
 
+import socket
 import threading
 import time
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
 from redoubt.backup.errors import Reason, TransferError
-from redoubt.backup.links import PatientClient, told
+from redoubt.backup.links import PatientClient, text_of, told
 from redoubt.backup.spool import Spool
 from redoubt.cli import sync
 from redoubt.cli.cluster_nodes import ClusterError, Node
 from redoubt.cli.connection import LinkError
+from redoubt.resp.replies import ErrorReply
 
 ACKNOWLEDGE_S: Final = 0.2
 SILENCE_S_MAX: Final = 60.0
@@ -58,12 +63,15 @@ class History:
     def __init__(
         self, find: Callable[[], Node], directory: str | None = None, *, knows_moves: bool = False
     ) -> None:
-        """find: says who is asked now, and raises ClusterError or TransferError.
+        """`find` returns the server to read now, and raises ClusterError or TransferError.
 
-        knows_moves: whoever uses it can do with what nodes tell their replicas of moves of slots. Otherwise
-        a Redoubt cluster moves none while it is read.
+        `knows_moves` lets older Redoubt releases, which have no observers, migrate slots during the read.
         """
         self._find = find
+        self._knows_moves = knows_moves
+        self._is_observer = False
+        self._is_awaited = False
+        """Whether the source's slot migrations wait for this reader's acknowledgements."""
         self._capabilities = (b"eof", b"psync2", *([b"redoubt"] if knows_moves else []))
         self._directory = directory
         self._client: PatientClient | None = None
@@ -71,17 +79,19 @@ class History:
         self._is_stopped = False
         self.replid = ""
         self.snapshot: Spool | None = None
+        self.has_snapshot = False
+        """Whether the whole snapshot has arrived."""
         self.writes = Spool(0, directory)
         self.used_offset = 0
         """What the target has; the source is told."""
         self._arrivals: deque[tuple[int, float]] = deque(maxlen=ARRIVALS_MAX)
         """When the history had arrived up to which offset, for what is not used yet."""
-        self.marks: deque[tuple[int, int]] = deque(maxlen=ARRIVALS_MAX)
-        """Up to which offset it had arrived at which time (ms); whoever uses them takes them away."""
         self.needs_copy = False
         """The source does not know the history any more after which we ask."""
         self.trouble = ""
         """Why nothing comes at the moment."""
+        self.failure: TransferError | None = None
+        """Set while the local disk refuses what arrives. The source is not at fault."""
 
     def begin(self, place: Place | None) -> bool:
         """Ask for what follows a place; say whether it comes, or a snapshot instead. Raises TransferError."""
@@ -99,12 +109,21 @@ class History:
     def stop(self) -> None:
         """End the link, and forget what has arrived."""
         self._is_stopped = True
+        self.reconnect()
         if self._thread is not None:
             self._thread.join()
         self.close()
         for spool in (self.snapshot, self.writes):
             if spool is not None:
                 spool.discard()
+
+    def reconnect(self) -> None:
+        """Break the connection from another thread. The reader then asks `find` again."""
+        link = None if self._client is None else self._client.socket
+        if link is not None:
+            with suppress(OSError):
+                # Not `link.shutdown`: on a TLS socket that would drop the state under the reading thread.
+                socket.socket.shutdown(link, socket.SHUT_RDWR)
 
     def close(self) -> None:
         """End the link."""
@@ -122,11 +141,13 @@ class History:
 
     def _ask(self, place: Place | None) -> _Answer:
         node = self._find()
-        client = PatientClient(node.client.options, node.client.host, node.client.port)
+        client = self._client = PatientClient(node.client.options, node.client.host, node.client.port)
         client.connect()
-        self._client = client
         for capability in self._capabilities:
             client.exchange([b"REPLCONF", b"capa", capability])  # old servers know none, and say so
+        self._is_observer = not isinstance(client.exchange([b"REPLCONF", b"observer", b"1"]), ErrorReply)
+        if self._knows_moves and not self._is_observer:
+            self._is_awaited = _is_redoubt_cluster(client)
         words = [b"?", b"-1"] if place is None else [place.replid.encode(), b"%d" % (place.offset + 1)]
         client.send([b"PSYNC", *words])
         line = sync.read_line(client)
@@ -145,8 +166,11 @@ class History:
             try:
                 self._take_snapshot()
                 self._take_writes()
-            except (LinkError, OSError, TransferError) as error:
+            except (LinkError, OSError) as error:
                 self.trouble = " ".join(str(error).split())
+            except TransferError as error:
+                self.failure, self.trouble = error, str(error)
+                time.sleep(RETRY_S)
             if self.snapshot is not None and not self.snapshot.is_spent(self.snapshot.end):
                 self.needs_copy = True  # it broke off
                 self.snapshot.close()
@@ -164,6 +188,7 @@ class History:
             self.snapshot.append(data)
             if self._is_stopped:
                 return
+        self.has_snapshot = True
         self.snapshot.close()
 
     def _take_writes(self) -> None:
@@ -172,16 +197,13 @@ class History:
         self.writes.append(client.decoder.take_rest())
         client.socket.settimeout(ACKNOWLEDGE_S)
         heard_s = told_s = 0.0
-        marked = self.writes.start
+        self.trouble = ""
         while not self._is_stopped:
             now_s = time.monotonic()
             if now_s - told_s >= ACKNOWLEDGE_S:
                 # The first one has a master without a file go on after its snapshot; it may miss some.
-                client.send([b"REPLCONF", b"ACK", b"%d" % self.used_offset])
+                client.send([b"REPLCONF", b"ACK", b"%d" % self._acknowledged()])
                 told_s = now_s
-                if self.writes.end > marked:
-                    marked = self.writes.end
-                    self.marks.append((marked, time.time_ns() // 1_000_000))
             try:
                 data = client.socket.recv(READ_BYTES)
             except TimeoutError:
@@ -190,9 +212,16 @@ class History:
                 continue
             if not data:
                 raise client.lost("the source closed the connection")
-            heard_s, self.trouble = now_s, ""
             self.writes.append(data)
+            heard_s, self.failure = now_s, None
             self._arrivals.append((self.writes.end, now_s))
+            if self._is_awaited and b"GETACK" in data:
+                told_s = 0.0
+
+    def _acknowledged(self) -> int:
+        if self._is_observer:
+            return self.used_offset
+        return self.writes.end if self._is_awaited else 0
 
     def _come_back(self) -> None:
         """Connect anew, and see whether the history goes on."""
@@ -205,5 +234,12 @@ class History:
                 self.trouble = " ".join(str(error).split())
                 time.sleep(RETRY_S)
             else:
-                self.replid, self.needs_copy = begun.replid, not begun.continues
+                self.needs_copy = not begun.continues
+                if begun.continues:
+                    self.replid = begun.replid
                 return
+
+
+def _is_redoubt_cluster(client: PatientClient) -> bool:
+    fields = text_of(client.exchange([b"INFO", b"server"]))
+    return "redoubt_version:" in fields and "redis_mode:cluster" in fields

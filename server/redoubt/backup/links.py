@@ -6,6 +6,7 @@ Used by whatever reads from servers, or writes to them, here and in `redoubt.fol
 
 from __future__ import annotations
 
+import socket
 from contextlib import suppress
 from dataclasses import replace
 from itertools import product
@@ -32,15 +33,26 @@ class PatientClient(Client):
     Of several users, with commas between them, it is the first whom the server lets in.
     """
 
-    def __init__(self, options: Options, host: str = "", port: int = 0) -> None:
+    def __init__(
+        self, options: Options, host: str = "", port: int = 0, silence_s: float = SILENCE_S_MAX
+    ) -> None:
         super().__init__(options, host, port)
+        self.silence_s = silence_s
         self.credentials = []
+
+    def dial(self) -> socket.socket:
+        """Open the socket within the time limit. Raises OSError."""
+        options, self.options = self.options, replace(self.options, connect_s_max=self.silence_s)
+        try:
+            return super().dial()
+        finally:
+            self.options = options
 
     def connect(self) -> None:
         """Connect and log in. Raises LinkError, also where the server refuses the password."""
         super().connect()
         assert self.socket is not None
-        self.socket.settimeout(SILENCE_S_MAX)
+        self.socket.settimeout(self.silence_s)
         reply: Any = None
         options = _as_of_now(self.options)
         # A variable that was set from a file may carry its BOM or line ending, but so may a real password.
@@ -69,12 +81,12 @@ def _as_of_now(options: Options) -> Options:
     return replace(options, password=_last_passwords.get(path, options.password))
 
 
-def node_at(options: Options, address: str, reason: Reason) -> Node:
+def node_at(options: Options, address: str, reason: Reason, silence_s: float = SILENCE_S_MAX) -> Node:
     """Return the node at HOST:PORT, connected to nobody yet. Raises TransferError with that reason."""
     host, _, port = address.partition("@")[0].partition(",")[0].rpartition(":")
     if not host or not port.isdigit():
         raise TransferError(Reason.INVALID_OPTIONS, f"{address!r}: expected HOST:PORT")
-    return Node(PatientClient(options, host.strip("[]"), int(port)))
+    return Node(PatientClient(options, host.strip("[]"), int(port), silence_s))
 
 
 def fields_of(node: Node, section: str) -> dict[str, str]:

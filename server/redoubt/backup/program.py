@@ -17,20 +17,25 @@ import sys
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from redoubt.backup import archive, catalogue, create, replay, restore, targets, verify
+from redoubt.backup import catalogue, create, restore, targets, verify
+from redoubt.backup.archive import selection
+from redoubt.backup.archive.archiver import Archiver
+from redoubt.backup.archive.inventory import Timeline, timeline_of
+from redoubt.backup.archive.replay import LegacyPoint, point_of
+from redoubt.backup.archive.settings import Settings
 from redoubt.backup.arguments import parser
 from redoubt.backup.buckets import CREDENTIALS, StoreOptions
 from redoubt.backup.errors import MAY_PASS, PASSING, Reason, TransferError
 from redoubt.backup.interrupts import Interrupted, interruptible
-from redoubt.backup.links import told
+from redoubt.backup.links import node_at, told
+from redoubt.backup.listing import listed, summary
 from redoubt.backup.logins import login_of
 from redoubt.backup.manifest import Manifest
-from redoubt.backup.origins import Sources
 from redoubt.backup.packing import new_key, read_identity, read_recipient, unpack
 from redoubt.backup.progress import Progress
 from redoubt.backup.restore_point import BackupPoint, RestorePoint, check_identity
 from redoubt.backup.stores import Store
-from redoubt.backup.tables import backup_lines, size_text, time_text
+from redoubt.backup.tables import size_text, time_text
 from redoubt.backup.times import precise_time_text
 from redoubt.backup.watching import report, show
 from redoubt.cli.cluster_nodes import ClusterError
@@ -95,68 +100,86 @@ def _replaced(store: Store, made: str, names: list[str]) -> list[str]:
 
 
 def _list(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
-    store = _store(given, environment)
-    listing = catalogue.backups(store)
-    found, unfinished = listing.backups, listing.unfinished
-    for message in listing.damaged.values():
-        create.log(f"Warning: {message}")
-    until = {one.name: time_text(last) for one in found if (last := archive.archived_until(store, one.name))}
-    rows = [summary(one) | ({"archivedUntil": until[one.name]} if one.name in until else {}) for one in found]
-    return {"backups": rows, "unfinished": unfinished}, "\n".join(backup_lines(found, until, unfinished))
+    return listed(_store(given, environment))
 
 
 def _verify(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
-    store = _store(given, environment)
+    store, identity, progress = _store(given, environment), _identity(given), _progress(given)
     manifest = catalogue.manifest_of(store, given.name)
-    progress = _progress(given)
-    point = BackupPoint(store, manifest, _identity(given), progress)
+    timeline = timeline_of(store, manifest)
+    if timeline is not None and timeline.damage:
+        raise TransferError(Reason.BACKUP_DAMAGED, timeline.damage)
     with interruptible():
-        keys = verify.verify(point, progress).keys
-    return {"name": point.name, "verifiedKeys": keys}, (
-        f"Verified {point.name} as of {precise_time_text(point.time_ms)} (UTC): the checksums of that data "
-        f"match, and a scratch server loaded {_counted(keys, 'key')}."
-    )
+        keys = verify.verify(BackupPoint(store, manifest, identity, progress), progress).keys
+        outcome = {"name": manifest.name, "verifiedKeys": keys}
+        text = (
+            f"Verified {manifest.name} as of {precise_time_text(manifest.created_at_ms)} (UTC): the "
+            f"checksums match, and a scratch server loaded {_counted(keys, 'key')}."
+        )
+        if timeline is None or not timeline.ranges:
+            return outcome, text
+        point = point_of(store, timeline, timeline.until_ms, identity)
+        point.check_all()
+        keys, until = verify.verify(point, progress).keys, precise_time_text(point.time_ms)
+    text += f" Its logs are readable until {until}, and replaying them gave {_counted(keys, 'key')}."
+    return outcome | {"verifiedUntil": until, "verifiedKeysUntil": keys} | _warning(point), text
 
 
 def _archive(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
-    recipient = read_recipient(given.key) if given.key else None
-    settings = archive.Settings(given.every, given.anew, given.keep, recipient)
-    sources = Sources(login_of(given, environment), given.source.split(","))
-
-    def say(text: str) -> None:
-        print(text, file=sys.stderr, flush=True)
-
-    running = archive.Archive(_store(given, environment), sources, settings, say)
+    addresses = [address.strip() for address in given.source.split(",")]
+    login = login_of(given, environment)
+    for address in addresses:
+        node_at(login, address, Reason.INVALID_OPTIONS)
+    settings = Settings(
+        given.identity or ",".join(sorted(addresses)),
+        addresses,
+        login,
+        given.every,
+        given.anew,
+        given.retention or given.keep * given.anew,
+        given.prune_unidentified,
+        read_recipient(given.key) if given.key else None,
+    )
+    archiver = Archiver(_store(given, environment), settings, create.log)
     for number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(number, lambda *_: running.stopped.set())
-    show(running.status, given)
-    last = running.run()
-    return {"name": last.name, "archivedUntil": time_text(last.until_ms)}, ""
+        signal.signal(number, lambda *_: archiver.stopped.set())
+    show(archiver.status, given)
+    name, until_ms = archiver.run()
+    return {"name": name, "source": settings.source, "archivedUntil": time_text(until_ms)}, ""
 
 
 def _restore_point(
     given: argparse.Namespace, store: Store, progress: Progress
-) -> tuple[Manifest, RestorePoint]:
-    """Select the restore point that NAME and --until describe, and return it with its (base) backup."""
+) -> tuple[Manifest, RestorePoint, Timeline | None]:
+    """Select the restore point. Also return its (base) backup, and its timeline if it has one."""
     identity = _identity(given)
     if given.until is not None:
-        named = [catalogue.manifest_of(store, given.name)] if given.name else catalogue.backups(store).backups
-        manifest = replay.chain_at(store, named, given.until)
-        return manifest, replay.ArchivePoint(store, manifest, given.until, identity)
+        timeline, time_ms = selection.select(store, given.name, given.identity, given.until)
+        return timeline.manifest, point_of(store, timeline, time_ms, identity), timeline
     if not given.name:
         raise TransferError(Reason.INVALID_OPTIONS, "specify a backup NAME, or a time with --until")
     manifest = catalogue.manifest_of(store, given.name)
-    return manifest, BackupPoint(store, manifest, identity, progress)
+    selection.check_source(store, manifest.name, manifest.source, given.identity)
+    return manifest, BackupPoint(store, manifest, identity, progress), timeline_of(store, manifest)
+
+
+def _warning(point: RestorePoint) -> dict[str, Any]:
+    """Print what could not be proven about a restore point, and return it for the JSON result."""
+    if not isinstance(point, LegacyPoint) or not point.warning:
+        return {}
+    create.log(f"Warning: {point.warning}")
+    return {"warning": point.warning}
 
 
 def _restore(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
     progress = _progress(given)
-    manifest, point = _restore_point(given, _store(given, environment), progress)
+    manifest, point, timeline = _restore_point(given, _store(given, environment), progress)
     target = targets.connect(login_of(given, environment), given.target)
     with interruptible():
         done = restore.restore(point, target, progress)
-    outcome = {
+    outcome: dict[str, Any] = {
         "name": point.name,
+        "source": manifest.source,
         "createdAt": time_text(manifest.created_at_ms),
         "restoredTo": precise_time_text(point.time_ms),
         "restored": done.restored,
@@ -165,13 +188,20 @@ def _restore(given: argparse.Namespace, environment: Mapping[str, str]) -> Outco
         "empty": done.empty,
         "verifiedKeys": done.verified,
     }
+    source = f" of {manifest.source}" if manifest.source else ""
     text = (
-        f"Restored {point.name} as of {outcome['restoredTo']} (UTC). "
+        f"Restored {point.name}{source} as of {outcome['restoredTo']} (UTC). "
         f"Verified {_counted(done.verified, 'key')} on {_counted(len(target.masters), 'master')}."
     )
     if expired := done.expired + max(0, done.restored - done.verified):
         text += f" {_counted(expired, 'key')} had expired."
-    return outcome, text
+    if given.until is None and timeline is not None and (timeline.ranges or timeline.damage):
+        outcome["omittedUntil"] = until = precise_time_text(timeline.until_ms)
+        text += (
+            f" This is only the base backup. The archived writes from then until {until} are left out: to "
+            "include them, restore with --until latest."
+        )
+    return outcome | _warning(point), text
 
 
 def _open(given: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
@@ -209,21 +239,6 @@ VERBS: Final[dict[str, Callable[[argparse.Namespace, Mapping[str, str]], Outcome
     "delete": _delete,
     "key": _key,
 }
-
-
-def summary(manifest: Manifest) -> dict[str, Any]:
-    """Return the JSON summary of a backup. It must fit in a Pod's termination message."""
-    return {
-        "name": manifest.name,
-        "createdAt": time_text(manifest.created_at_ms),
-        "spreadMs": manifest.spread_ms,
-        "shards": len(manifest.shards),
-        "keys": manifest.keys,
-        "bytes": manifest.rdb_bytes,
-        "storedBytes": manifest.stored_bytes,
-        "encrypted": bool(manifest.encrypted_for),
-        "fromMasters": sum(shard.role == "master" for shard in manifest.shards),
-    }
 
 
 def _counted(count: int, noun: str) -> str:

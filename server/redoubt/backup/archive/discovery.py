@@ -1,0 +1,119 @@
+"""Finds the masters of the source, and recognizes a shard again after a failover or a resharding.
+
+A shard has no lasting name: its master, its members and its slots all change. `match` therefore compares the
+node ids and slots that were last seen. PSYNC has the last word, because only the same shard can continue a
+replication stream.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TypeVar
+
+from redoubt.backup.archive.marks import ALL_SLOTS
+from redoubt.backup.archive.probe import TIMEOUT_S, owned_slots
+from redoubt.backup.errors import Reason, TransferError
+from redoubt.backup.links import fields_of, node_at, told
+from redoubt.cli.cluster_nodes import GONE, ClusterError, Node
+from redoubt.cli.options import Options
+
+Shard = TypeVar("Shard")
+
+
+@dataclass(frozen=True, slots=True)
+class Master:
+    """A master as one node of the source describes it."""
+
+    address: str
+    node_id: str
+    """Empty for a standalone server."""
+    members: frozenset[str]
+    """The node ids of the master and its replicas."""
+    slots: int
+
+
+class Discovery:
+    """Asks one node of the source at a time, and stays with it while it answers."""
+
+    def __init__(self, options: Options, addresses: list[str]) -> None:
+        self.options = options
+        self.is_cluster = False
+        self._named = addresses
+        self._addresses = list(addresses)
+        self._node: Node | None = None
+
+    def masters(self) -> list[Master]:
+        """Return the masters, ordered by their first slot. Raises TransferError if no node answers."""
+        errors: list[str] = []
+        for _ in range(len(self._addresses)):
+            try:
+                return self._ask()
+            except ClusterError as error:
+                errors.append(str(told(error, Reason.SOURCE_UNAVAILABLE)))
+                self.ask_another()
+        raise TransferError(Reason.SOURCE_UNAVAILABLE, "; ".join(errors))
+
+    def ask_another(self) -> None:
+        """Use the next node from now on: the view of this one may be outdated."""
+        self.close()
+        self._addresses.append(self._addresses.pop(0))
+
+    def close(self) -> None:
+        """Close the connection."""
+        node, self._node = self._node, None
+        if node is not None:
+            node.client.close()
+
+    def _ask(self) -> list[Master]:
+        node = self._node
+        if node is None:
+            node = self._node = node_at(self.options, self._addresses[0], Reason.INVALID_OPTIONS, TIMEOUT_S)
+            self.is_cluster = fields_of(node, "cluster").get("cluster_enabled") == "1"
+        if self.is_cluster:
+            return self._cluster(node)
+        fields = fields_of(node, "replication")
+        is_replica = fields.get("role") == "slave"
+        address = f"{fields['master_host']}:{fields['master_port']}" if is_replica else node.address
+        return [Master(address, "", frozenset({""}), ALL_SLOTS)]
+
+    def _cluster(self, node: Node) -> list[Master]:
+        lines = [line.split() for line in node.text("CLUSTER", "NODES").splitlines() if line]
+        members: dict[str, set[str]] = {}
+        for words in lines:
+            members.setdefault(words[0] if words[3] == "-" else words[3], set()).add(words[0])
+        masters, reachable = [], []
+        for words in lines:
+            flags, slots = set(words[2].split(",")), owned_slots(words)
+            host, _, port = words[1].partition("@")[0].partition(",")[0].rpartition(":")
+            address, is_reachable = f"{host or node.client.host}:{port}", port != "0" and not flags & GONE
+            if is_reachable:
+                reachable.append(address)
+            if "master" in flags and (slots or is_reachable):
+                masters.append(Master(address, words[0], frozenset(members[words[0]]), slots))
+        if not any(master.slots for master in masters):
+            raise ClusterError(f"{node.address}: its cluster has no slots")
+        # Members are replaced over time. The order stays, so that `ask_another` reaches each in turn.
+        known = [one for one in self._addresses[1:] if one in reachable or one in self._named]
+        self._addresses = list(dict.fromkeys([self._addresses[0], *known, *reachable, *self._named]))
+        return sorted(masters, key=lambda master: (not master.slots, master.slots & -master.slots))
+
+
+def match(shards: Mapping[Shard, Master], masters: list[Master]) -> dict[Shard, Master]:
+    """Return the current master of each shard that still has one, given the master that it had last."""
+    found: dict[Shard, Master] = {}
+    free = list(masters)
+    # The second round finds a shard whose members were all replaced while no archiver ran.
+    for by_members in (True, False):
+        for shard, last in sorted(shards.items(), key=lambda item: not item[1].slots):
+            candidates = [
+                one for one in free if (one.node_id in last.members if by_members else one.slots & last.slots)
+            ]
+            if candidates and shard not in found:
+                found[shard] = max(candidates, key=lambda one: _likeness(last, one))
+                free.remove(found[shard])
+    return found
+
+
+def _likeness(last: Master, candidate: Master) -> tuple[int, bool]:
+    return (last.slots & candidate.slots).bit_count(), last.node_id == candidate.node_id

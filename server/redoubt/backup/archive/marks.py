@@ -1,0 +1,143 @@
+"""Decides where to cut each shard's log for a point in time, and which times can be restored.
+
+The guarantee: a restore to time T contains every write that the source acknowledged before T and kept, and
+no write that was sent more than TOLERANCE_MS after T.
+
+A mark is a command boundary in a log with two proven times. No write before the mark is newer than
+`last_write_ms`, and every write acknowledged up to `until_ms` lies before the mark. So a cut at the mark
+meets the guarantee for every T from `last_write_ms - TOLERANCE_MS` to `until_ms`. A mark also lists the slots
+whose current data the shard has there. T is recoverable if marks that are valid for T cover all slots.
+
+The archiver and the restore use the same pure code, so every time that is listed can be restored.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from dataclasses import dataclass, replace
+from itertools import pairwise
+from typing import Final
+
+from redoubt.backup.archive.ranges import Range, merged
+from redoubt.data.key_slot import SLOTS
+
+TOLERANCE_MS: Final = 1000
+ALL_SLOTS: Final = (1 << SLOTS) - 1
+
+
+@dataclass(frozen=True, slots=True)
+class Mark:
+    """A place where a log can be cut."""
+
+    offset: int
+    last_write_ms: int
+    until_ms: int
+    slots: int
+    """A bit mask. A standalone server has all slots."""
+
+    @property
+    def from_ms(self) -> int:
+        return self.last_write_ms - TOLERANCE_MS
+
+
+@dataclass(frozen=True, slots=True)
+class Cut:
+    """A restore replays a shard's log up to `offset` and takes the keys of `slots` from the result."""
+
+    offset: int
+    slots: int
+
+
+class Ledger:
+    """The marks of one timeline, by shard index."""
+
+    def __init__(self) -> None:
+        self._marks: dict[int, list[Mark]] = {}
+
+    def add(self, shard: int, mark: Mark) -> None:
+        """Append a mark. Offsets must not decrease."""
+        marks = self._marks.setdefault(shard, [])
+        # A deposed master can vouch for a time at which its successor already accepted writes.
+        for at in range(len(marks) - 1, -1, -1):
+            if marks[at].until_ms <= mark.until_ms:
+                break
+            marks[at] = replace(marks[at], until_ms=mark.until_ms)
+        if marks and marks[-1].offset == mark.offset:
+            mark = replace(mark, last_write_ms=min(mark.last_write_ms, marks.pop().last_write_ms))
+        if marks and marks[-1].last_write_ms > mark.last_write_ms:
+            mark = replace(mark, last_write_ms=marks[-1].last_write_ms)
+        marks.append(mark)
+
+    def forget_before(self, time_ms: int) -> None:
+        """Drop the marks that are valid only for earlier times."""
+        for shard, marks in list(self._marks.items()):
+            del marks[: _first_reaching(marks, time_ms)]
+            if not marks:
+                del self._marks[shard]
+
+    def cuts(self, time_ms: int) -> dict[int, Cut] | None:
+        """Return the cut of each shard that a restore to this time needs, or None if it is not recoverable.
+
+        Each shard is cut at its earliest valid mark. During a slot migration the source's mark can lie after
+        the handover and the target's before it. The target's cut then moves on to a mark that has the slots.
+        """
+        chosen: dict[int, int] = {}
+        for shard, marks in self._marks.items():
+            at = _first_reaching(marks, time_ms)
+            if at < len(marks) and marks[at].from_ms <= time_ms:
+                chosen[shard] = at
+        while missing := ALL_SLOTS & ~self._covered(chosen):
+            if not self._advance(chosen, missing, time_ms):
+                return None
+        return self._assign(chosen)
+
+    def ranges(self, start_ms: int) -> list[Range]:
+        """Return the recoverable ranges from a time on."""
+        points = {start_ms}
+        for marks in self._marks.values():
+            points.update((marks[0].from_ms, marks[-1].until_ms + 1))
+            for before, after in pairwise(marks):
+                if after.from_ms > before.until_ms + 1 or after.slots != before.slots:
+                    points.update((before.until_ms + 1, after.from_ms))
+        # Between two of these points, all times are recoverable or none is.
+        steps = pairwise(sorted(point for point in points if point >= start_ms))
+        return merged((first, after - 1) for first, after in steps if self.cuts(first) is not None)
+
+    def _covered(self, chosen: dict[int, int]) -> int:
+        covered = 0
+        for shard, at in chosen.items():
+            covered |= self._marks[shard][at].slots
+        return covered
+
+    def _advance(self, chosen: dict[int, int], missing: int, time_ms: int) -> bool:
+        for shard, at in chosen.items():
+            marks = self._marks[shard]
+            for later in range(at + 1, len(marks)):
+                if marks[later].from_ms > time_ms:
+                    break
+                if marks[later].slots & missing:
+                    chosen[shard] = later
+                    return True
+        return False
+
+    def _assign(self, chosen: dict[int, int]) -> dict[int, Cut]:
+        """Give each slot to one shard. If two cuts have a slot, the shard that received it last wins."""
+        claims: list[tuple[int, int, int]] = []
+        for shard, at in chosen.items():
+            marks = self._marks[shard]
+            held = marks[at].slots
+            for before, after in reversed(list(pairwise(marks[: at + 1]))):
+                if received := held & ~before.slots:
+                    claims.append((after.last_write_ms, shard, received))
+                    held &= ~received
+            claims.append((0, shard, held))
+        slots, free = dict.fromkeys(chosen, 0), ALL_SLOTS
+        for _, shard, claimed in sorted(claims, reverse=True):
+            slots[shard] |= claimed & free
+            free &= ~claimed
+        offsets = {shard: self._marks[shard][at].offset for shard, at in chosen.items()}
+        return {shard: Cut(offsets[shard], slots[shard]) for shard in sorted(chosen) if slots[shard]}
+
+
+def _first_reaching(marks: list[Mark], time_ms: int) -> int:
+    return bisect_left(marks, time_ms, key=lambda mark: mark.until_ms)

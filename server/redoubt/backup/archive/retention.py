@@ -1,0 +1,44 @@
+"""Deletes the timelines that a restore within the retention window no longer needs.
+
+Only timelines of the archiver's own source are deleted. Timelines without an identity, which older releases
+wrote, may belong to anybody, so they are deleted only on request. A failure is a warning.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from redoubt.backup import catalogue
+from redoubt.backup.archive.inventory import Timeline
+from redoubt.backup.archive.settings import Settings
+from redoubt.backup.errors import TransferError
+from redoubt.backup.stores import Store
+from redoubt.backup.times import precise_time_text
+
+
+def expired(
+    found: list[Timeline], settings: Settings, now_ms: int, running: Collection[str]
+) -> list[Timeline]:
+    """Return the timelines to delete, oldest first."""
+    start_ms = now_ms - round(settings.retention_s * 1000)
+    own = [one for one in found if one.source == settings.source]
+    candidates = [*own, *(one for one in found if not one.source and settings.prunes_unidentified)]
+    kept = set(running)
+    # The newest complete timeline stays, and so does the last one that began before the window.
+    begun_before = [one for one in candidates if one.ranges and one.ranges[0][0] <= start_ms]
+    for group in (own, begun_before):
+        if complete := [one for one in group if one.ranges and not one.damage]:
+            kept.add(max(complete, key=lambda one: one.ranges[0][0]).name)
+    old = [one for one in candidates if one.until_ms < start_ms and one.name not in kept]
+    return sorted(old, key=lambda one: one.manifest.created_at_ms)
+
+
+def prune(store: Store, timeline: Timeline, say: catalogue.Say) -> str:
+    """Delete a timeline. Return a warning if the store refuses."""
+    ended = precise_time_text(timeline.until_ms)
+    say(f"Deleting timeline {timeline.name}, which ended at {ended}, before the retention window")
+    try:
+        catalogue.delete(store, timeline.name, say)
+    except TransferError as error:
+        return f"the expired timeline {timeline.name} was not deleted: {error}"
+    return ""

@@ -1,0 +1,103 @@
+"""Turns one shard's replication stream and the samples of its master into marks.
+
+Redoubt masters write timestamps and slot handovers into the stream (`redoubt.persist.history_words`). The
+scanner finds them with a byte search, so its cost does not depend on the number of commands.
+
+Each sample checks the result: the master's slots must equal those that the stream announced, apart from
+handovers in progress. Otherwise slots have moved without a record, as they do in Redis and in older releases,
+and the logs no longer say where the keys are.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from redoubt.backup.archive.marks import Mark
+from redoubt.backup.archive.probe import Sample
+from redoubt.backup.errors import Reason, TransferError
+from redoubt.cluster.slots import format_ranges, mask_of_ranges, parse_ranges, ranges_of
+from redoubt.persist.history_words import SLOTS_MARK, TIME_MARK
+
+CHUNK_BYTES: Final = 1024 * 1024
+# Longer than any match of _RECORD.
+OVERLAP_BYTES: Final = 80
+# A target takes its new slots within a second of receiving them, or gives them back.
+HANDOVER_MS_MAX: Final = 30_000
+_RECORD: Final = re.compile(
+    rb"\*2\r\n\$4\r\nPING\r\n\$(\d{1,6})\r\n(%s|%s)(\d{1,19}):" % (TIME_MARK, SLOTS_MARK)
+)
+
+Read = Callable[[int, int], bytes]
+"""Returns the bytes of the stream from a first offset up to a second."""
+
+
+class Scanner:
+    """The position in one stream, and the slots that the shard has there."""
+
+    def __init__(self, read: Read, offset: int, slots: int, changing: int = 0) -> None:
+        self._read = read
+        self.offset = offset
+        self.slots = slots
+        self.changing = changing
+        """Slots whose handover is in the stream, but was not yet seen in a sample."""
+        self._unclaimed = (0, 0)
+        """Slots that the shard has received but does not own, and since when."""
+
+    def advance(self, sample: Sample) -> list[Mark]:
+        """Return the marks up to a sample. Raises TransferError if slots have moved without a record."""
+        marks, slots, changing = self._scan(sample.offset)
+        different = slots ^ sample.slots
+        if unexplained := different & ~changing | self._overdue(slots & ~sample.slots, sample.until_ms):
+            moved = format_ranges(ranges_of(unexplained)[:3])
+            text = f"slots have moved without a record in the replication stream ({moved})"
+            raise TransferError(Reason.SLOTS_MOVE, text)
+        self.offset, self.slots, self.changing = sample.offset, slots, different
+        return [*marks, Mark(sample.offset, sample.last_write_ms, sample.until_ms, slots)]
+
+    def finish(self, end: int) -> list[Mark] | None:
+        """Return the last marks of a shard that has left the cluster, or None if it still has slots."""
+        marks, slots, _ = self._scan(end)
+        if slots:
+            return None
+        if marks:
+            self.offset = marks[-1].offset
+        self.slots = self.changing = 0
+        return marks
+
+    def _overdue(self, unclaimed: int, now_ms: int) -> int:
+        before, since_ms = self._unclaimed
+        self._unclaimed = (before & unclaimed, since_ms) if before & unclaimed else (unclaimed, now_ms)
+        return self._unclaimed[0] if now_ms - self._unclaimed[1] > HANDOVER_MS_MAX else 0
+
+    def _scan(self, end: int) -> tuple[list[Mark], int, int]:
+        marks, slots, changing = [], self.slots, self.changing
+        for offset, kind, text in self._records(end):
+            first, _, second = text.partition(":")
+            if kind == TIME_MARK:
+                marks.append(Mark(offset, int(first), int(second) - 1, slots))
+            else:
+                named = mask_of_ranges(parse_ranges(second))
+                after = slots | named if first == "1" else slots & ~named
+                slots, changing = after, changing | slots ^ after
+        return marks, slots, changing
+
+    def _records(self, end: int) -> Iterator[tuple[int, bytes, str]]:
+        for start in range(self.offset, end, CHUNK_BYTES):
+            chunk = self._read(start, min(end, start + CHUNK_BYTES + OVERLAP_BYTES))
+            for match in _RECORD.finditer(chunk):
+                offset = start + match.start()
+                text_end = start + match.start(2) + int(match[1])
+                # A record names its own offset. The same bytes inside a value do not.
+                if match.start() < CHUNK_BYTES and int(match[3]) == offset and text_end <= end:
+                    yield offset, match[2], self._read(start + match.end(), text_end).decode("ascii")
+
+
+def thinned(marks: list[Mark]) -> list[Mark]:
+    """Drop each mark that the next one replaces, because no write lies between them."""
+    return [
+        mark
+        for mark, after in zip(marks, [*marks[1:], None], strict=False)
+        if after is None or (after.last_write_ms, after.slots) != (mark.last_write_ms, mark.slots)
+    ]

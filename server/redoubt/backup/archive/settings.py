@@ -1,0 +1,32 @@
+"""The settings of one archiver, as `redoubt-backup archive` and `spec.archive` give them.
+
+The defaults are in `redoubt.backup.arguments`.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from redoubt.cli.options import Options
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """What is archived, and for how long."""
+
+    source: str
+    """The identity of the source. Retention never deletes the timelines of another identity."""
+    addresses: list[str]
+    login: Options
+    every_s: float
+    """The interval between checkpoints."""
+    anew_s: float
+    """The interval between base backups."""
+    retention_s: float
+    prunes_unidentified: bool = False
+    recipient: Any = None
+
+    @property
+    def encrypted_for(self) -> str:
+        return "" if self.recipient is None else str(self.recipient)
