@@ -248,7 +248,7 @@ class ReplicationHook:
         """As a master: the writes from now on are made under this config epoch; told to every replica."""
         raise AssertionError
 
-    def dump_fields(self) -> list[tuple[bytes, bytes]]:
+    def dump_fields(self, is_for_log: bool = False) -> list[tuple[bytes, bytes]]:
         """Return what a snapshot of this moment must say of its place in the history: name, text."""
         return []
 

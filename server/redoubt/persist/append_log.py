@@ -206,7 +206,7 @@ class AppendLog(AppendLogHook):
         place = (replication.replid, replication.has_own_writes)
         if place != self._place:
             self._place = place
-            self._put(place_line(dict(replication.dump_fields()), replication.offset - len(data)))
+            self._put(place_line(dict(replication.dump_fields(True)), replication.offset - len(data)))
         self._put(data)
         self._pending_offset = replication.offset
 

@@ -66,8 +66,9 @@ class Replication(ReplicationHook):
         self.discard = Discard()
         self.timestamps = Timestamps()
         self.failover: Failover | None = None
-        # The database that the history is in: -1 forces the next write to say it.
-        self.database = -1
+        # The database that the stream is in at `offset`, and the one that the next write need not select.
+        self.database = 0
+        self._selected = -1
         # What the unit (EXEC, a script) that is running has fed, with its database.
         self._unit: list[tuple[int, list[bytes]]] = []
         self._unit_depth = 0
@@ -149,8 +150,8 @@ class Replication(ReplicationHook):
             self._append(slots_ping(self.offset, ranges, is_complete))
 
     def _write(self, database: int, argv: list[bytes]) -> None:
-        if database != self.database:
-            self.database = database
+        if database != self._selected:
+            self.database = self._selected = database
             self._append(encode_command([b"SELECT", b"%d" % database]))
         self._append(encode_command(called(argv) if NEW_NAMES else argv))
 
@@ -209,7 +210,7 @@ class Replication(ReplicationHook):
 
     def stream_database(self) -> int:
         """Return the database in which the next command of the history runs, if it does not say."""
-        return max(self.database, 0)
+        return self.database
 
     def begin_history_for_copy(self) -> None:
         """Prepare a full sync: the history is written down from here on, at least."""
@@ -218,7 +219,7 @@ class Replication(ReplicationHook):
         self.before_flush(self.state.now_ms)
         self._begin_history()
         if not self.is_replica:  # a replica hands on its master's bytes, and can put no SELECT between them
-            self.database = -1  # a copy has no selected database
+            self._selected = -1  # a copy has no selected database
 
     def _begin_history(self) -> None:
         if self.backlog is None:
@@ -404,7 +405,7 @@ class Replication(ReplicationHook):
         self.replid2 = NO_REPLID
         self.offset = offset
         self.offset2 = -1
-        self.database = int(fields.get(b"repl-stream-db", b"-1"))
+        self.database = max(0, int(fields.get(b"repl-stream-db", b"0")))
         self.data_epoch = int(fields.get(b"redoubt-epoch", b"0"))
         self.backlog = Backlog(self.state.config.repl_backlog_size, offset)
         self.is_new = False
@@ -435,15 +436,16 @@ class Replication(ReplicationHook):
         if host:
             self.follow(host, port, now_ms)
 
-    def dump_fields(self) -> list[tuple[bytes, bytes]]:
+    def dump_fields(self, is_for_log: bool = False) -> list[tuple[bytes, bytes]]:
         """Return what a snapshot of this moment must say of its place in the history."""
         fields = []
-        # Of slots that are arriving the snapshot holds nothing: who starts from it needs a full copy.
-        is_importing = self.state.cluster is not None and self.state.cluster.is_importing()
-        if (self.backlog is not None or self.is_replica) and not is_importing:
+        # A snapshot, unlike the log, lacks slots that are being imported. An unknown id forces a full sync,
+        # and the offset still shows which member of a shard has the newest data.
+        is_partial = not is_for_log and self.state.cluster is not None and self.state.cluster.is_importing()
+        if self.backlog is not None or self.is_replica:
             fields = [
-                (b"repl-stream-db", b"%d" % max(self.database, 0)),
-                (b"repl-id", self.replid.encode()),
+                (b"repl-stream-db", b"%d" % self.database),
+                (b"repl-id", (self._new_replid() if is_partial else self.replid).encode()),
                 (b"repl-offset", b"%d" % self.offset),
             ]
         if not self.has_own_writes:
@@ -472,7 +474,7 @@ class Replication(ReplicationHook):
         self.replid = replid
         self.offset = offset
         self.is_new = False
-        self.database = int(fields.get(b"repl-stream-db", b"-1"))
+        self.database = max(0, int(fields.get(b"repl-stream-db", b"0")))
         if not self.is_replica:
             self._rename_history()
             self.master.alone_since_ms = now_ms
@@ -548,7 +550,7 @@ class Replication(ReplicationHook):
         self.replid2 = self.replid
         self.offset2 = self.offset + 1
         self.replid = self._new_replid()
-        self.database = -1
+        self._selected = -1
         if self.backlog is None:
             self._keep_history()
         self.is_feeding = True

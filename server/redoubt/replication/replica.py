@@ -95,7 +95,7 @@ class MasterLink(LinkOwner):
         # Why the stream cannot be applied any further. Empty while it can.
         self.failure = ""
         self._transaction: list[list[bytes]] | None = None
-        self._databases = Databases(len(self.state.keyspaces), max(self.replication.database, 0))
+        self._databases = Databases(len(self.state.keyspaces), self.replication.database)
 
     def name(self) -> str:
         """Return how logs name the master."""

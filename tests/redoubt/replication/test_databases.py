@@ -86,3 +86,18 @@ def test_databases_that_both_have_are_no_reason_to_stop(caplog) -> None:
     network.settle()
     assert dataset(replica) == dataset(master)
     assert "writes to database" not in caplog.text
+
+
+def test_a_replica_that_was_promoted_for_a_moment_resumes_in_the_streams_database() -> None:
+    network = Network()
+    master, replica = network.add(7001), network.add(7002)
+    follow(network, replica, 7001)
+    client = master.connect()
+    client.pipeline("SELECT 2", "SET before 1")
+    network.settle()
+    run(replica, "REPLICAOF NO ONE")
+    follow(network, replica, 7001)
+    client.ask("SET", "after", 1)
+    network.settle()
+    assert master.node.state.statistics.sync_full == 1
+    assert set(dataset(replica)) == {(2, b"before"), (2, b"after")}
