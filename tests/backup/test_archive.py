@@ -341,6 +341,7 @@ def test_an_encrypted_archive_outlives_the_masters_and_the_password_that_it_bega
     assert len(list(store.iterdir())) == len(ranges(store)) == 1
     with restored(store, "latest", "--key", key) as target:
         assert contents([target]) == dict.fromkeys(names, b"old") | {b"after": b"it"}
+        ask(target, "FLUSHALL")
         words = ("--store", store, "--until", f"@{before_ms / 1000}", "--to", address(target))
         assert backup("restore", *words).stderr.startswith("WrongKey: ")
 

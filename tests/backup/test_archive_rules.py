@@ -130,10 +130,10 @@ def test_slots_that_change_without_a_record_are_refused():
         scan(b"", ONE, ONE | TWO)
 
 
-def test_slots_that_a_target_never_takes_are_refused():
+def test_slots_that_a_target_does_not_take_do_not_count_and_end_the_timeline():
     stream = slots_ping(0, "1", True)
     scanner = Scanner(lambda start, end: stream[start:end], 0, ONE)
-    scanner.advance(Sample("id", len(stream), 0, 1000, ONE))
+    assert scanner.advance(Sample("id", len(stream), 0, 1000, ONE)) == [Mark(len(stream), 0, 1000, ONE)]
     with pytest.raises(TransferError, match="without a record"):
         scanner.advance(Sample("id", len(stream), 0, 32_000, ONE))
 

@@ -84,7 +84,7 @@ def _as_of_now(options: Options) -> Options:
 def node_at(options: Options, address: str, reason: Reason, silence_s: float = SILENCE_S_MAX) -> Node:
     """Return the node at HOST:PORT, connected to nobody yet. Raises TransferError with that reason."""
     host, _, port = address.partition("@")[0].partition(",")[0].rpartition(":")
-    if not host or not port.isdigit():
+    if not host or not port.isdecimal():
         raise TransferError(Reason.INVALID_OPTIONS, f"{address!r}: expected HOST:PORT")
     return Node(PatientClient(options, host.strip("[]"), int(port), silence_s))
 

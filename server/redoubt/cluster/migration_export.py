@@ -346,6 +346,7 @@ class Export(LinkOwner):
         """Give the slots away: remembered before it is said, since the effects of a turn come first."""
         grant = self._record()
         self.topology.grants[grant.name] = grant
+        self._intent_offset = -1  # from here on, only the outcome can revoke it
         self.cluster.file.mark(is_urgent=True)
         self.cluster.routing.hold(self.job.mask, HELD)
         self.job.enter(job_state.GRANTED, now_ms)

@@ -1,7 +1,7 @@
 """Continuous archiving and point-in-time recovery (PITR).
 
 A timeline is one directory in the store: a base backup, the replication stream of every shard since then
-(logs), and checkpoints that describe the logs. Objects are only ever added. docs/decisions/0020 explains why.
+(logs), and checkpoints that describe the logs. Objects are only ever added. docs/decisions/0026 explains why.
 
     writing    archiver -> timeline_writer -> shard_reader (probe, scanner), discovery; retention
     format     checkpoints, logs; legacy reads the timelines of older releases

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from typing import Final
 
 from redoubt.backup.archive.marks import Mark
@@ -49,12 +50,19 @@ class Scanner:
         """Return the marks up to a sample. Raises TransferError if slots have moved without a record."""
         marks, slots, changing = self._scan(sample.offset)
         different = slots ^ sample.slots
-        if unexplained := different & ~changing | self._overdue(slots & ~sample.slots, sample.until_ms):
+        unclaimed = slots & ~sample.slots
+        if unexplained := different & ~changing | self._overdue(unclaimed, sample.until_ms):
             moved = format_ranges(ranges_of(unexplained)[:3])
             text = f"slots have moved without a record in the replication stream ({moved})"
             raise TransferError(Reason.SLOTS_MOVE, text)
         self.offset, self.slots, self.changing = sample.offset, slots, different
-        return [*marks, Mark(sample.offset, sample.last_write_ms, sample.until_ms, slots)]
+        marks.append(Mark(sample.offset, sample.last_write_ms, sample.until_ms, slots))
+        # Received slots count only once the master owns them, because a handover can still be undone.
+        for at in range(len(marks) - 1, -1, -1):
+            if not (unclaimed := unclaimed & marks[at].slots):
+                break
+            marks[at] = replace(marks[at], slots=marks[at].slots & ~unclaimed)
+        return marks
 
     def finish(self, end: int) -> list[Mark] | None:
         """Return the last marks of a shard that has left the cluster, or None if it still has slots."""
