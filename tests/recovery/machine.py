@@ -26,6 +26,7 @@ Files = dict[str, bytes]
 class Server(ABC):
     """One server with an address and a data directory that both survive a restart."""
 
+    machine: Machine
     host: str
     port: int
 
@@ -67,11 +68,18 @@ class Server(ABC):
         return self.exchange(request, len(commands))
 
     def ask(self, *words: bytes | str | int) -> Any:
-        """Run one command that must succeed. Reconnect once: a demoted master disconnects its clients."""
-        try:
-            (reply,) = self.call([words])
-        except ConnectionError:
-            (reply,) = self.call([words])
+        """Run one command that must succeed. Wait while a replica loads a full sync."""
+        reply = None
+
+        def is_answered() -> bool:
+            nonlocal reply
+            try:
+                (reply,) = self.call([words])
+            except ConnectionError:  # A demoted master disconnects its clients.
+                (reply,) = self.call([words])
+            return not (isinstance(reply, ErrorReply) and reply.text.startswith(b"LOADING Redis"))
+
+        self.machine.until(is_answered, f"{self.address} stops loading")
         if isinstance(reply, ErrorReply):
             raise Violation(f"{self.address} answers {words[:4]} with {reply.text!r}")
         return reply

@@ -184,8 +184,11 @@ class ProcessServer(Server):
             raise
 
     def files(self) -> Files:
-        paths = [path for path in self.directory.rglob("*") if path.is_file()]
-        return {str(path.relative_to(self.directory)): path.read_bytes() for path in paths}
+        found = {}
+        for path in self.directory.rglob("*"):
+            with suppress(FileNotFoundError, IsADirectoryError):  # A running server renames temporary files.
+                found[str(path.relative_to(self.directory))] = path.read_bytes()
+        return found
 
     def replace_files(self, files: Files) -> None:
         shutil.rmtree(self.directory)

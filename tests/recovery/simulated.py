@@ -42,14 +42,15 @@ class SimulatedMachine(Machine):
         self.world.run(duration_ms)
 
     def place(self, directives: dict[str, str]) -> Server:
-        return SimulatedServer(self.world, DEFAULTS | directives)
+        return SimulatedServer(self, DEFAULTS | directives)
 
 
 class SimulatedServer(Server):
     """A host of the world and one client connection to it."""
 
-    def __init__(self, world: World, directives: dict[str, str]) -> None:
-        self.world = world
+    def __init__(self, machine: SimulatedMachine, directives: dict[str, str]) -> None:
+        self.machine = machine
+        self.world = world = machine.world
         self.host, self.port = f"10.0.0.{len(world.hosts) + 1}", CLIENT_PORT
         self.process = world.place(self.host, directives, {})
         self.connection: End | None = None
