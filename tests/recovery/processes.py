@@ -112,10 +112,11 @@ class Process:
 class ProcessMachine(Machine):
     """The real clock and every process that a seed has started."""
 
-    # The server reads files in slices of 1 MiB and runs its background tasks every 100 ms.
+    # The server reads files in slices of 1 MiB and runs its background tasks every 100 ms. The compiled
+    # build needs a much longer log than the interpreted build to stay in a load for that long.
     bulk_keys = 1600
     bulk_value_bytes = 1600
-    bulk_commands = 120_000
+    bulk_commands = 120_000 if "REDOUBT_SERVER" in os.environ else 12_000
     # Longer than the operator's timeout, so that a busy machine does not cause a failover.
     node_timeout_ms = 6000
 
