@@ -382,6 +382,42 @@ def test_a_new_cluster_is_ready_when_its_backup_is_restored() -> None:
     assert world.condition("Ready") == "True" and world.restore is None
 
 
+REPORT = {"name": "x", "restored": 4750, "verifiedKeys": 4746, "restoredTo": "2026-04-12T03:00:07Z"}
+
+
+@pytest.mark.parametrize(
+    ("wanted", "report", "message"),
+    [
+        ({"name": "monday"}, REPORT, "Restored 4,746 keys from backup monday as of 2026-04-12T03:00:07Z."),
+        (
+            {"time": "latest"},
+            REPORT | {"source": "shop/prod", "verifiedKeys": 1},
+            "Restored 1 key from the archive of shop/prod as of 2026-04-12T03:00:07Z.",
+        ),
+        (
+            {"name": "monday"},
+            REPORT | {"omittedUntil": "2026-04-13T00:00:00Z"},
+            (
+                "Restored 4,746 keys from backup monday as of 2026-04-12T03:00:07Z. The archive has later "
+                "writes, up to 2026-04-13T00:00:00Z, which were not restored. To include them, restore into a "
+                "new cluster with `time: latest`."
+            ),
+        ),
+        ({"name": "monday"}, {}, "Restored the data from backup monday."),
+    ],
+)
+def test_the_condition_says_what_was_restored_after_the_pod_is_gone(
+    wanted: dict[str, str], report: dict[str, Any], message: str
+) -> None:
+    world = World({**SMALL, "bootstrap": {"backup": {**wanted, "store": {"s3": S3}}}})
+    rounds(world, 12)
+    assert world.restore is not None
+    world.restore = replace(world.restore, exit_code=0, report=report)
+    rounds(world, 5)
+    [found] = [one for one in world.status["conditions"] if one["type"] == "DataRestored"]
+    assert (world.restore, found["status"], found["message"]) == (None, "True", message)
+
+
 def test_a_restore_that_fails_for_good_has_its_own_words() -> None:
     world = World({**SMALL, **BOOTSTRAP})
     rounds(world, 12)

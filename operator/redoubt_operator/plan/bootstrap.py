@@ -27,6 +27,7 @@ from redoubt_operator.plan.pod_work import (
     advance,
     read_journal,
 )
+from redoubt_operator.plan.restore_report import restored_message
 from redoubt_operator.plan.view import ClusterView
 from redoubt_operator.resource.auth import DefaultUser
 from redoubt_operator.resource.backup import Bootstrap
@@ -76,6 +77,8 @@ def restore(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) ->
     after, verb = advance(before, work, blocked, now_s, ENDLESS if follows else ATTEMPTS_MAX)
     if follows and work is not None and work.progress:
         after = followed(after, work.progress, seen.meta.name)
+    if spec.bootstrap.backup and work is not None and after.phase is Phase.COMPLETE and not before.is_over:
+        after = replace(after, message=restored_message(spec.bootstrap.backup, work.report))
     draft.restore = after
     meta = seen.meta
     if verb is Verb.CREATE:

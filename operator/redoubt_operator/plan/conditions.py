@@ -260,7 +260,7 @@ def _restored(spec: ClusterSpec, draft: Draft) -> tuple[Verdict, ...]:
     follows = spec.bootstrap.replica_of is not None
     if draft.restore.phase is Phase.COMPLETE:
         done = "the cluster has taken the source's place" if follows else "the data of the backup are there"
-        return (Verdict("DataRestored", "True", "Complete", done),)
+        return (Verdict("DataRestored", "True", "Complete", draft.restore.message or done),)
     is_known = draft.restore.is_over or draft.restore.reason == FOLLOWING
     reason = draft.restore.reason if is_known else RESTORING
     what = "the data of a running server" if follows else "the data of the backup are being restored"
