@@ -1,4 +1,4 @@
-"""The commands of docs/backup.md for one machine run as printed, one after the other, in one shell."""
+"""The commands of the backup pages for one machine run as printed, one after the other, in one shell."""
 
 from __future__ import annotations
 
@@ -15,13 +15,14 @@ from tests.backup.clusters import HOST, ask
 from tests.backup.s3 import CREDENTIALS, PACKAGE, s3_server
 from tests.redoubt.harness import environment, server_process
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "backup.md"
+DOCS = Path(__file__).resolve().parents[2] / "docs"
 S3 = re.compile(r"AWS_|s3://")
 
 
 def commands(*, for_bucket: bool) -> list[str]:
     """Return the indented lines before the part on Kubernetes: those for a bucket, or the others."""
-    text = PAGE.read_text().partition("## On Kubernetes")[0]
+    page = DOCS / ("object-stores.md" if for_bucket else "backup.md")
+    text = page.read_text().partition("## On Kubernetes")[0]
     found = re.findall(r"^ {4}(\S.*)$", text, re.MULTILINE)
     return [line for line in found if bool(S3.search(line)) is for_bucket]
 
