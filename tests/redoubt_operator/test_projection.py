@@ -166,6 +166,7 @@ def test_claim_node_meta_and_secret_are_projected() -> None:
         ({"password": base64.b64encode(b"\xff\xfe").decode()}, "", "has a password that is not UTF-8 text"),
         ({"password": base64.b64encode(b"\n").decode()}, "", "has an empty password"),
         ({"password": ""}, "", "has an empty password"),
+        ({"password": base64.b64encode("\ufeff \t".encode()).decode()}, "", "has an empty password"),
         ({"other": "eA=="}, "", "has no key password"),
         (None, "", "has no key password"),
     ],

@@ -272,7 +272,9 @@ def password_problem(manifest: Manifest) -> str:
 
 def _password_bytes(manifest: Manifest) -> bytes:
     encoded = (manifest.get("data") or {}).get(SECRET_KEY, "")
-    return base64.b64decode(encoded, validate=True).rstrip(b"\r\n")
+    found = base64.b64decode(encoded, validate=True).rstrip(b"\r\n")
+    # Servers refuse a password file that has only whitespace, NUL bytes or a byte order mark.
+    return found if found.decode(errors="replace").replace("\ufeff", "").replace("\0", "").strip() else b""
 
 
 def auth_secret(manifest: Manifest) -> AuthSecret:

@@ -168,8 +168,8 @@ class History:
                 self._take_writes()
             except (LinkError, OSError) as error:
                 self.trouble = " ".join(str(error).split())
-            except TransferError as error:
-                self.failure, self.trouble = error, str(error)
+            except TransferError as failure:
+                self.failure, self.trouble = failure, str(failure)
                 time.sleep(RETRY_S)
             if self.snapshot is not None and not self.snapshot.is_spent(self.snapshot.end):
                 self.needs_copy = True  # it broke off

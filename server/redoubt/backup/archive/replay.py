@@ -23,6 +23,7 @@ from redoubt.backup.archive.inventory import Timeline
 from redoubt.backup.archive.logs import Log, prefetched, read_log
 from redoubt.backup.archive.marks import Cut, Ledger
 from redoubt.backup.errors import Reason, TransferError
+from redoubt.backup.links import fields_of
 from redoubt.backup.manifest import ShardCopy
 from redoubt.backup.packing import unpack
 from redoubt.backup.restore_point import ShardData, check_identity
@@ -91,6 +92,9 @@ class _Replay:
                 *(("--cluster-enabled", "yes") if is_cluster else ()),
             )
             with scratch_server(*directives) as node:
+                if failed := int(fields_of(node, "persistence")["aof_load_failed_commands"]):
+                    text = f"{self.name}: {failed} archived commands of shard {base.index} fail when replayed"
+                    raise TransferError(Reason.BACKUP_DAMAGED, f"{text}. Restore an earlier time")
                 read_dataset(node, sink)
 
     def _write_files(self, files: Path, base: ShardCopy, stream: Iterator[bytes]) -> bool:
