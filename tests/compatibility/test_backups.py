@@ -53,7 +53,9 @@ def test_a_stored_cluster_backup_restores_to_another_number_of_shards() -> None:
         assert dataset(servers) == expected("backup-cluster")["nightly"]
 
 
-@pytest.mark.parametrize("name", ["archive-master", "archive-encrypted", "archive-cluster"])
+@pytest.mark.parametrize(
+    "name", ["archive-master", "archive-encrypted", "archive-cluster", "archive-replica"]
+)
 def test_a_stored_archive_verifies_and_restores_to_each_recorded_time(
     name: str, target: ServerProcess
 ) -> None:
