@@ -141,8 +141,14 @@ def _archive(given: argparse.Namespace, environment: Mapping[str, str]) -> Outco
         read_recipient(given.key) if given.key else None,
     )
     archiver = Archiver(_store(given, environment), settings, create.log)
+
+    def stop(number: int, frame: object) -> None:
+        archiver.stopped.set()
+        # The last upload can wait for a failing store. A second signal ends the process, which is safe.
+        signal.signal(number, signal.SIG_DFL)
+
     for number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(number, lambda *_: archiver.stopped.set())
+        signal.signal(number, stop)
     show(archiver.status, given)
     name, until_ms = archiver.run()
     return {"name": name, "source": settings.source, "archivedUntil": time_text(until_ms)}, ""
