@@ -314,6 +314,7 @@ class MemberStatus:
     voters_version: int = -1  # of its list of voters; -1: an earlier version, which has none
     voters: str = ""  # their ids with commas between them; empty: the masters with slots vote
     bootstrap_marker: str = ""  # key of an unfinished restore or migration, or "none"; empty: not reported
+    out_of_sync: str = ""  # the command from its master that this replica could not apply
 
     @property
     def voter_ids(self) -> tuple[str, ...]:

@@ -58,6 +58,8 @@ def test_the_operator_neither_promotes_nor_empties_an_out_of_sync_replica() -> N
     stage.world.run(20_000)
     status = fields_of(stage.client.ask(replica, "REDOUBT", "STATUS"))
     assert (stage.master_of(0), status["out-of-sync"], status["keys"]) == ("", REASON, "1")
+    [blocker] = [one for one in stage.kubernetes.status["blockers"] if one["reason"] == "ReplicaOutOfSync"]
+    assert REASON in blocker["evidence"] and "CLUSTER FAILOVER TAKEOVER" in blocker["hint"]
     stage.invariants.note_order(replica)
     assert stage.client.ask(replica, "CLUSTER", "FAILOVER", "TAKEOVER") == OK
     stage.wait_healthy()

@@ -29,6 +29,7 @@ from redoubt_operator.plan.view import ClusterView, Fate, Server, Shard
 from redoubt_operator.plan.voters import VOTERS_MIN, voter_ids
 
 VOTE_PATIENCE_S: Final = 3.0  # the node timeout: an election that could be won is over by then
+TAKEOVER: Final = "CLUSTER FAILOVER TAKEOVER"
 MASTERS_THAT_JUDGE: Final = 3  # with fewer, the survivors of a partition are no majority
 
 
@@ -156,6 +157,14 @@ def _restore(view: ClusterView, shard: Shard, draft: Draft) -> None:
     copies = [one for one in shard.staying if one.copy is not None]
     if copies:
         newest = min(copies, key=lambda one: _restored_first(shard, one))
+        if newest.status is not None and newest.status.out_of_sync:
+            evidence = (
+                f"shard {shard.index} has no master. Pod {newest.pod.name} has the newest data but is out of "
+                f"sync ({newest.status.out_of_sync})"
+            )
+            hint = f"to promote it and lose the writes that it lacks, send {newest.pod.name} {TAKEOVER}"
+            draft.block(Blocker("ReplicaOutOfSync", evidence, hint, shard.index, is_stalling=True))
+            return
         because = f"no member of shard {shard.index} serves; of all copies {newest.pod.name} has the newest"
         if newest.is_idle_master:
             # It lost the slots to a member that is gone, and an order to be a master changes nothing.

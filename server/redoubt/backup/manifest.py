@@ -85,18 +85,6 @@ class Manifest:
     format: int = FORMAT
 
     @property
-    def has_exact_key_counts(self) -> bool:
-        """Whether `keys` and `expiring_keys` cover all databases. If not, they are lower bounds.
-
-        The counts come from the snapshot's header. Redoubt announces all databases there, but Redis, which
-        an archive can have as its source, announces only the first. A cluster has only one database.
-        Format 1 also recorded 0 if more than 4 MiB of functions preceded the counts.
-        """
-        if self.format > 1 and not self.is_archive:
-            return True
-        return all(shard.slots and (shard.keys or self.format > 1) for shard in self.shards)
-
-    @property
     def keys(self) -> int:
         return sum(shard.keys for shard in self.shards)
 
