@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from redoubt.backup import catalogue
 from redoubt.backup.archive import retention
-from redoubt.backup.archive.inventory import timelines
+from redoubt.backup.archive.inventory import timeline_of, timelines
 from redoubt.backup.archive.probe import now
 from redoubt.backup.archive.ranges import Range, as_json, merged, whole_seconds
 from redoubt.backup.archive.resumption import Resumption, resumption_of
@@ -130,16 +130,20 @@ class Archiver:
     def _resumption(self) -> Resumption | None:
         """Return where the source's newest timeline can be continued, if it can."""
         own = [one for one in catalogue.backups(self._store).backups if one.source == self._settings.source]
-        for newest in timelines(self._store, own[-1:]):
-            if newest.damage:
-                self._say(f"Warning: timeline {newest.name} is not resumed: {newest.damage}")
-            elif newest.last is not None and newest.manifest.encrypted_for == self._settings.encrypted_for:
-                try:
-                    return resumption_of(self._store, newest)
-                except TransferError as error:
-                    if error.reason is not Reason.BACKUP_DAMAGED:
-                        raise
-                    self._say(f"Warning: timeline {newest.name} is not resumed: {error}")
+        # A killed archiver can leave a base backup without a checkpoint, whose predecessor was still running.
+        found = (timeline_of(self._store, manifest) for manifest in reversed(own))
+        newest = next((one for one in found if one is not None and (one.last or one.damage)), None)
+        if newest is None or newest.manifest.encrypted_for != self._settings.encrypted_for:
+            return None
+        damage = newest.damage
+        try:
+            if not damage:
+                return resumption_of(self._store, newest)
+        except TransferError as error:
+            if error.reason is not Reason.BACKUP_DAMAGED:
+                raise
+            damage = str(error)
+        self._say(f"Warning: timeline {newest.name} is not resumed: {damage}")
         return None
 
     def _ended(self, writer: TimelineWriter) -> None:

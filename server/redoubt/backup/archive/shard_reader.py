@@ -67,8 +67,8 @@ class ShardReader:
         before = self._probe.sample(self.master.address)
         replica = self._synced_replica(before)
         source = self._address = replica or self.master.address
-        taken_at_ms = now()
         self.history.begin(None)
+        taken_at_ms = now()
         after = self._probe.sample(self.master.address)
         if after.slots != before.slots:
             raise TransferError(Reason.SLOTS_MOVE, f"slots moved while the snapshot of {source} began")
