@@ -183,6 +183,7 @@ class Scenario:
         loaded.kill()
         self.machine.start([replica])
         self.deployment.follow(shard, replica)
+        self.workload.run(200)
         self.check_shard(shard, [replica], "replica's files")
 
     def hibernate(self) -> None:

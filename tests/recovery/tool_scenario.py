@@ -12,8 +12,9 @@ from collections.abc import Callable
 
 from tests.recovery.backups import Span, Store, covers, ranges_of, time_ms
 from tests.recovery.deployment import Deployment, WriteRefused
-from tests.recovery.model import Violation
+from tests.recovery.model import Violation, check_equal
 from tests.recovery.processes import Process, ProcessMachine
+from tests.recovery.reading import read_servers
 from tests.recovery.scenario import ROUTES, Event, Scenario
 
 FROM_MASTER, FROM_REPLICA = "PITR from a master", "PITR from a replica"
@@ -21,6 +22,8 @@ TOOL_ROUTES = (*ROUTES, "backup", FROM_MASTER, FROM_REPLICA, "redoubt-follow")
 JITTER_MS = 300
 DOWNTIME_MS = 2000
 CUTOVER_ATTEMPTS = 20
+# The follower leaves its last status on the target, with a TTL.
+STATUS_KEY = (0, b"redoubt:follow")
 
 
 class Archive:
@@ -69,12 +72,16 @@ class ToolScenario(Scenario):
     def perform(self, event: Event) -> None:
         """Allow a gap in the archive only around events that stop a server."""
         stopping = (self.fail_over, self.restart_master, self.hibernate, self.load_replica_files)
-        if self.archive is None or event not in stopping:
+        archive, masters = self.archive, set(self.deployment.masters())
+        if archive is not None and event in stopping:
+            archive.end_span()
             event()
+            archive.begin_span()
             return
-        self.archive.end_span()
         event()
-        self.archive.begin_span()
+        if archive is not None and set(self.deployment.masters()) - masters:
+            # An archiver that dies before it has stored a new shard's snapshot leaves a documented gap.
+            archive.store.await_range(archive.archiver)
 
     def new_target(self) -> Deployment:
         """Start an empty deployment that can hold the dataset, with any number of shards."""
@@ -190,7 +197,10 @@ class ToolScenario(Scenario):
         cutover.result()
         self.machine.until(self.follower.has_exited, "the follower exits")
         self.follower.result()
-        self.check(self.follow_target.masters(), self.model.data, "After the cutover, the target")
+        found = read_servers(self.machine, self.follow_target.masters())
+        if STATUS_KEY in found.data and found.data[STATUS_KEY].expires_ms:
+            del found.data[STATUS_KEY]
+        check_equal(self.model.data, found, "After the cutover, the target")
         self.routes["redoubt-follow"] += 1
 
     def _follow(self, verb: str, *words: str) -> Process:
