@@ -369,3 +369,14 @@ def test_a_full_spool_disk_is_not_blamed_on_the_source(store):
             timeout=60,
         )
     assert done.returncode == 1 and "SpoolFull: " in done.stderr and "TMPDIR" in done.stderr
+
+
+def test_verify_counts_hashes_whose_last_field_has_expired(store):
+    with server_process("--bind", HOST) as source:
+        ask(source, "CONFIG", "SET", "import-mode", "yes")
+        expiring = "redis.call('hset', i, 'f', 1) redis.call('hpexpire', i, 50, 'fields', 1, 'f')"
+        ask(source, "EVAL", f"for i=1,200 do {expiring} end for i=201,9000 do redis.call('set', i, i) end", 0)
+        with archiving(store, address(source)):
+            pass
+    verified = outcome("verify", "--store", store, next(store.iterdir()).name)
+    assert (verified["verifiedKeys"], verified["verifiedKeysUntil"]) == (9000, 9000)

@@ -82,7 +82,7 @@ class _Replay:
             has_migrations = self._write_files(Path(directory.name, DIRECTORY), base, stream)
             is_cluster = has_migrations and bool(self._timeline.manifest.shards[0].slots)
             directives = (
-                *("--appendonly", "yes", "--dir", directory.name, "--import-mode", "yes"),
+                *("--appendonly", "yes", "--dir", directory.name),
                 *(
                     "--aof-load-truncated",
                     "yes" if may_be_torn else "no",

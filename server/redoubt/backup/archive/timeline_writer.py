@@ -145,7 +145,9 @@ class TimelineWriter:
                     shard.reader.wait()
             error, broken = self._shards.error, [shard for shard in shards if shard.reader.is_broken]
             interval_s = self._settings.every_s if self.has_advanced else min(RETRY_S, self._settings.every_s)
-            if is_last or error or broken or time.monotonic() - committed_s >= interval_s:
+            # A restarted archiver can resume a new shard only if a checkpoint has recorded its snapshot.
+            is_urgent = is_last or error or broken or any(shard.base for shard in shards)
+            if is_urgent or time.monotonic() - committed_s >= interval_s:
                 began_s = time.monotonic()
                 if self._commit_all(shards):
                     committed_s = began_s
