@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 import subprocess
 import sys
@@ -93,7 +94,7 @@ def test_two_clusters_on_one_prefix_are_restored_after_resharding_and_after_a_to
 
     recoverable = prod.status("recoverable")
     assert recoverable["source"] == source_of(prod) and "gaps" not in recoverable
-    assert [unix_s(one["from"]) for one in recoverable["ranges"]] == [first_s]
+    assert [unix_s(one["from"]) for one in recoverable["ranges"]] == [math.ceil(first_s)]
     assert recoverable["ranges"][0]["from"] in plugin(platform, "backups", "prod")
     output = plugin(platform, "restore", "prod", "prod-then", "--time", f"@{time_s}", "--shards", "1")
     writes = writes_of(ledger.history, is_kept=True)
