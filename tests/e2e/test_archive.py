@@ -92,6 +92,7 @@ def test_two_clusters_on_one_prefix_are_restored_after_resharding_and_after_a_to
         assert read_many(client, [one.key for one in ledger.history]).count(None) == len(ledger.history)
     staging_again.delete()
 
+    prod.wait_until(lambda: "ranges" in prod.status("recoverable"), LIMIT_S, "the status has ranges")
     recoverable = prod.status("recoverable")
     assert recoverable["source"] == source_of(prod) and "gaps" not in recoverable
     assert [unix_s(one["from"]) for one in recoverable["ranges"]] == [math.ceil(first_s)]

@@ -178,8 +178,10 @@ def test_the_pod_gets_the_identity_and_the_retention() -> None:
 
 def test_ranges_gaps_and_warnings_are_written_with_the_update_of_each_minute() -> None:
     world = archived()
-    before, began_s = world.status, world.now_s
+    began_s = world.now_s
     old = span(began_s - 900, began_s - 600)
+    go(world, ranges=[old])
+    before = world.status
     for step in range(6):
         assert world.status == before
         world.now_s += 11
@@ -217,6 +219,13 @@ def test_ranges_outlast_the_pod_and_hibernation() -> None:
     world.edit(archive=None)
     rounds(world, 3)
     assert "recoverable" not in world.status
+
+
+def test_older_ranges_that_a_new_pod_finds_are_shown_at_once() -> None:
+    world, ranges = with_one_range()
+    ranges.insert(0, span(world.now_s - 900, world.now_s - 600))
+    go(world, ranges=ranges)
+    assert world.status["recoverable"]["ranges"] == ranges
 
 
 def test_ranges_of_another_store_are_not_shown() -> None:

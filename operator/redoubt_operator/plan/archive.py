@@ -27,7 +27,7 @@ from redoubt_operator.plan.pod_work import (
     print_journal,
     read_journal,
 )
-from redoubt_operator.plan.recoverable import carry_over, with_ranges
+from redoubt_operator.plan.recoverable import carry_over, reaches_further_back, with_ranges
 from redoubt_operator.plan.view import ClusterView
 from redoubt_operator.resource.archive import Archive, source_identity
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
@@ -161,7 +161,7 @@ def _report(
     row = print_journal(journal)
     reported = str(progress.get("archivedUntil") or "")
     is_due = (seconds(reported) or 0.0) - (seconds(until) or 0.0) >= TOLD_EVERY_S
-    if progress and (is_due or row != before):
+    if progress and (is_due or row != before or reaches_further_back(recoverable, progress)):
         until, warning = reported or until, str(progress.get("warning") or "")
         recoverable = with_ranges(recoverable, progress)
     if warning and not warned:

@@ -33,6 +33,12 @@ def carry_over(status: Mapping[str, Any], archive: Archive, source: str, now_s: 
     return kept
 
 
+def reaches_further_back(before: Recoverable, progress: Mapping[str, Any]) -> bool:
+    """Return whether the Pod reports an earlier start, as a new Pod does once it has read the store."""
+    known, reported = before.get("ranges"), progress.get("ranges")
+    return bool(reported and (not known or reported[0]["from"] < known[0]["from"]))
+
+
 def with_ranges(before: Recoverable, progress: Mapping[str, Any]) -> Recoverable:
     """Take over the ranges that the archive Pod reports. A Pod that has not read the store reports none."""
     ranges = [{"from": str(one["from"]), "until": str(one["until"])} for one in progress.get("ranges") or ()]
