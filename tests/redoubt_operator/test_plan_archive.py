@@ -257,6 +257,9 @@ def test_a_healthy_pod_that_dies_is_replaced_within_a_second_every_time() -> Non
     world = archived()
     for attempt in range(2, 9):
         assert world.archive is not None
+        if attempt % 2:
+            world.archive = replace(world.archive, progress={})  # The kubelet has not noticed yet.
+            world.reconcile()
         world.archive = replace(world.archive, exit_code=137, progress={})
         world.reconcile()
         world.now_s += 1

@@ -98,13 +98,19 @@ def _follow(spec: ClusterSpec, view: ClusterView, draft: Draft, before: Journal,
     after, verb = advance(before, work, _obstacle(view, before), now_s, ENDLESS)
     if work is not None and work.exit_code is None:
         after = _read(after, work.progress, archive, now_s)
-    if after.retry_at_s and before.reason == ARCHIVING:
+    if after.retry_at_s and _was_healthy(before, view, now_s):
         after = replace(after, retry_at_s=now_s + RESTART_S)
     if verb is Verb.CREATE:
         draft.do(CreatePod(pod(after.attempts), "every write is to be kept"), WAITING_S)
     elif verb is Verb.DELETE and work is not None:
         _end(work, f"it has ended: {after.reason}", draft)
     _report(archive, after, work.progress if work is not None else {}, view, draft, now_s)
+
+
+def _was_healthy(before: Journal, view: ClusterView, now_s: float) -> bool:
+    """Return whether the Pod was archiving until recently. A dying Pod may first just stop answering."""
+    until_s = seconds(view.seen.status.get("archivedUntil")) or 0.0
+    return before.reason == ARCHIVING or (before.reason == "Running" and now_s - until_s < BEHIND_S)
 
 
 def _obstacle(view: ClusterView, journal: Journal) -> str:
