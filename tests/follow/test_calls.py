@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from redoubt.follow.calls import keys_in, parts
+from redoubt.follow.calls import keys_in, moves_slots, parts, without_foreign_keys
 
 
 @pytest.mark.parametrize(
@@ -35,3 +35,13 @@ def test_what_falls_apart_by_keys() -> None:
     assert parts([b"DEL", b"a", b"b"]) == [[b"DEL", b"a"], [b"DEL", b"b"]]
     assert parts([b"MSETNX", b"a", b"1", b"b", b"2"]) == [[b"SET", b"a", b"1"], [b"SET", b"b", b"2"]]
     assert parts([b"RENAME", b"a", b"b"]) is None
+
+
+def test_the_cleanup_after_a_slot_migration_deletes_nothing_on_the_target() -> None:
+    assert without_foreign_keys([b"DEL", b"kept", b"moved"], b"kept".__eq__) == [b"DEL", b"kept"]
+    assert without_foreign_keys([b"UNLINK", b"moved"], b"kept".__eq__) is None
+
+
+def test_a_new_epoch_is_not_a_slot_migration() -> None:
+    assert moves_slots(b"CLUSTER SYNCSLOTS SETTLED job yes".split())
+    assert not moves_slots(b"CLUSTER SYNCSLOTS EPOCH 7".split())

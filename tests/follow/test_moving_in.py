@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import json
 import shutil
+import subprocess
+import sys
 
 import pytest
 
-from tests.backup.clusters import AT_ONCE, address, ask, cluster, is_master
+from tests.backup.clusters import AT_ONCE, address, ask, cluster, fill, is_master
 from tests.follow.moving import ClusterWriter, Writer, everything, following, refuses_writes, sentinel_of
 from tests.judges import judge_program
-from tests.redoubt.harness import redis_process, server_process, until
+from tests.redoubt.harness import environment, redis_process, server_process, until
 
 pytestmark = [
     pytest.mark.process,
@@ -51,6 +54,41 @@ def test_from_a_redis_cluster_into_another_number_of_shards() -> None:
                 assert int(found[name.encode()]) in (count, count + 1)
         assert found == everything(source)
         assert all(refuses_writes(server) for server in source)
+
+
+def test_a_redoubt_cluster_is_resharded_while_it_is_followed() -> None:
+    with cluster(3) as source, redis_process(*AT_ONCE) as target:
+        values = {b"k%d" % number: b"v" for number in range(300)}
+        fill(source, values)
+        with following(address(source[0]), target) as follow:
+            follow.wait_until_following()
+            giver, taker = (ask(server, "CLUSTER", "MYID").decode() for server in source[:2])
+            words = [
+                "--cluster-from",
+                giver,
+                "--cluster-to",
+                taker,
+                "--cluster-slots",
+                "2000",
+                "--cluster-yes",
+            ]
+            command = [
+                sys.executable,
+                "-m",
+                "redoubt.cli",
+                "--cluster",
+                "reshard",
+                address(source[0]),
+                *words,
+            ]
+            subprocess.run(command, env=environment(), capture_output=True, check=True, timeout=120)
+            # A cutover during the second copy fails with the exit code for "try again".
+            while (done := follow.run("cutover")).returncode == 75:
+                follow.wait_until_close()
+            assert done.returncode == 0, done.stderr
+            assert "TargetRefuses" not in follow.end()[1]
+            assert json.loads(done.stdout)["verifiedKeys"] == 300
+        assert everything([target]) == values
 
 
 def test_from_valkey_through_its_sentinel_with_several_databases() -> None:

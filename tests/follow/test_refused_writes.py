@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from pathlib import Path
 
 import pytest
 
@@ -83,6 +84,16 @@ def test_a_ttl_that_is_extended_after_the_target_expired_the_key_is_not_lost() -
             ask(source, "EXPIRE", "session", 5000)
             follow.wait_for(lambda: ask(target, "GET", "session") == b"data", "the key")
             assert ask(target, "PEXPIRETIME", "session") == ask(source, "PEXPIRETIME", "session")
+
+
+def test_a_full_spool_disk_is_named(tmp_path: Path) -> None:
+    spool = tmp_path / "not a directory"
+    spool.touch()
+    with redis_process(*AT_ONCE) as source, redis_process(*AT_ONCE) as target:
+        ask(target, "SET", "mine", "1")
+        with following(address(source), target, "--replace", "--spool", str(spool)) as follow:
+            assert "SpoolFull" in follow.end()[1]
+        assert ask(target, "KEYS", "*") == [b"mine"]
 
 
 def test_expired_keys_and_fields_are_copied_for_the_stream_to_extend() -> None:

@@ -49,7 +49,8 @@ class Refusals:
         name = calls.name_of(call)
         if name not in self.names:
             self.names.append(name)
-            self._say(f"the target refused {name} ({error.strip()}): copying the affected keys instead")
+            cause = error.partition(", with args")[0]  # the arguments are user data
+            self._say(f"the target refused {name} ({cause}): copying the affected keys instead")
 
 
 class Applier:
@@ -120,7 +121,15 @@ class Applier:
 
     def _apply(self, stream: Stream, database: int, call: Call, end: int) -> None:
         name = call[0].upper()
-        if name in calls.EMPTYING:
+        if name in calls.BY_KEY and stream.origin.slots:
+            own = calls.without_foreign_keys(call, stream.origin.has_key)
+            if own is None:
+                return
+            call = own
+        if name == b"CLUSTER":
+            if calls.moves_slots(call):
+                raise CopyAnew("the source is migrating slots")
+        elif name in calls.EMPTYING:
             self._empty(stream, database, call, end)
         elif name in calls.EVERYWHERE:
             self._broadcast(stream, call, end)

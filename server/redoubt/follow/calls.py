@@ -13,7 +13,7 @@ Pure. Source: what Redis 2.8 to 8 and Valkey 9 send to replicas.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
 from redoubt import node as _node  # noqa: F401 - it registers the commands
@@ -80,6 +80,21 @@ def swapped(refs: Iterable[KeyRef], call: Call) -> list[KeyRef]:
     """Return where SWAPDB moves these keys. Keys of other databases are left out."""
     one, other = int(call[1]), int(call[2])
     return [(one + other - database, key) for database, key in refs if database in (one, other)]
+
+
+def moves_slots(call: Call) -> bool:
+    """Return whether a CLUSTER command in the stream belongs to a slot migration."""
+    words = [word.upper() for word in call[1:3]]
+    return words[:1] == [b"SYNCSLOTS"] and words[1:] != [b"EPOCH"]
+
+
+def without_foreign_keys(call: Call, is_served: Callable[[Key], bool]) -> Call | None:
+    """Drop the keys of other masters from DEL or UNLINK. Return None if no key is left.
+
+    A master deletes its copies of migrated keys after the migration. The keys live on in another shard.
+    """
+    keys = [key for key in call[1:] if is_served(key)]
+    return [call[0], *keys] if keys else None
 
 
 def name_of(call: Call) -> str:

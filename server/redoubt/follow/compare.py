@@ -55,6 +55,7 @@ class Comparison:
         self._sources = {origin: Reader(origin.find) for origin in feed.origins}
         self._mismatches: dict[KeyRef, str] = {}
         self._different: dict[KeyRef, str] = {}
+        self._attempted: set[KeyRef] = set()
         self._own_keys: set[bytes] = set()
         """Keys that another redoubt-follow has left on the source."""
         feed.changes.track(True)
@@ -100,6 +101,13 @@ class Comparison:
             if len(self._mismatches) >= MISMATCHES_MAX:
                 yield from self._settle()
         yield from self._settle()
+
+    def prepare_pause(self) -> None:
+        """Raise DataDiffer if the pause cannot succeed. Keys that diverged after a repair get another one."""
+        if self._repairs:
+            self._feed.changes.add(self._different)
+            self._attempted.clear()
+        self.check_keys()
 
     def catch_up(self) -> Work:
         """Wait until the target has every write that the source has finished."""
@@ -240,11 +248,12 @@ class Comparison:
         if changes.is_everything:
             return
         self._different |= different
-        refs = [ref for ref in different if ref not in self.repaired] if self._repairs else []
+        refs = [ref for ref in different if ref not in self._attempted] if self._repairs else []
         for first in range(0, len(refs), KEYS_AT_ONCE):
             batch = refs[first : first + KEYS_AT_ONCE]
             self._feed.repair(batch)
             self.repaired.update(batch)
+            self._attempted.update(batch)
             yield True
         if refs:
             yield from self.catch_up()

@@ -97,6 +97,6 @@ def _read(
 
 def raise_failure(history: History) -> None:
     """Raise the local error that ended a replication link, such as a full spool disk."""
-    failure = getattr(history, "failure", None)
+    failure = history.failure  # another thread may reset it
     if failure is not None:
         raise failure

@@ -104,7 +104,7 @@ class Cutover:
         self._connect_gates()  # fails before the long comparison if the source cannot be closed
         if self._compares:
             yield from self._comparison.in_background()
-            self._comparison.check_keys()
+            self._comparison.prepare_pause()
         self._feed.check()
         self._connect_gates()  # a master may have failed over meanwhile
         self._switch(self._gates)
@@ -188,6 +188,8 @@ class Cutover:
             raise TransferError(Reason.TOO_FAR_BEHIND, text)
 
     def _open(self) -> None:
+        for origin in self._feed.origins:
+            origin.find()  # raises SlotsMove if the source was resharded during the pause
         self._evictions.check(self._target)
         self._target.commit(everywhere=True)  # a target that is out of memory refuses this
         open_target(self._target)
