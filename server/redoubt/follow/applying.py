@@ -171,6 +171,12 @@ class Applier:
         name = call[0].upper()
         used, written = self._keys(database, call)
         self.changes.add(written)
+        if len(used) == 1 and name not in calls.READS_ANYWHERE:  # a shortcut for the most common case
+            lane = self.target.lane(used[0][1])
+            is_new = end > lane.places[stream.name].offset and end > lane.ahead.get(used[0], 0)
+            if is_new and used[0] not in self._wanted and name not in self._refusals.unsupported:
+                lane.apply(database, call, is_replayed=True)
+                return
         lanes = {self.target.lane(key) for _, key in used} or set(self.target.lanes)
         if all(end <= lane.confirmed[stream.name].offset for lane in lanes):
             return

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import threading
-from typing import Any
+import time
+from typing import Any, Final
 
 from redoubt.backup.errors import Reason
 from redoubt.follow.checks import Evictions
@@ -11,6 +12,9 @@ from redoubt.follow.control import Board
 from redoubt.follow.cutover import Cutover, Outcome, failure, open_without_source
 from redoubt.follow.feeds import Feed
 from redoubt.follow.lanes import Target
+
+SLICE_S_MAX: Final = 0.5
+"""The longest time for which the comparison keeps the feed waiting, apart from one batch."""
 
 
 class Requests:
@@ -20,6 +24,7 @@ class Requests:
         self._evictions = evictions
         self._stopped = stopped
         self._running: Cutover | None = None
+        self._stepped_s = 0.0
         self.last: Outcome | None = None
 
     @property
@@ -50,7 +55,13 @@ class Requests:
         running = self._running
         if running is None:
             return False
+        # The comparison gets as much time as the main loop took, so that a busy feed cannot starve it.
+        now_s = time.monotonic()
+        until_s = now_s + min(now_s - self._stepped_s, SLICE_S_MAX)
         outcome = running.step()
+        while outcome is None and running.is_busy and time.monotonic() < until_s:
+            outcome = running.step()
+        self._stepped_s = time.monotonic()
         if outcome is not None:
             self._end(outcome)
         return running.is_busy
