@@ -173,8 +173,9 @@ def test_writers_that_are_not_held_long_enough_lose_nothing() -> None:
         writers = [Writer(source, seed) for seed in range(2)]
         with following(address(source), target[0]) as follow:
             follow.wait_until_close()
-            # Whoever writes again before the door is closed may be a difference: then it is tried once more.
-            until(lambda: follow.run("cutover", "--hold", "0.15").returncode == 0, "a cutover")
+            # The shortest pause that succeeds depends on the machine. The earlier attempts must lose nothing.
+            holds = ("0.01", "0.15", "0.3", "0.6", "1.2", "2.4", "5", "10")
+            assert any(follow.run("cutover", "--hold", hold).returncode == 0 for hold in holds)
             follow.end()
         for writer in writers:
             writer.stop()

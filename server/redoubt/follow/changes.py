@@ -1,4 +1,8 @@
-"""Records which keys a feed writes while the cutover compares data (`compare.py`)."""
+"""Records which keys a feed writes while the cutover compares data (`compare.py`).
+
+Recording is off outside a cutover, so a standby that follows permanently does not pay for it. The feed adds
+keys, and the comparison removes them.
+"""
 
 from __future__ import annotations
 

@@ -32,6 +32,8 @@ REPLICA_MS_MAX: Final = 1_000
 SHARE_FOR_LAST_WRITES: Final = 0.8
 COUNTS_MAX: Final = 3
 """A source that is not paused can delete an expired hash between two counts, so they are repeated."""
+CATCH_UP_S_MAX: Final = 60.0
+"""How long the comparison waits for a lagging target before the cutover fails."""
 WAIT_S: Final = 0.001
 
 Outcome = dict[str, Any]
@@ -70,6 +72,7 @@ class Cutover:
         self._gates: list[Gate] = []
         self._comparison = Comparison(feed, target, bool(order.get("repair")))
         self._results: dict[str, Any] = {}
+        self._busy_s = time.monotonic()
         self._work = self._run()
 
     def progress(self) -> dict[str, Any]:
@@ -83,6 +86,13 @@ class Cutover:
         """
         try:
             self.is_busy = next(self._work)
+            if self.is_busy:
+                self._busy_s = time.monotonic()
+            elif time.monotonic() - self._busy_s > CATCH_UP_S_MAX:
+                text = (
+                    f"the target did not catch up within {CATCH_UP_S_MAX:g} s. Check `redoubt-follow status`"
+                )
+                raise TransferError(Reason.TOO_FAR_BEHIND, text)
         except StopIteration:
             return {"id": self.order.get("id", ""), "reason": "", "message": "", **self._results}
         except FeedFailed as failed:
@@ -107,6 +117,11 @@ class Cutover:
             self._comparison.prepare_pause()
         self._feed.check()
         self._connect_gates()  # a master may have failed over meanwhile
+        # These checks let writes pile up. Work them off before the pause.
+        if self._compares:
+            yield from self._comparison.catch_up()
+            yield from self._comparison.round()
+            self._comparison.prepare_pause()
         self._switch(self._gates)
 
     def _connect_gates(self) -> None:

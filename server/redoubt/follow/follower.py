@@ -165,10 +165,10 @@ class Follower:
             self._origins = origins = self.settings.sources.origins()
             try:
                 streams = self._resumed(target, origins) or self._copied(target, origins, board)
-            except NoReplication as trouble:
+            except NoReplication as refusal:
                 self._forget()
                 if self._way != "passes":
-                    self.say(f"{trouble}: using SCAN and keyspace notifications instead")
+                    self.say(f"{refusal}: using SCAN and keyspace notifications instead")
                 return self._follow_by_passes(target, origins, board)
             self._way = "history"
             return self._follow(target, board, HistoryFeed(Applier(target, streams, self._refusals)))

@@ -1,4 +1,8 @@
-"""Copies and compares function libraries. They are not keys, so SCAN and notifications do not cover them."""
+"""Copies and compares function libraries. They are not keys, so SCAN and notifications do not cover them.
+
+Every master of the target gets the libraries of all source masters. The feeds copy them, and `compare.py`
+checks them during the write pause.
+"""
 
 from __future__ import annotations
 

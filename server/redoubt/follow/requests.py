@@ -1,4 +1,8 @@
-"""Serves cutover requests for the main loop: takes them from the control key, and keeps the last outcome."""
+"""Serves cutover requests for the main loop: takes them from the control key, and keeps the last outcome.
+
+The main loop calls `poll` with each status update and `step` in each iteration, so the comparison runs in the
+same thread as the feed. `cutover.py` has the cutover itself.
+"""
 
 from __future__ import annotations
 

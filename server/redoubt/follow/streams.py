@@ -1,4 +1,8 @@
-"""Parses the replication stream of one source master into units: single commands and whole transactions."""
+"""Parses the replication stream of one source master into units: single commands and whole transactions.
+
+A transaction is returned only when it is complete, so a position never points inside one. `applying.py` sends
+the units to the target.
+"""
 
 from __future__ import annotations
 
