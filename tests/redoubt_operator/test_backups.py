@@ -399,8 +399,8 @@ REPORT = {"name": "x", "restored": 4750, "verifiedKeys": 4746, "restoredTo": "20
             REPORT | {"omittedUntil": "2026-04-13T00:00:00Z"},
             (
                 "Restored 4,746 keys from backup monday as of 2026-04-12T03:00:07Z. The archive has later "
-                "writes, up to 2026-04-13T00:00:00Z, which were not restored. To include them, restore into a "
-                "new cluster with `time: latest`."
+                "writes, up to 2026-04-13T00:00:00Z, which were not restored. To include them, restore "
+                "into a new cluster with `time: latest`."
             ),
         ),
         ({"name": "monday"}, {}, "Restored the data from backup monday."),
