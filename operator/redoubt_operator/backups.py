@@ -19,7 +19,7 @@ from typing import Any, Final
 from redoubt_operator import names
 from redoubt_operator.act.events import Recorder
 from redoubt_operator.kube import BACKUPS, CLUSTERS, PODS, SCHEDULES, ApiError, Json, Kube, Resource
-from redoubt_operator.metrics import BackupHealth
+from redoubt_operator.metrics import BackupHealth, Metrics
 from redoubt_operator.observation import ContainerState, Manifest, Work
 from redoubt_operator.observe import projection
 from redoubt_operator.observe.progress import progress_of
@@ -41,13 +41,15 @@ class BackupKeeper:
 
     def __init__(
         self, kube: Kube, recorder: Recorder, namespaces: Callable[[], Iterable[str]],
-        may_act: Callable[[], bool], image: str,
+        may_act: Callable[[], bool], image: str, metrics: Metrics,
     ) -> None:  # fmt: skip
         self._kube = kube
         self._recorder = recorder
         self._namespaces = namespaces
         self._may_act = may_act
         self._image = image
+        self._metrics = metrics
+        self._health: dict[str, list[BackupHealth]] = {}  # by namespace, as last listed
         self._told: dict[str, str] = {}  # by namespace, why backups are not looked at there
 
     async def run(self) -> None:
@@ -63,12 +65,16 @@ class BackupKeeper:
                             "backups cannot be looked at", extra={"namespace": namespace, "error": str(error)}
                         )
                     self._told[namespace] = error.reason
+            # Only the leader exports the series, so that each alert fires once.
+            served = self._namespaces() if self._may_act() else ()
+            self._metrics.tell_backups(row for one in served for row in self._health.get(one, ()))
             await asyncio.sleep(PERIOD_S)
 
     async def look(self, namespace: str) -> None:
         """Take every schedule and every backup of a namespace (empty: of all) one step further."""
         backups = await self._kube.list_objects(BACKUPS, namespace, {})
         schedules = await self._kube.list_objects(SCHEDULES, namespace, {})
+        self._health[namespace] = backup_health(schedules, backups, time.time())
         for schedule in schedules:
             await self._guarded(names.SCHEDULE_KIND, self._schedule, schedule, _made_by(schedule, backups))
         asked = [one for one in backups if not _is_settled(one)]

@@ -176,8 +176,9 @@ class Leadership:
         )
         recorder = Recorder(kube, settings.identity)
         self._backups = BackupKeeper(
-            kube, recorder, lambda: self.namespaces.served, lambda: election.is_leader, settings.backup_image
-        )
+            kube, recorder, lambda: self.namespaces.served, lambda: election.is_leader, settings.backup_image,
+            metrics,
+        )  # fmt: skip
         executor = Executor(
             kube, self._links, recorder, metrics, lambda: election.is_leader, on_boundary, self._board
         )

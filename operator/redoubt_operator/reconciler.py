@@ -28,6 +28,7 @@ from redoubt_operator.observe import projection
 from redoubt_operator.observe.observer import Observer, statuses
 from redoubt_operator.observe.outages import Outages
 from redoubt_operator.observe.scrapes import Monitor, Target
+from redoubt_operator.plan.archive import archive_lag
 from redoubt_operator.plan.hibernation import HIBERNATED, HIBERNATING
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.plan.shard_table import conditions_held, shards_served
@@ -171,6 +172,7 @@ class Reconciler:
             cluster.outages = Outages()  # nobody misses a master that people have stopped
         self._metrics.tell_shards(key, shards_served(status))
         self._metrics.tell_conditions(key, conditions_held(status))
+        self._metrics.tell_archive(key, archive_lag(spec, look.seen, status, now_s))
         self._witness.looked(key, look.seen, status)
         # The status must not wait for a handover, nor a failover for the status.
         failures, is_written = await asyncio.gather(
@@ -269,6 +271,7 @@ class Reconciler:
                     self._metrics.forget_outage(key, outage.shard)
             self._metrics.tell_shards(key, {})
             self._metrics.tell_conditions(key, {})
+            self._metrics.tell_archive(key, None)
         self._monitor.forget(key)
         self._observer.forget(key)
         self._witness.forgot(key)

@@ -114,3 +114,9 @@ def archive_store(platform: Platform, endpoint: str) -> Iterator[ArchiveStore]:
     store.install(Deployment(platform))
     yield store
     Deployment(platform).delete_secret(SECRET)
+
+
+def operator_metric(deployment: Deployment, name: str) -> float:
+    """Return the sum of a metric's series over all operator Pods."""
+    scrapes = (deployment.scrape(pod["status"]["podIP"], 8080) for pod in deployment.operator_pods())
+    return sum(one.get(f"redoubt_operator_{name}", 0.0) for one in scrapes)

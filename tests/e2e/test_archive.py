@@ -20,7 +20,7 @@ from devcluster.deployment import Deployment, Platform
 from devcluster.ledger import Ledger
 from devcluster.restores import violations, writes_of
 from devcluster.total_loss import TotalLoss
-from tests.e2e.conftest import RESOURCES
+from tests.e2e.conftest import RESOURCES, operator_metric
 
 pytestmark = pytest.mark.cluster
 MANIFEST = re.compile(r"^```yaml\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -85,6 +85,8 @@ def test_two_clusters_on_one_prefix_are_restored_after_resharding_and_after_a_to
     prod.wait_until(lambda: prod.condition("Archived") == "True", LIMIT_S, "prod is archived")
     ledger, time_s = add_shard(prod, archive_store)
     [(first_s, _)] = archive_store.ranges(prod)  # Resharding leaves no gap.
+    assert operator_metric(prod, "archive_interval_seconds") == 5
+    assert 0 < operator_metric(prod, "archive_lag_seconds") < time.time() - first_s
 
     found = TotalLoss(staging, archive_store, keys=2000).run(staging_again, 3, {}, shards=2, **SHAPE)
     assert found.missing == 0

@@ -26,7 +26,7 @@ from redoubt_operator.plan.backup_pod import creating_pod
 from redoubt_operator.resource.backup import BackupSpec
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
 from tests.backup.s3 import CREDENTIALS
-from tests.e2e.conftest import RESOURCES, delete_and_apply_again
+from tests.e2e.conftest import RESOURCES, delete_and_apply_again, operator_metric
 
 pytestmark = pytest.mark.cluster
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "backup.md"
@@ -193,6 +193,7 @@ def test_a_backup_outlives_its_pod_and_the_operator_and_a_refused_one_is_told(
         order("refused")
         serving.wait_until(lambda: status("refused").get("phase") == "Failed", 60, "the refusal")
         assert status("refused")["reason"] == "StoreForbidden"
+        serving.wait_until(lambda: operator_metric(serving, "backup_failed") == 1, 60, "the failure's metric")
         serving.write_secret("store", **CREDENTIALS)
         order("interrupted", bandwidth="256Ki", verify="Restore")
         serving.wait_until(lambda: status("interrupted").get("progress", {}).get("bytes"), 60, "some bytes")

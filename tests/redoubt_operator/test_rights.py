@@ -274,7 +274,7 @@ async def keep_backups(api: FakeApi, kube: Kube) -> None:
     often = {"spec": {"schedule": "* * * * *", "backup": spec}, "kind": "RedoubtBackupSchedule"}
     often["status"] = {"lastScheduledAt": "2020-01-01T00:00:00Z"}
     api.put(f"{place}/redoubtbackupschedules/often", often)
-    keeper = BackupKeeper(kube, Recorder(kube, "test"), lambda: ("ns",), lambda: True, "image")
+    keeper = BackupKeeper(kube, Recorder(kube, "test"), lambda: ("ns",), lambda: True, "image", Metrics())
     await keeper.look("ns")
     await keeper.look("ns")
     left = [path.rpartition("/")[2] for path in api.objects if "/redoubtbackups/" in path]
