@@ -242,7 +242,9 @@ def build_key() -> str:
     flags = [f"{name}={os.environ.get(name, '')}" for name in ("CC", "CFLAGS", "CPPFLAGS", "LDFLAGS")]
     digest = hashlib.sha256("\0".join(tools + flags).encode())
     for path in [ROOT / "setup.py", ROOT / "pyproject.toml", *sorted(SERVER.rglob("*.py*"))]:
-        if path.suffix == ".pyc" or path.is_dir():
+        # The compiled modules import nothing from the packages that stay interpreted.
+        is_unused = any(path.is_relative_to(SERVER / name) for name in INTERPRETED if "." not in name)
+        if path.suffix == ".pyc" or path.is_dir() or is_unused:
             continue
         digest.update(f"\0{path.relative_to(ROOT)}\0".encode() + path.read_bytes())
     return digest.hexdigest()[:32]

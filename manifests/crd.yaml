@@ -1635,7 +1635,7 @@ spec:
                             description: Keys.
                           resumedEmpty:
                             type: boolean
-                            description: It serves again without the data it had.
+                            description: The member restarted without all of its data.
                           divergedCopy:
                             type: string
                             description: File that keeps data which a failover cut off.
@@ -3377,7 +3377,7 @@ spec:
                             description: Keys.
                           resumedEmpty:
                             type: boolean
-                            description: It serves again without the data it had.
+                            description: The member restarted without all of its data.
                           divergedCopy:
                             type: string
                             description: File that keeps data which a failover cut off.

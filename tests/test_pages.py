@@ -93,6 +93,8 @@ def test_every_printed_word_after_make_is_a_target() -> None:
 def source(module: str) -> str:
     """Return the text of a module; fails if there is none."""
     place = importlib.util.find_spec(module)
+    if place is not None and place.origin is None:  # a namespace package
+        place = importlib.util.find_spec(f"{module}.__main__")
     assert place is not None and place.origin is not None, module
     return Path(place.origin).read_text()
 

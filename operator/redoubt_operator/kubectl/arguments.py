@@ -115,7 +115,10 @@ def _add_own(verb: str, added: argparse.ArgumentParser) -> None:
         added.add_argument("--writers-stopped", action="store_true", help=about)
         about = "the source is gone: go on with what the cluster has"
         added.add_argument("--source-lost", action="store_true", help=about)
-        added.add_argument("--unchecked", action="store_true", help="without comparing the data first")
+        added.add_argument("--unchecked", action="store_true", help="skip the comparison of the data")
+        added.add_argument(
+            "--repair", action="store_true", help="copy keys that differ from the source again"
+        )
     if verb == "events":
         added.add_argument("-w", "--watch", action="store_true", help="go on with those that come")
     if verb == "report":

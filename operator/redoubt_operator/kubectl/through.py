@@ -54,7 +54,7 @@ def cutover_words(manifest: Json, chosen: argparse.Namespace) -> list[str]:
         raise Refused(f"{manifest['metadata']['name']} follows no server (spec.bootstrap.replicaOf)")
     words = ["--hold", str(chosen.hold)] if chosen.hold is not None else []
     words += ["--writers-stopped"] * chosen.writers_stopped + ["--source-lost"] * chosen.source_lost
-    words += ["--unchecked"] * chosen.unchecked
+    words += ["--unchecked"] * chosen.unchecked + ["--repair"] * chosen.repair
     return [*_exec(manifest, "-i"), CUTOVER, "redoubt-follow", *words]
 
 

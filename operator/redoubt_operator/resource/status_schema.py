@@ -306,7 +306,10 @@ def _shard_schema() -> Schema:
             "hitRate": number("Lookups that found their key, in percent."),
             "evictedPerSecond": number("Keys evicted per second."),
             "keys": number("Keys."),
-            "resumedEmpty": {"type": "boolean", "description": "It serves again without the data it had."},
+            "resumedEmpty": {
+                "type": "boolean",
+                "description": "The member restarted without all of its data.",
+            },
             "divergedCopy": text("File that keeps data which a failover cut off."),
         },
     }
