@@ -208,6 +208,8 @@ class Scenario:
         if self.persistence == "aof" and random.random() < 0.5:  # The import then opens a new AOF file.
             target[0].call([("BGREWRITEAOF",)])
             self.machine.until(lambda: _is_idle(target[0]), "the AOF rewrite ends")
+        # A master that gives all its slots to a new shard becomes a replica and accepts no library.
+        self.workload.changes_libraries = tags != owned
         cluster.begin_migration(tags, target)
         self.note_moment()
         self.workload.write()
@@ -217,6 +219,7 @@ class Scenario:
         cluster.settle()
         if tags == owned:
             cluster.remove(list(source))
+            self.workload.changes_libraries = True
         else:
             self.check_shard(source, source[:2], "slot migration")
         self.check_shard(target, target[:2], "slot migration")

@@ -238,7 +238,7 @@ class Workload:
         if target == source:
             return self._mutate(source)
         is_renamed = target[0] == source[0] and self._known(source) and not self._may_expire(source)
-        elsewhere = ("DB", target[0]) if target[0] != source[0] else ()
+        elsewhere = ("DB", target[0]) if target[0] != source[0] or name.endswith(b"1") else ()
 
         def apply(view: View, _: list[Any]) -> None:
             if view[source] is not None:
