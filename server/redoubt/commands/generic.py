@@ -132,10 +132,12 @@ def copy(ctx: Session, argv: list[bytes]) -> Reply:
         if arguments.skip(b"REPLACE"):
             is_replacing = True
         elif arguments.skip_with_value(b"DB"):
-            target = database_of(ctx, database_number(arguments.word()))
+            # A slot import runs commands in a hidden keyspace, which then stands for its database.
+            number = database_number(arguments.word())
+            target = ctx.db if number == ctx.database else database_of(ctx, number)
         else:
             raise arguments.syntax_error()
-    if ctx.state.config.speaks_cluster and target is not ctx.state.keyspaces[0]:
+    if ctx.state.config.speaks_cluster and target is not ctx.db:
         return ErrorReply(b"ERR Copying to another database is not allowed in cluster mode")
     return _copy(ctx, argv[1], argv[2], target, is_replacing)
 
