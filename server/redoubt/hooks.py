@@ -230,6 +230,9 @@ class ReplicationHook:
     def slots_changed(self, ranges: str, is_complete: bool) -> None:
         """Tell archivers whether this shard has all keys of some slots from this offset on."""
 
+    def writes_ended(self) -> None:
+        """Tell archivers that the stream has every write up to now, because the server is shutting down."""
+
     def mistrust_copy(self) -> None:
         """As a replica: our copy lacks something; ask our master for a full one."""
 

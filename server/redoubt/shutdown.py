@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("redoubt")
 
 FAILED: Final = ErrorReply(b"ERR Errors trying to SHUTDOWN. Check logs.")
-# The name of the pause of writes while the replicas are sent what they lack.
+# The name of the write pause, which lasts while the replicas catch up and from the last save on.
 PAUSE: Final = "shutdown"
 ABORTED: Final = ErrorReply(b"ERR Shutdown was aborted.")
 
@@ -56,6 +56,9 @@ class Shutdown(FileJob):
         if now_ms < self.deadline_ms and self.is_busy(now_ms):
             return
         self.is_saving = True
+        # The event loop runs on until the process exits. No write may be acknowledged after the last save.
+        self.state.blocking.pause(PAUSE, False, 0)
+        self.state.replication.writes_ended()
         if self.saves:
             log.info("Saving the final RDB snapshot before exiting.")
             self.state.persistence.save(self, now_ms)

@@ -138,9 +138,19 @@ class Replication(ReplicationHook):
         """Turn timestamps on for an archiver. The first timestamp passes the setting on to the replicas."""
         was_enabled = self.timestamps.is_enabled
         self.timestamps.enable(self.state.now_ms)
+        if not was_enabled:
+            self._stamp_now()
+
+    def writes_ended(self) -> None:
+        """Tell archivers that the stream has every write up to now, because the server is shutting down."""
+        if self.timestamps.is_enabled and self.master.peers:
+            self._stamp_now()
+
+    def _stamp_now(self) -> None:
         cluster = self.state.cluster
-        is_held = self.failover is not None or (cluster is not None and cluster.holds_history())
-        if self.is_feeding and not was_enabled and not is_held:
+        is_held = cluster is not None and (cluster.holds_history() or not cluster.is_confirmed_master())
+        if self.is_feeding and self.failover is None and not is_held:
+            self.timestamps.restart(self.state.now_ms)
             self._stamp()
 
     def slots_changed(self, ranges: str, is_complete: bool) -> None:
@@ -546,7 +556,7 @@ class Replication(ReplicationHook):
     def _rename_history(self) -> None:
         """Make history ourselves from here on, under a new name; the old one is valid up to here."""
         self.is_name_known = False
-        self.timestamps.promoted(self.state.now_ms)
+        self.timestamps.restart(self.state.now_ms)
         self.replid2 = self.replid
         self.offset2 = self.offset + 1
         self.replid = self._new_replid()

@@ -38,8 +38,8 @@ class Timestamps:
             self.last_write_ms = now_ms
         self._wanted_ms = now_ms
 
-    def promoted(self, now_ms: int) -> None:
-        """Stamp the first write of a new master, and give archivers time to find it."""
+    def restart(self, now_ms: int) -> None:
+        """Make a timestamp due at once, and give archivers time to find this master."""
         self._stamped_ms = 0
         self._wanted_ms = now_ms
 

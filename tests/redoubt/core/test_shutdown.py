@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.hooks import ReplicationHook
 from redoubt.resp.replies import ErrorReply
@@ -121,3 +123,14 @@ def test_a_shutdown_that_waits_can_be_called_off() -> None:
     assert client.received == b"+OK\r\n"
     harness.advance(20_000)
     assert harness.exit_code is None
+
+
+@pytest.mark.parametrize("persistence", [("--save", "3600", "1"), ("--appendonly", "yes")])
+def test_no_write_is_acknowledged_after_the_last_save(persistence: tuple[str, ...]) -> None:
+    harness = Harness(*persistence)
+    harness.advance(1000)
+    client = harness.connect()
+    assert client.ask("INCR", "counter") == 1
+    harness.node.begin_shutdown(None, False, False, harness.now_ms)
+    harness.turn()
+    assert client.send(b"INCR counter\r\n") == b""
