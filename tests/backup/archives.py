@@ -32,10 +32,10 @@ def ranges(store, source=None):
 
 
 def reached(store, source=None):
-    """Wait until the present moment is archived, and return it."""
+    """Wait until the archive has passed the present, and return the first recoverable time from now on."""
     time_ms = now()
     until(lambda: any(last >= time_ms for _, last in ranges(store, source)), "the archive to catch up")
-    return time_ms
+    return min(max(first, time_ms) for first, last in ranges(store, source) if last >= time_ms)
 
 
 class Archiver:

@@ -1,5 +1,6 @@
 """Point-in-time recovery with real processes: restores stay exact through restarts and resharding."""
 
+import contextlib
 import os
 import signal
 import subprocess
@@ -380,3 +381,42 @@ def test_verify_counts_hashes_whose_last_field_has_expired(store):
             pass
     verified = outcome("verify", "--store", store, next(store.iterdir()).name)
     assert (verified["verifiedKeys"], verified["verifiedKeysUntil"]) == (9000, 9000)
+
+
+def test_a_deleted_timeline_is_replaced_by_a_new_base_backup(store):
+    with server_process("--bind", HOST) as source, archiving(store, address(source), *OFTEN) as archiver:
+        ask(source, "SET", "key", "value")
+        [first] = store.iterdir()
+        (first / "manifest.json").unlink()
+        until(lambda: "has disappeared from the store" in archiver.log(), "the archiver to notice")
+        moment_ms = reached(store)
+    with restored(store, moment_ms) as target:
+        assert contents([target]) == {b"key": b"value"}
+
+
+def test_a_shutdown_loses_no_write_and_the_timeline_goes_on_afterwards(store):
+    with server_process("--bind", HOST, "--save", "3600 1") as source:
+        with archiving(store, address(source)):
+            connection, acknowledged = source.connect(), 0
+            with contextlib.suppress(OSError):
+                while True:
+                    acknowledged = connection.ask("INCR", "counter")
+                    if acknowledged == 50:
+                        source.process.terminate()
+            assert source.process.wait() == 0
+        with restored(store, "latest") as target:
+            assert ask(target, "GET", "counter") == b"%d" % acknowledged
+        source.start()
+        assert ask(source, "GET", "counter") == b"%d" % acknowledged
+        with archiving(store, address(source)):
+            assert len(list(store.iterdir())) == 1
+
+
+def test_a_later_timeline_finds_the_cluster_without_the_node_that_was_named(store):
+    with cluster(3) as source, server_process(*CLUSTER) as named:
+        ask(named, "CLUSTER", "MEET", HOST, source[0].port)
+        until(lambda: all(is_formed(one, 4) for one in (*source, named)), "a fourth node")
+        with archiving(store, address(named), *OFTEN, "--anew", "1"):
+            named.kill()
+            before = len(list(store.glob("*/manifest.json")))
+            until(lambda: len(list(store.glob("*/manifest.json"))) >= before + 2, "two more base backups")

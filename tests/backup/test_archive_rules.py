@@ -114,8 +114,9 @@ def scan(stream, slots, sampled):
 @pytest.mark.parametrize("padding", [0, *range(CHUNK_BYTES - 100, CHUNK_BYTES, 9)])
 def test_a_timestamp_is_found_wherever_it_lies_but_not_inside_a_value(padding):
     stream = encode_command([b"SET", b"k", time_ping(0, 1, 2) + bytes(padding)])
+    stream += time_ping(len(stream), 5000, 6000)
     offset = len(stream)
-    stream += time_ping(offset, 5000, 6000)
+    stream += encode_command([b"DEL", b"k"])
     assert scan(stream, ONE, ONE) == [Mark(offset, 5000, 5999, ONE), Mark(len(stream), 7000, 8000, ONE)]
 
 

@@ -61,9 +61,11 @@ def test_cutover_is_ordered_beside_a_member_of_a_cluster_that_follows(
         "kubectl redoubt: cache follows no server (spec.bootstrap.replicaOf)",
     )
     serving(api, bootstrap={"replicaOf": {"addresses": ["old:6379"]}})
-    assert command(api, tmp_path, capsys, "cutover", "cache", "--hold", "2", "--unchecked").status == 0
+    assert command(api, tmp_path, capsys, "cutover", "cache", "--hold", "2", "--repair").status == 0
     [words] = called
-    assert words[-4:] == ["redoubt-follow", "--hold", "2.0", "--unchecked"]
+    assert words[-4:] == ["redoubt-follow", "--hold", "2.0", "--repair"]
+    assert command(api, tmp_path, capsys, "cutover", "cache", "--unchecked").status == 0
+    assert called[-1][-2:] == ["redoubt-follow", "--unchecked"]
 
 
 def test_client_needs_somebody_who_serves(

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from redoubt_operator.actions import CreatePod, RecordEvent
+from redoubt_operator.actions import CreatePod, DeletePod, RecordEvent
 from redoubt_operator.plan.archive import archive_lag
 from redoubt_operator.resource.spec import InvalidSpec, read_spec
 from redoubt_operator.timestamps import rfc3339
@@ -162,6 +162,15 @@ def test_it_ends_with_the_wish_and_while_the_cluster_hibernates() -> None:
     world.edit(archive=None)
     rounds(world, 3)
     assert world.archive is None and "archive" not in world.status
+
+
+def test_hibernation_stops_the_archive_pod_after_the_last_server() -> None:
+    world = archived()
+    world.edit(hibernate=True)
+    before = len(world.log)
+    rounds(world, 30)
+    deleted = [one.pod for one in world.log[before:] if isinstance(one, DeletePod)]
+    assert len(deleted) > 1 and [name for name in deleted if "archive" in name] == deleted[-1:]
 
 
 def span(from_s: float, until_s: float) -> dict[str, str]:

@@ -64,7 +64,10 @@ def keep_archive(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: floa
         draft.archive = {"recoverable": view.seen.status["recoverable"]} if is_kept else {}
         if work is not None and is_own:
             why = "the cluster hibernates" if draft.is_hibernating else "no archive is wanted any more"
-            _end(work, why, draft)
+            if spec.archive is not None and view.servers:
+                draft.look_again(WAITING_S)  # the servers accept writes until they have stopped
+            else:
+                _end(work, why, draft)
             draft.archive = _kept(view)  # by which it is known that there is a pod
         return
     before = read_journal(view.seen.status.get("archive") or {})

@@ -49,6 +49,7 @@ class Archiver:
         self._ranges: dict[str, list[Range]] = {}
         """The ranges of the source's timelines in the store."""
         self._last_name = ""
+        self._until_ms = 0
         self._failures = 0
         self._retry_at_s = 0.0
         self._may_resume = True
@@ -72,7 +73,7 @@ class Archiver:
         is_flushed = any(one.has_advanced and one.error is None for one in writers)
         if not self._last_name or (error is not None and not is_flushed and _is_of_store(error)):
             raise error or TransferError(Reason.SOURCE_UNAVAILABLE, "stopped before the first checkpoint")
-        until_ms = self._ranges[self._last_name][-1][1]
+        until_ms = self._until_ms
         self._say(f"Timeline {self._last_name} is recoverable until {precise_time_text(until_ms)}")
         return self._last_name, until_ms
 
@@ -181,9 +182,11 @@ class Archiver:
         return now() - current.manifest.created_at_ms > self._settings.anew_s * 1000
 
     def _record(self, writer: TimelineWriter) -> None:
+        self._ranges = {**self._ranges, writer.name: writer.ranges}
         if writer.ranges:
-            self._ranges = {**self._ranges, writer.name: writer.ranges}
-            self._last_name = writer.name
+            self._last_name, self._until_ms = writer.name, writer.ranges[-1][1]
+        elif writer.name == self._last_name:
+            self._last_name = ""
 
     def _warn(self, topic: str, text: str) -> None:
         if text and text != self._warnings[topic]:
@@ -203,10 +206,13 @@ class Archiver:
 
     def _prune(self) -> str:
         store, settings = self._store, self._settings
+        before = self._ranges
         sources = {settings.source, *([""] if settings.prunes_unidentified else [])}
         found = timelines(store, (one for one in catalogue.backups(store).backups if one.source in sources))
         own = [one for one in found if one.source == settings.source]
-        self._ranges = {**{one.name: list(one.ranges) for one in own}, **self._ranges}
+        # The store has the last word, except on timelines that have ended since the listing began.
+        ended = {name: ranges for name, ranges in self._ranges.items() if before.get(name) is not ranges}
+        self._ranges = {**{one.name: list(one.ranges) for one in own}, **ended}
         warnings = [one.damage for one in own if one.damage]
         running = [one.name for one in (self._current, self._successor) if one is not None]
         for timeline in retention.expired(found, settings, now(), [*running, self._last_name]):

@@ -13,10 +13,10 @@ from typing import TypeVar
 
 from redoubt.backup.archive.marks import ALL_SLOTS
 from redoubt.backup.archive.probe import TIMEOUT_S, owned_slots
+from redoubt.backup.archive.settings import Settings
 from redoubt.backup.errors import Reason, TransferError
 from redoubt.backup.links import fields_of, node_at, told
 from redoubt.cli.cluster_nodes import GONE, ClusterError, Node
-from redoubt.cli.options import Options
 
 Shard = TypeVar("Shard")
 
@@ -36,11 +36,11 @@ class Master:
 class Discovery:
     """Asks one node of the source at a time, and stays with it while it answers."""
 
-    def __init__(self, options: Options, addresses: list[str]) -> None:
-        self.options = options
+    def __init__(self, settings: Settings) -> None:
         self.is_cluster = False
-        self._named = addresses
-        self._addresses = list(addresses)
+        self._settings = settings
+        self._addresses = list(dict.fromkeys([*settings.members, *settings.addresses]))
+        self._has_bus = False
         self._node: Node | None = None
 
     def masters(self) -> list[Master]:
@@ -66,12 +66,15 @@ class Discovery:
             node.client.close()
 
     def _ask(self) -> list[Master]:
-        node = self._node
+        node, login = self._node, self._settings.login
         if node is None:
-            node = self._node = node_at(self.options, self._addresses[0], Reason.INVALID_OPTIONS, TIMEOUT_S)
+            node = self._node = node_at(login, self._addresses[0], Reason.INVALID_OPTIONS, TIMEOUT_S)
             self.is_cluster = fields_of(node, "cluster").get("cluster_enabled") == "1"
+            # A Replicated cluster looks like a standalone server to clients, but its members know each other.
+            self._has_bus = self.is_cluster or isinstance(node.ask("CLUSTER", "NODES"), bytes)
+        masters = self._cluster(node) if self._has_bus else []
         if self.is_cluster:
-            return self._cluster(node)
+            return masters
         fields = fields_of(node, "replication")
         is_replica = fields.get("role") == "slave"
         address = f"{fields['master_host']}:{fields['master_port']}" if is_replica else node.address
@@ -94,8 +97,9 @@ class Discovery:
         if not any(master.slots for master in masters):
             raise ClusterError(f"{node.address}: its cluster has no slots")
         # Members are replaced over time. The order stays, so that `ask_another` reaches each in turn.
-        known = [one for one in self._addresses[1:] if one in reachable or one in self._named]
-        self._addresses = list(dict.fromkeys([self._addresses[0], *known, *reachable, *self._named]))
+        named, self._settings.members[:] = self._settings.addresses, reachable
+        known = [one for one in self._addresses[1:] if one in reachable or one in named]
+        self._addresses = list(dict.fromkeys([self._addresses[0], *known, *reachable, *named]))
         return sorted(masters, key=lambda master: (not master.slots, master.slots & -master.slots))
 
 

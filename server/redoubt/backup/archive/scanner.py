@@ -64,15 +64,18 @@ class Scanner:
             marks[at] = replace(marks[at], slots=marks[at].slots & ~unclaimed)
         return marks
 
-    def finish(self, end: int) -> list[Mark] | None:
-        """Return the last marks of a shard that has left the cluster, or None if it still has slots."""
-        marks, slots, _ = self._scan(end)
-        if slots:
-            return None
-        if marks:
-            self.offset = marks[-1].offset
-        self.slots = self.changing = 0
-        return marks
+    def is_emptied(self, end: int) -> bool:
+        """Return whether the shard has given away all slots by an offset."""
+        return not self._scan(end)[1]
+
+    def drain(self, end: int) -> list[Mark]:
+        """Return the marks up to an offset when no further sample will come, as after a shutdown."""
+        marks, _, changing = self._scan(end)
+        if not marks:
+            return []
+        owned = self.slots & ~self.changing
+        self.offset, self.slots, self.changing = marks[-1].offset, marks[-1].slots, changing
+        return [replace(mark, slots=mark.slots & owned) for mark in marks]
 
     def _overdue(self, unclaimed: int, now_ms: int) -> int:
         before, since_ms = self._unclaimed
@@ -92,14 +95,15 @@ class Scanner:
         return marks, slots, changing
 
     def _records(self, end: int) -> Iterator[tuple[int, bytes, str]]:
+        """Yield the end offset, the kind and the text of each record."""
         for start in range(self.offset, end, CHUNK_BYTES):
             chunk = self._read(start, min(end, start + CHUNK_BYTES + OVERLAP_BYTES))
             for match in _RECORD.finditer(chunk):
                 offset = start + match.start()
                 text_end = start + match.start(2) + int(match[1])
                 # A record names its own offset. The same bytes inside a value do not.
-                if match.start() < CHUNK_BYTES and int(match[3]) == offset and text_end <= end:
-                    yield offset, match[2], self._read(start + match.end(), text_end).decode("ascii")
+                if match.start() < CHUNK_BYTES and int(match[3]) == offset and text_end + 2 <= end:
+                    yield text_end + 2, match[2], self._read(start + match.end(), text_end).decode("ascii")
 
 
 def thinned(marks: list[Mark]) -> list[Mark]:

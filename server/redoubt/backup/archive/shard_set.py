@@ -63,7 +63,7 @@ class ShardSet:
         self._name = name
         self._settings = settings
         self._progress = progress
-        self._discovery = Discovery(settings.login, settings.addresses)
+        self._discovery = Discovery(settings)
         self._shards: list[Shard] = []
         self._indexes = count()
         self._lock = threading.Lock()

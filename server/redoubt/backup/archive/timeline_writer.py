@@ -9,8 +9,9 @@ from __future__ import annotations
 import secrets
 import threading
 import time
+from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import Final
+from typing import Final, TypeVar
 from uuid import uuid4
 
 from redoubt.backup import catalogue
@@ -39,6 +40,8 @@ STALE_MS: Final = 10_000
 """A timeline that is this far behind its schedule reports why."""
 UNDECIDED_MS_MAX: Final = 300_000
 """How long the marks of an unrecoverable time are kept, in case a shard that joins late completes them."""
+
+Result = TypeVar("Result")
 
 
 class TimelineWriter:
@@ -193,8 +196,13 @@ class TimelineWriter:
                     due[shard] = 0
                     return marks, error
                 shard.replid = sample.replid
-        if not due[shard] and (last := _last_marks(shard, scanner)) is not None:
-            marks += last
+        if due[shard]:
+            return marks, None
+        is_leaving = _is_leaving(shard, scanner)
+        # No sample can confirm the last writes of a master that is gone, but its timestamps date them.
+        if (is_leaving or reader.trouble or reader.is_broken) and (last := scanner.drain(reader.arrived)):
+            marks, shard.replid = [*marks, *last], reader.history.replid
+        if is_leaving:
             del due[shard]
         return marks, None
 
@@ -233,16 +241,27 @@ class TimelineWriter:
             Checkpoint(self.manifest.id, number, previous, tuple(ranges), tuple(states))
         )
         self._put(checkpoint_name(number), data)
+        self._check_base()
         self._last, self.ranges = checkpoint, ranges
         self.has_advanced = self.has_advanced or bool(added)
         sampled_ms = min(state.marks[-1].until_ms if state.marks else 0 for state in states)
         self._ledger.forget_before(max(ranges[-1][1] if ranges else 0, sampled_ms - UNDECIDED_MS_MAX))
 
+    def _check_base(self) -> None:
+        """End the timeline if it was deleted, or if its volume was unmounted: later logs would be useless."""
+        if self._retried(lambda: self._store.get(f"{self.name}/{MANIFEST}")) is None:
+            self.ranges = []
+            text = f"{self._store.url}/{self.name}/{MANIFEST} has disappeared from the store"
+            raise TransferError(Reason.STORE_FAILED, text)
+
     def _put(self, file: str, data: bytes) -> None:
-        """Write an object. A failure that may pass is retried until the writer is told to stop."""
+        self._retried(lambda: self._store.put(f"{self.name}/{file}", data))
+
+    def _retried(self, request: Callable[[], Result]) -> Result:
+        """Make a store request. A failure that may pass is retried until the writer is told to stop."""
         while True:
             try:
-                self._store.put(f"{self.name}/{file}", data)
+                result = request()
             except TransferError as error:
                 if error.reason not in PASSING or self._stopping.is_set():
                     raise
@@ -252,7 +271,7 @@ class TimelineWriter:
                 self._stopping.wait(RETRY_S)
             else:
                 self._store_trouble = None
-                return
+                return result
 
 
 def _broken_stream(shard: Shard) -> TransferError:
@@ -264,12 +283,8 @@ def _broken_stream(shard: Shard) -> TransferError:
     return reader.error or reader.history.failure or TransferError(Reason.SOURCE_UNAVAILABLE, text)
 
 
-def _last_marks(shard: Shard, scanner: Scanner) -> list[Mark] | None:
-    """Return the remaining marks of a shard that leaves the timeline now, or None if it stays."""
+def _is_leaving(shard: Shard, scanner: Scanner) -> bool:
     gone_since_s = shard.gone_since_s
-    if gone_since_s is None and not shard.reader.is_broken:
-        return None
-    marks = scanner.finish(shard.reader.arrived)
-    if marks is None and gone_since_s is not None and time.monotonic() - gone_since_s > GONE_S_MAX:
-        return []
-    return marks
+    if gone_since_s is not None and time.monotonic() - gone_since_s > GONE_S_MAX:
+        return True
+    return (gone_since_s is not None or shard.reader.is_broken) and scanner.is_emptied(shard.reader.arrived)
