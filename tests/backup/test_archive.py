@@ -420,3 +420,19 @@ def test_a_later_timeline_finds_the_cluster_without_the_node_that_was_named(stor
             named.kill()
             before = len(list(store.glob("*/manifest.json")))
             until(lambda: len(list(store.glob("*/manifest.json"))) >= before + 2, "two more base backups")
+
+
+def test_a_restarted_archiver_does_not_return_to_a_stale_master(store):
+    with sync_at_once() as old, replica_of(old) as new:
+        until(lambda: is_synced(new), "a replica")
+        both = f"{address(old)},{address(new)}"
+        with archiving(store, both, *OFTEN):
+            old.kill()
+            ask(new, "REPLICAOF", "NO", "ONE")
+            ask(new, "SET", "after", "the failover")
+            reached(store)
+        old.start()
+        with archiving(store, both, *OFTEN, "--anew", "0.5"):
+            until(lambda: len(list(store.glob("*/checkpoint-0000000000.json"))) > 1, "a new timeline")
+    with restored(store, "latest") as target:
+        assert contents([target]) == {b"after": b"the failover"}

@@ -134,6 +134,19 @@ def test_a_restore_that_fails_is_an_error(tmp_path: Path, capsys: pytest.Capture
     assert ended.status == 1 and ended.errors.endswith("again: WrongKey: it is encrypted")
 
 
+def test_adopting_old_volumes_is_not_a_restore(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    api = api_with(**OLD)
+
+    async def adopt() -> None:
+        if (new := api.objects.get(f"{API}/redoubtclusters/again")) is not None:
+            restored = {"type": "DataRestored", "status": "True", "reason": "VolumesAdopted", "message": ""}
+            new["status"] = {"conditions": [restored, {"type": "Ready", "status": "True", "message": ""}]}
+
+    api.gate = adopt
+    ended = command(api, tmp_path, capsys, "restore", "cache", "again")
+    assert ended.status == 1 and "nothing was restored, because PersistentVolumeClaims" in ended.errors
+
+
 def test_backups_are_listed_with_the_archive(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     ended = command(api_with(**OLD), tmp_path, capsys, "backups", "cache")
     lines = [line.split() for line in ended.output.splitlines()]

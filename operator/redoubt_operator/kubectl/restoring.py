@@ -17,6 +17,7 @@ from redoubt_operator.kube import BACKUPS, CLUSTERS, ApiError, Json, Kube
 from redoubt_operator.kubectl.orders import Outcome, Refused
 from redoubt_operator.kubectl.restore_time import check_time, time_field
 from redoubt_operator.names import API_VERSION, KIND
+from redoubt_operator.plan.conditions import ADOPTED
 from redoubt_operator.plan.pod_work import Phase
 from redoubt_operator.resource.archive import source_identity
 
@@ -118,6 +119,12 @@ async def follow_restore(kube: Kube, namespace: str, name: str, tell: Callable[[
             raise Refused(f"the cluster {name} was deleted")
         status: dict[str, Any] = found.get("status") or {}
         held = {one["type"]: one for one in status.get("conditions") or ()}
+        if held.get("DataRestored", {}).get("reason") == ADOPTED:
+            text = (
+                f"{name}: nothing was restored, because PersistentVolumeClaims of an earlier cluster {name} "
+                "still exist. The cluster now serves their data. To restore, choose another name"
+            )
+            return Outcome(text, False)
         if held.get("Ready", {}).get("status") == "True":
             return Outcome(f"{name}: {held.get('DataRestored', held['Ready'])['message']}", True)
         if status.get("phase") == "Invalid":

@@ -48,7 +48,8 @@ def source_of(spec: ClusterSpec) -> str:
     if bootstrap is None or bootstrap.backup is None:
         return NOT_BOOTSTRAPPED
     backup = bootstrap.backup
-    what = "the archive" if backup.name is None else f"backup {backup.name}"
+    archive = "the archive" if backup.source is None else f"the archive of {backup.source}"
+    what = archive if backup.name is None else f"backup {backup.name}"
     return f"{what} in {backup.store}" + ("" if backup.time is None else f" as of {backup.time}")
 
 

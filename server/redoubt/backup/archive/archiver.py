@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from redoubt.backup import catalogue
 from redoubt.backup.archive import retention
+from redoubt.backup.archive.discovery import LastSeen
 from redoubt.backup.archive.inventory import timeline_of, timelines
 from redoubt.backup.archive.probe import now
 from redoubt.backup.archive.ranges import Range, as_json, merged, whole_seconds
@@ -42,6 +43,7 @@ class Archiver:
         self._say = say
         self._current: TimelineWriter | None = None
         self._successor: TimelineWriter | None = None
+        self._last_seen = LastSeen()
         self._announced = ""
         self._error: TransferError | None = None
         """Why no timeline is running."""
@@ -110,7 +112,7 @@ class Archiver:
             self._prune_now.set()
         elif successor is None:
             if self._is_base_due(current):
-                self._successor = TimelineWriter(self._store, self._settings, self._say)
+                self._successor = TimelineWriter(self._store, self._settings, self._last_seen, self._say)
         elif successor.has_advanced:
             current.end()
             self._record(current)
@@ -126,7 +128,9 @@ class Archiver:
         except TransferError as error:
             self._failed(error)
             return
-        self._current = TimelineWriter(self._store, self._settings, self._say, resumption)
+        if resumption is not None:
+            self._last_seen.replid = resumption.last.shards[0].replid
+        self._current = TimelineWriter(self._store, self._settings, self._last_seen, self._say, resumption)
 
     def _resumption(self) -> Resumption | None:
         """Return where the source's newest timeline can be continued, if it can."""

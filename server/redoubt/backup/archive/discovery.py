@@ -8,7 +8,7 @@ replication stream.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TypeVar
 
 from redoubt.backup.archive.marks import ALL_SLOTS
@@ -33,13 +33,24 @@ class Master:
     slots: int
 
 
+@dataclass(slots=True)
+class LastSeen:
+    """What one timeline passes on to the next."""
+
+    members: list[str] = field(default_factory=list)
+    """The addresses of the cluster's members."""
+    replid: str = ""
+    """The replication id of a standalone master."""
+
+
 class Discovery:
     """Asks one node of the source at a time, and stays with it while it answers."""
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: Settings, last_seen: LastSeen) -> None:
         self.is_cluster = False
         self._settings = settings
-        self._addresses = list(dict.fromkeys([*settings.members, *settings.addresses]))
+        self._last_seen = last_seen
+        self._addresses = list(dict.fromkeys([*last_seen.members, *settings.addresses]))
         self._has_bus = False
         self._node: Node | None = None
 
@@ -72,13 +83,33 @@ class Discovery:
             self.is_cluster = fields_of(node, "cluster").get("cluster_enabled") == "1"
             # A Replicated cluster looks like a standalone server to clients, but its members know each other.
             self._has_bus = self.is_cluster or isinstance(node.ask("CLUSTER", "NODES"), bytes)
+            if not self._has_bus and len(self._addresses) > 1:
+                self._check_only_master(node)
         masters = self._cluster(node) if self._has_bus else []
         if self.is_cluster:
             return masters
         fields = fields_of(node, "replication")
+        self._last_seen.replid = fields.get("master_replid", "")
         is_replica = fields.get("role") == "slave"
         address = f"{fields['master_host']}:{fields['master_port']}" if is_replica else node.address
         return [Master(address, "", frozenset({""}), ALL_SLOTS)]
+
+    def _check_only_master(self, node: Node) -> None:
+        """Raise ClusterError if the node may be a former master that came back after a failover."""
+        own = fields_of(node, "replication").get("master_replid", "")
+        if own == self._last_seen.replid:
+            return
+        for address in self._addresses[1:]:
+            other = node_at(self._settings.login, address, Reason.INVALID_OPTIONS, TIMEOUT_S)
+            try:
+                fields = fields_of(other, "replication")
+            except ClusterError:
+                continue
+            finally:
+                other.client.close()
+            if fields.get("role") == "master" and fields.get("master_replid") != own:
+                text = f"{address} is a master that {node.address} does not replicate"
+                raise ClusterError(f"{text}: make one a replica of the other, or name only one with --from")
 
     def _cluster(self, node: Node) -> list[Master]:
         lines = [line.split() for line in node.text("CLUSTER", "NODES").splitlines() if line]
@@ -97,7 +128,7 @@ class Discovery:
         if not any(master.slots for master in masters):
             raise ClusterError(f"{node.address}: its cluster has no slots")
         # Members are replaced over time. The order stays, so that `ask_another` reaches each in turn.
-        named, self._settings.members[:] = self._settings.addresses, reachable
+        named, self._last_seen.members = self._settings.addresses, reachable
         known = [one for one in self._addresses[1:] if one in reachable or one in named]
         self._addresses = list(dict.fromkeys([self._addresses[0], *known, *reachable, *named]))
         return sorted(masters, key=lambda master: (not master.slots, master.slots & -master.slots))

@@ -5,7 +5,7 @@ The defaults are in `redoubt.backup.arguments`.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 from redoubt.cli.options import Options
@@ -18,8 +18,6 @@ class Settings:
     source: str
     """The identity of the source. Retention never deletes the timelines of another identity."""
     addresses: list[str]
-    members: list[str] = field(default_factory=list, kw_only=True)
-    """The cluster members that were seen last. Each timeline updates the list for its successors."""
     login: Options
     every_s: float
     """The interval between checkpoints."""

@@ -15,7 +15,7 @@ from itertools import count
 from typing import Final
 
 from redoubt.backup.archive.checkpoints import ShardState
-from redoubt.backup.archive.discovery import Discovery, Master, match
+from redoubt.backup.archive.discovery import Discovery, LastSeen, Master, match
 from redoubt.backup.archive.marks import ALL_SLOTS
 from redoubt.backup.archive.scanner import Scanner
 from redoubt.backup.archive.settings import Settings
@@ -53,7 +53,9 @@ class Shard:
 class ShardSet:
     """See the module's docstring."""
 
-    def __init__(self, store: Store, name: str, settings: Settings, progress: Progress) -> None:
+    def __init__(
+        self, store: Store, name: str, settings: Settings, last_seen: LastSeen, progress: Progress
+    ) -> None:
         self.is_cluster = False
         self.trouble = ""
         """Why the topology is unknown, or why a master with slots cannot join."""
@@ -63,7 +65,7 @@ class ShardSet:
         self._name = name
         self._settings = settings
         self._progress = progress
-        self._discovery = Discovery(settings)
+        self._discovery = Discovery(settings, last_seen)
         self._shards: list[Shard] = []
         self._indexes = count()
         self._lock = threading.Lock()

@@ -16,10 +16,11 @@ from uuid import uuid4
 
 from redoubt.backup import catalogue
 from redoubt.backup.archive.checkpoints import Checkpoint, ShardState, checkpoint_name, encoded
+from redoubt.backup.archive.discovery import LastSeen
 from redoubt.backup.archive.logs import LOG_BYTES_MAX, Log, log_name, packed_log
 from redoubt.backup.archive.marks import Ledger, Mark
 from redoubt.backup.archive.probe import now
-from redoubt.backup.archive.ranges import Range, merged
+from redoubt.backup.archive.ranges import Range, gaps, merged, range_text
 from redoubt.backup.archive.resumption import Resumption
 from redoubt.backup.archive.scanner import Scanner, thinned
 from redoubt.backup.archive.settings import Settings
@@ -48,8 +49,9 @@ class TimelineWriter:
     """One timeline, new or resumed."""
 
     def __init__(
-        self, store: Store, settings: Settings, say: catalogue.Say, resumption: Resumption | None = None
-    ) -> None:
+        self, store: Store, settings: Settings, last_seen: LastSeen, say: catalogue.Say,
+        resumption: Resumption | None = None,
+    ) -> None:  # fmt: skip
         # The random part keeps the names of two archivers apart.
         fresh = f"{datetime.now(UTC):%Y%m%dT%H%M%SZ}-{secrets.token_hex(3)}"
         self.name = fresh if resumption is None else resumption.manifest.name
@@ -68,7 +70,7 @@ class TimelineWriter:
         self._resumption = resumption
         self._last = None if resumption is None else resumption.last
         self._ledger = Ledger() if resumption is None else resumption.ledger
-        self._shards = ShardSet(store, self.name, settings, self.progress)
+        self._shards = ShardSet(store, self.name, settings, last_seen, self.progress)
         self._store_trouble: TransferError | None = None
         self._started_ms = now()
         self._stopping = threading.Event()
@@ -242,6 +244,8 @@ class TimelineWriter:
         )
         self._put(checkpoint_name(number), data)
         self._check_base()
+        for gap in gaps(ranges)[max(0, len(self.ranges) - 1) :]:
+            self._say(f"Warning: timeline {self.name} has a gap from {range_text(gap)}")
         self._last, self.ranges = checkpoint, ranges
         self.has_advanced = self.has_advanced or bool(added)
         sampled_ms = min(state.marks[-1].until_ms if state.marks else 0 for state in states)
