@@ -101,6 +101,19 @@ def test_it_is_tried_again_for_ever(exit_code: int, report: dict[str, str], reas
     assert world.condition("Archived") == "True"
 
 
+def test_wrong_credentials_stay_visible_while_the_next_pod_starts() -> None:
+    world = archived()
+    assert world.archive is not None
+    report = {"reason": "StoreForbidden", "message": "access denied"}
+    world.archive = replace(world.archive, exit_code=1, report=report, progress={})
+    world.reconcile()
+    world.now_s += 61
+    rounds(world, 3)
+    assert world.archive is not None and world.status["archive"]["reason"] == "StoreForbidden"
+    go(world)
+    assert world.condition("Archived") == "True"
+
+
 def test_a_pod_that_was_told_to_end_is_replaced_at_once() -> None:
     world = archived()
     assert world.archive is not None

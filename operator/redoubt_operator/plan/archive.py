@@ -48,6 +48,8 @@ RESTART_S: Final = 1.0
 ARCHIVING: Final = "Archiving"
 COPYING: Final = "Copying"
 LOST_SOURCE: Final = "SourceUnavailable"
+LASTING_FAILURES: Final = ("StoreForbidden", "StoreFull", "SourceForbids", "WrongKey", "InvalidOptions")
+"""These reasons stay in the condition until a new Pod reports progress, because a retry rarely helps."""
 FIELDS: Final = ("archive", "archivedUntil", "recoverable")
 
 
@@ -101,6 +103,8 @@ def _follow(spec: ClusterSpec, view: ClusterView, draft: Draft, before: Journal,
     after, verb = advance(before, work, _obstacle(view, before), now_s, ENDLESS)
     if work is not None and work.exit_code is None:
         after = _read(after, work.progress, archive, now_s)
+    if after.reason == "Running" and before.reason in LASTING_FAILURES:
+        after = replace(after, reason=before.reason, message=before.message)
     if after.retry_at_s and _was_healthy(before, view, now_s):
         after = replace(after, retry_at_s=now_s + RESTART_S)
     if verb is Verb.CREATE:

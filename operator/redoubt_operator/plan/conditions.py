@@ -264,6 +264,8 @@ def _restored(spec: ClusterSpec, draft: Draft) -> tuple[Verdict, ...]:
     is_known = draft.restore.is_over or draft.restore.reason == FOLLOWING
     reason = draft.restore.reason if is_known else RESTORING
     what = "the data of a running server" if follows else "the data of the backup are being restored"
+    if draft.restore.phase is Phase.FAILED:
+        what = "the migration failed" if follows else "the restore failed"
     return (Verdict("DataRestored", "False", reason, f"{what}: {draft.restore.message}"),)
 
 
