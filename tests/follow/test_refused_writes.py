@@ -148,3 +148,19 @@ def test_a_target_that_is_too_small_is_an_error(policy: str) -> None:
         assert follow.process.returncode == 1
         assert said.startswith("TargetRefuses") and "more memory" in said
         assert published(target).get("step") != "Done"
+
+
+def test_a_source_that_restarts_empty_does_not_empty_the_target() -> None:
+    with server_process(*AT_ONCE) as source, server_process(*AT_ONCE) as target:
+        set_keys(source, 100)
+        before = everything([source])
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            source.kill()
+            source.start()
+            follow.wait_for(
+                lambda: "restarted without its data" in published(target).get("trouble", ""), "the refusal"
+            )
+            set_keys(source, 200, size=2)
+            follow.cut_over("--source-lost")
+        assert everything([target]) == before

@@ -6,11 +6,16 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from redoubt.backup.errors import Reason, TransferError
 from redoubt.backup.origins import Origin
 from redoubt.follow.lanes import Lane, Target, in_other_database
 from redoubt.follow.reading import Reader
 from redoubt.follow.transactions import refusal
+
+SURVIVING_SHARE_MIN: Final = 0.5
+"""A restarted source with fewer keys than this share of the target's does not overwrite the target."""
 
 
 def check_before_copy(origins: list[Origin], target: Target, may_replace: bool) -> bool:
@@ -39,6 +44,29 @@ def check_before_copy(origins: list[Origin], target: Target, may_replace: bool) 
     for lane in target.lanes:
         _check_permissions(lane)
     return bool(counts[address])
+
+
+def source_data_loss(origins: list[Origin], target: Target) -> str:
+    """Describe a source that has restarted without most of the data that the target has copied from it."""
+    followed = {place.replid for lane in target.lanes for place in lane.places.values()}
+    source_keys, has_restarted = 0, False
+    for origin in origins:
+        source = Reader(origin.find)
+        try:
+            fields = source.info("replication")
+            source_keys += sum(keys for db, (keys, _) in source.databases().items() if target.takes(db))
+        finally:
+            source.close()
+        has_restarted |= followed.isdisjoint((fields.get("master_replid"), fields.get("master_replid2")))
+    # Each master of the target also holds a progress mark.
+    copied = sum(sum(keys for keys, _ in lane.reader.databases().values()) - 1 for lane in target.lanes)
+    if not followed or not has_restarted or source_keys >= copied * SURVIVING_SHARE_MIN:
+        return ""
+    return (
+        f"the source seems to have restarted without its data: it had {source_keys} keys, and the target "
+        f"has {copied}. The target is unchanged. To keep its data, run `cutover --source-lost`. To copy the "
+        "source anyway, start again with --replace"
+    )
 
 
 def _check_database(target: Target, database: int) -> None:

@@ -29,7 +29,7 @@ from redoubt.cli.connection import LinkError
 from redoubt.cli.options import Options
 from redoubt.follow import lanes
 from redoubt.follow.applying import Applier, CopyAnew, Refusals
-from redoubt.follow.checks import Evictions, TargetEvicts, check_before_copy
+from redoubt.follow.checks import Evictions, TargetEvicts, check_before_copy, source_data_loss
 from redoubt.follow.control import Board, board_of
 from redoubt.follow.copying import Interrupted, check_snapshot, copy
 from redoubt.follow.cutover import failure, open_without_source
@@ -101,6 +101,8 @@ class Follower:
         self._histories: dict[str, History] = {}
         self._has_begun = False
         self._must_copy = False
+        self._source_loss = ""
+        """Stays set while the target has its copy, so that new writes to the source cannot hide the loss."""
         self._origins: list[Origin] = []
         self._trouble = ""
         self._members: list[str] = []
@@ -238,8 +240,11 @@ class Follower:
     def _copied(self, target: Target, origins: list[Origin], board: Board) -> list[Stream]:
         """Copy everything. The target keeps its keys until the snapshots are known to be readable."""
         self._forget()
+        self._protect_copy(target, origins)
         has_keys = self._check(target, origins)
         histories = self._histories
+        self.progress.restart("Copying")
+        self.say("waiting for the source's snapshot")
         try:
             with self._telling(board, "Copying", target.has_marks()):
                 for origin in origins:
@@ -265,6 +270,15 @@ class Follower:
         self._must_copy = False
         self.say(f"copied {self.progress.counts()['keys']} keys")
         return [Stream(one, histories[one.name], places[one.name]) for one in origins]
+
+    def _protect_copy(self, target: Target, origins: list[Origin]) -> None:
+        """Raise TransferError rather than replace what may be the only copy of the data."""
+        is_requested = self.settings.replaces and not self._has_begun
+        if is_requested or not all(lane.read_marks() for lane in target.lanes):
+            self._source_loss = ""
+        elif loss := self._source_loss or source_data_loss(origins, target):
+            self._source_loss, self._has_begun = loss, True
+            raise TransferError(Reason.SOURCE_UNAVAILABLE, loss)
 
     def _check(self, target: Target, origins: list[Origin]) -> bool:
         return check_before_copy(origins, target, self._may_replace(target))
