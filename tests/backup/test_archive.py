@@ -436,3 +436,14 @@ def test_a_restarted_archiver_does_not_return_to_a_stale_master(store):
             until(lambda: len(list(store.glob("*/checkpoint-0000000000.json"))) > 1, "a new timeline")
     with restored(store, "latest") as target:
         assert contents([target]) == {b"after": b"the failover"}
+
+
+@pytest.mark.differential
+def test_an_archive_of_redis_with_several_databases_verifies(store):
+    with redis_process("--bind", HOST, "--repl-diskless-sync-delay", "0") as source:
+        connection = source.connect()
+        for words in (("MSET", "a", 1, "b", 2), ("SELECT", 1), ("SET", "c", 3)):
+            connection.ask(*words)
+        with archiving(store, address(source)):
+            pass
+    assert outcome("verify", "--store", store, next(store.iterdir()).name)["verifiedKeys"] == 3

@@ -127,20 +127,26 @@ class _KeyCounter(RdbSink):
     def __init__(self, sink: RdbSink) -> None:
         self.keys = 0
         self._announced = 0
+        self._announced_first = 0
         self._sink = sink
 
     def matches(self, manifest_keys: int) -> bool:
         """Return whether the stream has the number of keys that the manifest records.
 
-        A manifest records 0 if large function libraries precede the stream's own key counts.
+        A manifest records the counts that precede the first key. Redis and Valkey announce only their first
+        database there, and older releases recorded 0 if large function libraries came first.
         """
-        return self.keys == (manifest_keys or self._announced)
+        if self.keys == manifest_keys:
+            return True
+        return self.keys == self._announced and manifest_keys in (0, self._announced_first)
 
     def field(self, name: bytes, text: bytes) -> None:
         self._sink.field(name, text)
 
     def resize(self, database: int, key_count: int, expiry_count: int) -> None:
         self._announced += key_count
+        if not self.keys:
+            self._announced_first += key_count
         self._sink.resize(database, key_count, expiry_count)
 
     def use(self, idle_s: int, frequency: int) -> None:
