@@ -1264,8 +1264,7 @@ spec:
                       would be deleted, too.'
                 required:
                 - store
-                description: Has every write kept in a store, so that the data of any second can be had
-                  back.
+                description: Archives every write to a store, for point-in-time recovery (PITR).
             x-kubernetes-validations:
             - rule: has(self.storage) || !has(oldSelf.storage)
               message: storage cannot be taken away from a cluster; create a new one
@@ -3006,8 +3005,7 @@ spec:
                       would be deleted, too.'
                 required:
                 - store
-                description: Has every write kept in a store, so that the data of any second can be had
-                  back.
+                description: Archives every write to a store, for point-in-time recovery (PITR).
             x-kubernetes-validations:
             - rule: has(self.storage) || !has(oldSelf.storage)
               message: storage cannot be taken away from a cluster; create a new one

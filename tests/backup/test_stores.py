@@ -24,7 +24,7 @@ from redoubt.backup.stores import Store
 from tests.backup.clusters import AT_ONCE, address, ask, backup, outcome
 from tests.backup.s3 import CREDENTIALS, create_locked_bucket, s3_server
 from tests.redoubt.authority import Authority
-from tests.redoubt.harness import ROOT, environment, server_process
+from tests.redoubt.harness import ROOT, environment, server_process, until
 
 
 @pytest.mark.process
@@ -59,7 +59,7 @@ def test_backups_in_s3_are_made_listed_verified_restored_and_deleted(tmp_path: P
 
 
 @pytest.mark.process
-def test_a_bucket_with_object_lock_takes_backups_and_never_overwrites(tmp_path: Path) -> None:
+def test_a_bucket_with_object_lock_takes_backups_and_archives_and_never_overwrites(tmp_path: Path) -> None:
     (tmp_path / "s3").mkdir()
     with s3_server(tmp_path / "s3", has_versions=True) as endpoint, server_process() as server:
         create_locked_bucket(endpoint, "bucket")
@@ -73,6 +73,16 @@ def test_a_bucket_with_object_lock_takes_backups_and_never_overwrites(tmp_path: 
         with pytest.raises(TransferError) as caught:
             store.put("a/b", b"other")
         assert (caught.value.reason, store.get("a/b")) == (Reason.BACKUP_EXISTS, b"data")
+        command = [sys.executable, "-m", "redoubt.backup", "archive", *place, "--from", address(server)]
+        with subprocess.Popen([*command, "--every", "0.2"], env=environment() | CREDENTIALS) as archiver:
+            try:
+                until(lambda: sum("checkpoint-" in one.name for one in store.objects()) > 1, "checkpoints")
+                ask(server, "SET", "key", "archived")
+            finally:
+                archiver.terminate()
+        ask(server, "FLUSHALL")
+        outcome("restore", *place, "--until", "latest", "--to", address(server), store=CREDENTIALS)
+        assert (archiver.returncode, ask(server, "GET", "key")) == (0, b"archived")
 
 
 @pytest.mark.process

@@ -355,7 +355,7 @@ class ClusterSpec:
 
     archive: Archive | None = field(
         default=None,
-        metadata=_about("Has every write kept in a store, so that the data of any second can be had back."),
+        metadata=_about("Archives every write to a store, for point-in-time recovery (PITR)."),
     )
 
     @property
