@@ -166,7 +166,8 @@ def test_a_killed_backup_is_none_and_is_cleared_away_later(server: ServerProcess
     killed.send_signal(signal.SIGKILL)
     killed.wait()
     (tmp_path / "half" / "shard-0.rdb.zst.00000").write_bytes(b"the beginning")
-    assert outcome("list", "--store", tmp_path) == {"backups": [], "unfinished": ["half"]}
+    listed = outcome("list", "--store", tmp_path)
+    assert listed == {"backups": [], "unfinished": ["half"], "damaged": {}, "archives": []}
     store = Store(StoreOptions(str(tmp_path)))
     assert catalogue.remove_leftovers(store, print) == []  # somebody may still be at work on it
     old_s = time.time() - catalogue.LEFTOVER_AFTER.total_seconds() - timedelta(minutes=1).total_seconds()

@@ -113,7 +113,7 @@ def test_the_result_names_the_backup_the_time_and_the_verified_keys(
     done = outcome("restore", "--store", tmp_path, "one", "--to", address(target))
     assert done.pop("restoredTo").startswith(created.removesuffix("Z"))
     counts = {"restored": 2, "expired": 0, "moved": 0, "empty": 0, "verifiedKeys": 2}
-    assert done == {"name": "one", "createdAt": created, **counts}
+    assert done == {"name": "one", "source": "", "createdAt": created, **counts}
     assert contents([target]) == {b"a": b"1", MARK: b"a user's value"}
 
 

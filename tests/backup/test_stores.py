@@ -152,7 +152,8 @@ def test_a_role_is_taken_by_a_token(tmp_path: Path) -> None:
     with s3_server(tmp_path / "s3") as endpoint:
         place = ("--store", "s3://bucket", "--endpoint", endpoint, "--patience", "3")
         place += ("--store-ca", authority.path("ca.crt"))
-        assert outcome("list", *place, store=role) == {"backups": [], "unfinished": []}
+        empty = {"backups": [], "unfinished": [], "damaged": {}, "archives": []}
+        assert outcome("list", *place, store=role) == empty
         token.write_text("somebody else")
         refused = backup("list", *place, store=role)
     service.shutdown()
