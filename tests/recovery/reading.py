@@ -29,6 +29,7 @@ def read_servers(machine: Machine, servers: list[Server]) -> Snapshot:
             if twice := found.keys() & data.keys():
                 raise Violation(f"Two shards have the keys {sorted(twice)}")
             data |= found
+        server.call([("READWRITE",)])  # Otherwise a demoted master would run scripts instead of redirecting.
     return Snapshot(data | libraries[0], machine.now_ms())
 
 

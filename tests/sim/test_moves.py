@@ -79,6 +79,21 @@ def test_an_imported_key_is_seen_by_nobody_before_the_switch(seed: int) -> None:
     end(stage)
 
 
+@pytest.mark.parametrize("options", [(), ("DB", "0")], ids=str)
+def test_a_key_that_is_copied_during_a_move_arrives(options: tuple[str, ...]) -> None:
+    stage = Moving(1, 3, 1)
+    source, target, replica = stage.head_of(0), stage.head_of(1), stage.replicas_of(0)[0]
+    [key] = keys_in(*RANGE, 1)
+    stage.client.ask(source, "SET", key, "value")
+    stage.world.freeze(replica)  # keeps the move open
+    stage.move()
+    stage.world.run(200)
+    assert stage.client.ask(source, "COPY", key, f"{{{key}}}copy", *options) == 1
+    stage.world.thaw(replica)
+    stage.wait_moved()
+    assert stage.client.ask(target, "GET", f"{{{key}}}copy") == b"value"
+
+
 @pytest.mark.parametrize("after_ms", sampled([0, 1, 2, 3, 4, 6, 8, 10, 12, 15], 0, 4, 10))
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_move_may_be_cancelled_at_any_time(seed: int, after_ms: int) -> None:
