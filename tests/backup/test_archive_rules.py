@@ -144,9 +144,14 @@ def master(node_id, slots, *replicas):
 
 
 def test_a_shard_is_recognized_after_a_failover_and_after_all_members_were_replaced():
-    before = {"failed over": master("a", ONE, "b"), "replaced": master("c", TWO), "emptied": master("d", 0)}
+    resumed = replace(master("c", TWO), address="")
+    before = {"failed over": master("a", ONE, "b"), "replaced": resumed, "emptied": master("d", 0)}
     now = [master("a", 0), master("b", ONE, "d"), master("e", TWO)]
     assert match(before, now) == {"failed over": now[1], "replaced": now[2]}
+
+
+def test_a_new_master_that_receives_all_slots_of_a_shard_is_a_new_shard():
+    assert match({"emptied": master("a", ONE)}, [master("new", ONE, "a")]) == {}
 
 
 DAY_MS = 86_400_000

@@ -138,13 +138,14 @@ def match(shards: Mapping[Shard, Master], masters: list[Master]) -> dict[Shard, 
     """Return the current master of each shard that still has one, given the master that it had last."""
     found: dict[Shard, Master] = {}
     free = list(masters)
-    # The second round finds a shard whose members were all replaced while no archiver ran.
+    # The second round finds a resumed shard whose members were all replaced while no archiver ran. Once a
+    # shard has been seen, an unknown master with its slots is a new shard that has received them.
     for by_members in (True, False):
         for shard, last in sorted(shards.items(), key=lambda item: not item[1].slots):
             candidates = [
                 one for one in free if (one.node_id in last.members if by_members else one.slots & last.slots)
             ]
-            if candidates and shard not in found:
+            if candidates and shard not in found and (by_members or not last.address):
                 found[shard] = max(candidates, key=lambda one: _likeness(last, one))
                 free.remove(found[shard])
     return found
