@@ -26,7 +26,7 @@ COPY pyproject.toml tools/extra ./
 RUN venv/bin/python extra compile server | venv/bin/pip install -r /dev/stdin \
  && for extra in server operator; do \
       python3 -m venv --without-pip "/opt/redoubt-$extra" \
-      && venv/bin/python extra "$extra" > "$extra.txt" \
+      && venv/bin/python extra "$extra" search > "$extra.txt" \
       && venv/bin/pip --python "/opt/redoubt-$extra/bin/python" install -r "$extra.txt" || exit 1; \
     done
 COPY setup.py README.md LICENSE ./

@@ -321,6 +321,7 @@ class MemberStatus:
     # The key of an unfinished restore or migration, "none", or empty if not reported.
     bootstrap_marker: str = ""
     out_of_sync: str = ""  # The replicated command that this replica could not apply.
+    indexes_building: int = 0  # The search indexes that cannot answer queries yet.
     databases: int = 0  # 0 from an older server, which also lacks `cluster-databases`.
     highest_database: int = 0  # The highest database that has keys.
     # Reported only during synchronous replication. See docs/decisions/0039.

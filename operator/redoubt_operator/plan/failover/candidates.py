@@ -1,8 +1,9 @@
 """Choose the replica that takes over in a switchover.
 
-A replica is caught up when its full sync is complete, its link is up and its lag is bounded. Planned changes
-wait for that state, not only for a running Pod, and therefore lose no data. Among several candidates, the
-operator prefers the most even spread of masters, so that rolling updates do not concentrate them.
+A replica is caught up when its full sync is complete, its link is up, its lag is bounded and its search
+indexes are built. Planned changes wait for that state, not only for a running Pod, and therefore lose no data
+and fail no query. Among several candidates, the operator prefers the most even spread of masters, so that
+rolling updates do not concentrate them.
 """
 
 from collections import Counter
@@ -28,8 +29,14 @@ def lag_bytes(shard: Shard, server: Server) -> int:
 
 
 def caught_up_replicas(shard: Shard) -> tuple[Server, ...]:
-    """Return the replicas that could take over now: synced, connected and within `LAG_BYTES_MAX`."""
-    return tuple(one for one in shard.healthy_replicas if lag_bytes(shard, one) <= LAG_BYTES_MAX)
+    """Return the replicas that could take over now: synced, connected, indexed and within `LAG_BYTES_MAX`."""
+    current = (one for one in shard.healthy_replicas if lag_bytes(shard, one) <= LAG_BYTES_MAX)
+    return tuple(one for one in current if not is_building_indexes(one))
+
+
+def is_building_indexes(server: Server) -> bool:
+    """Return whether a synced server still has to index its data before it can answer queries."""
+    return server.status is not None and server.status.synced and server.status.indexes_building > 0
 
 
 def why_not_caught_up(shard: Shard, server: Server) -> str:
@@ -47,6 +54,8 @@ def why_not_caught_up(shard: Shard, server: Server) -> str:
         return "has not completed its sync"
     if not status.link_up:
         return "has no replication link to its master"
+    if is_building_indexes(server):
+        return "is building its search indexes"
     lag = lag_bytes(shard, server)
     return (
         f"has a replication lag of {lag} bytes" if lag > LAG_BYTES_MAX else "replicates from another master"

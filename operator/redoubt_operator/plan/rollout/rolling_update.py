@@ -20,6 +20,7 @@ from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Sh
 from redoubt_operator.plan.failover.candidates import (
     best_candidate,
     caught_up_replicas,
+    is_building_indexes,
     is_known_to_masters,
     switch_over,
     why_not_caught_up,
@@ -200,6 +201,8 @@ def _halted_by(view: ClusterView, now_s: float) -> tuple[Server, str, bool] | No
                 return one, reason, True
             if one.pod.is_sidecar_unready:  # As a master, this Pod would get no traffic from the Services.
                 return one, "has a sidecar that is not ready", age_s >= NEVER_READY_S
+            if is_building_indexes(one):  # A large index takes long, and no change of the spec would help.
+                continue
             if one not in ready and shard.master is not None and age_s >= NEVER_READY_S:
                 return one, f"{why_not_caught_up(shard, one)} after {int(NEVER_READY_S)} s", True
     return None
