@@ -7,7 +7,7 @@ such as connect, listen, write a file or exit. An effect carries the object that
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 from mypy_extensions import mypyc_attr
@@ -273,6 +273,35 @@ class FindFiles(Effect):
         self.job = job
         self.directory = directory
         self.prefix = prefix
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)
+class ThreadJob:
+    """A computation that spends most of its time without the GIL."""
+
+    def __init__(self) -> None:
+        self.is_interrupted = False
+        # Set by a driver that uses a real thread. Waits up to this many seconds for `run` to return.
+        self.wait: Callable[[float], bool] | None = None
+
+    def run(self) -> None:
+        """Compute on the worker thread. Return soon after `is_interrupted` is set."""
+        raise AssertionError
+
+    def done(self, error: str, now_ms: int) -> None:
+        """Receive the result on the event loop. `error` is empty unless `run` raised an exception."""
+
+    def interrupt(self, timeout_s: float) -> bool:
+        """Ask `run` to return, and wait. Return whether the event loop can now use the job's data."""
+        self.is_interrupted = True
+        return self.wait is None or self.wait(timeout_s)
+
+
+class RunInThread(Effect):
+    """Call `job.run` on a worker thread, and then `job.done`."""
+
+    def __init__(self, job: ThreadJob) -> None:
+        self.job = job
 
 
 class Exit(Effect):

@@ -297,6 +297,7 @@ class Node(LifecycleHook):
         self.was_behind = self.maintenance.is_behind()
         state.persistence.tick(now_ms)
         self.log.tick(now_ms)
+        state.graph_builder.tick(now_ms)
         statistics = state.statistics
         state.rates.tick(
             now_ms,
@@ -332,6 +333,7 @@ class Node(LifecycleHook):
         wanted_ms = sooner(wanted_ms, state.replication.next_tick_ms())
         wanted_ms = sooner(wanted_ms, state.persistence.next_tick_ms())
         wanted_ms = sooner(wanted_ms, self.log.next_tick_ms())
+        wanted_ms = sooner(wanted_ms, state.graph_builder.resume_ms)
         if state.cluster is not None:
             wanted_ms = sooner(wanted_ms, state.cluster.next_tick_ms())
         return max(wanted_ms, self.ticked_ms + 1)

@@ -28,6 +28,7 @@ INTERPRETED: Final = {
     "scripting/interpreted": "runs only in the interpreted server",
     "commands/json/inspection": "only arranges the results of compiled code",
     "data/encodings/json_text": "spends its time in orjson",
+    "data/vectors": "spends its time in faiss and numpy",
     "data/json/filters": "consists of closures, which compile to much code and gain little",
     "data/json/formatting": "spends its time in regular expressions",
     "data/json/path_parser": "caches its results",

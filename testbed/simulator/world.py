@@ -40,6 +40,7 @@ from redoubt.interfaces import (
     OpenListener,
     ReadFile,
     RemoveFile,
+    RunInThread,
     SaveFile,
     SyncFile,
     WriteFile,
@@ -53,6 +54,7 @@ LATENCY_MS_MAX = 2
 LATENCY_BITS = LATENCY_MS_MAX.bit_length()
 # The time between two slices of a file, if files are read in slices.
 READ_SLICE_MS = 10
+THREAD_JOB_MS = 10
 
 
 class Stream:
@@ -413,6 +415,8 @@ class World:
                 self._close(effect.link.handle)
             else:
                 effect.link.owner.closed(effect.link, self.now_ms)
+        elif isinstance(effect, RunInThread):
+            self._compute(host, node, effect)
         elif isinstance(effect, OpenListener):
             host.listening.add(effect.kind)
         elif isinstance(effect, CloseListener):
@@ -422,6 +426,19 @@ class World:
         else:
             assert isinstance(effect, Exit), effect
             host.exit_code = effect.code
+
+    def _compute(self, host: Host, node: Node, effect: RunInThread) -> None:
+        """Run a job now and report the result later, so that commands can arrive in between."""
+
+        def report() -> None:
+            if host.node is node and host.is_frozen:
+                self.after(THREAD_JOB_MS, report)
+            elif host.node is node:
+                effect.job.done("", self.now_ms)
+                self._turn(host)
+
+        effect.job.run()
+        self.after(THREAD_JOB_MS, report)
 
     def _read(self, host: Host, node: Node, effect: ReadFile, data: bytes | None, at: int) -> None:
         """Hand the next slice of a file to its reader, and schedule the slice after it."""

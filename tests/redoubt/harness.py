@@ -24,6 +24,7 @@ from redoubt.interfaces import (
     OpenListener,
     ReadFile,
     RemoveFile,
+    RunInThread,
     SaveFile,
     SyncFile,
     WriteFile,
@@ -158,6 +159,9 @@ class Harness:
                 self.end(effect.link.handle)
         elif isinstance(effect, Dial):
             self.dials.append(effect)
+        elif isinstance(effect, RunInThread):
+            effect.job.run()
+            effect.job.done("", self.now_ms)
         elif isinstance(effect, OpenListener):
             self.listening.add(effect.kind)
         elif isinstance(effect, CloseListener):

@@ -38,6 +38,7 @@ from redoubt.interfaces import (
     OpenListener,
     ReadFile,
     RemoveFile,
+    RunInThread,
     SaveFile,
     SyncFile,
     WriteFile,
@@ -55,6 +56,7 @@ from redoubt.runtime.reactor import Reactor
 from redoubt.runtime.system import huge_pages
 from redoubt.runtime.system.own_files import OwnFiles
 from redoubt.runtime.system.service import Service
+from redoubt.runtime.thread_jobs import ThreadJobs
 from redoubt.runtime.ticker import Ticker
 
 if TYPE_CHECKING:
@@ -86,6 +88,7 @@ class Runtime(Reactor):
         self.network = Network(self)
         self.listeners = Listeners(self.network, self.own_files)
         self.files = FileEffects(self)
+        self.thread_jobs = ThreadJobs(self)
         self.service: Service | None = None
         self.children = Children(loop, self.begin_iteration)
 
@@ -126,6 +129,7 @@ class Runtime(Reactor):
         if self.service is not None:
             self.service.stop()
         self.children.kill_all()
+        self.thread_jobs.stop_all()
         self.own_files.remove()
 
     def attach_service(self, service: Service, is_daemon: bool) -> None:
@@ -265,6 +269,7 @@ class Runtime(Reactor):
         elif isinstance(effect, WriteFile):
             self.files.write_chunk(effect)
         elif isinstance(effect, ForkSave):
+            self.thread_jobs.stop_all()
             self.children.begin(effect, self.now_ms)
         elif isinstance(effect, KillFork):
             self.children.kill(effect.path)
@@ -282,6 +287,8 @@ class Runtime(Reactor):
             for name in disk.names(effect.directory, effect.prefix):
                 effect.job.chunk(name, self.now_ms)
             effect.job.done("", self.now_ms)
+        elif isinstance(effect, RunInThread):
+            self.thread_jobs.begin(effect.job)
         elif isinstance(effect, OpenListener):
             self.listeners.open(effect.kind)
         elif isinstance(effect, CloseListener):

@@ -16,6 +16,7 @@ from mypy_extensions import mypyc_attr
 from redoubt.access.users import Users
 from redoubt.command_table.gates import GATE_PUSHES, GATES_FROZEN
 from redoubt.data.storage.limits import Limits
+from redoubt.data.vectors.builder import GraphBuilder
 from redoubt.hooks.cluster import ClusterHook
 from redoubt.hooks.dataset import MaintenanceHook
 from redoubt.hooks.persistence import AppendLogHook
@@ -80,6 +81,7 @@ class ServerState:
         self.rates = Rates(self.statistics)
         self.keyspaces: list[Keyspace] = []
         self.effects: list[Effect] = []
+        self.graph_builder = GraphBuilder(self.request)
         self.dirty_lanes: list[list[Link]] = [[] for _ in range(LANES)]
         self.gates = 0  # the gate bits that apply to every session
         self.event_classes = 0  # the enabled classes of keyspace notifications
@@ -128,6 +130,10 @@ class ServerState:
         if self.replication.is_replica and not self.maintenance.is_expiring_locally:
             return False
         return not (self.gates & GATES_FROZEN or self.maintenance.is_importing)
+
+    def request(self, effect: Effect) -> None:
+        """Queue an effect for the end of this event-loop iteration."""
+        self.effects.append(effect)
 
     def mark_dirty(self, link: Link) -> None:
         """Schedule `link.out` to be written at the end of this event-loop iteration."""

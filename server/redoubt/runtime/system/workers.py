@@ -14,7 +14,7 @@ from typing import Final
 
 log = logging.getLogger("redoubt")
 
-# One each for AOF fsyncs, finishing a snapshot or rewrite, and collapsing huge pages, plus one spare.
+# One each for AOF fsyncs, finishing a snapshot or rewrite, collapsing huge pages and building vector graphs.
 THREADS: Final = 4
 
 

@@ -1,0 +1,188 @@
+"""How vectors are stored and compared. A code is the stored form of one vector.
+
+Codes have the layout of faiss's flat indexes, so a graph needs no copy of its own. A raw distance is the
+number that faiss computes, and `distances` converts raw distances to those of the metric.
+"""
+
+from __future__ import annotations
+
+import math
+from functools import lru_cache
+from typing import Any, Final, TypeAlias
+
+import faiss as typed_faiss
+import numpy as np
+from numpy.typing import NDArray
+
+from redoubt.data.vectors.decoding import Vector
+from redoubt.data.vectors.options import ElementType, Metric, VectorOptions
+
+Codes: TypeAlias = NDArray[np.uint8]  # one code in each row
+Distances: TypeAlias = NDArray[np.float32]
+Operand: TypeAlias = NDArray[Any]  # one or more vectors, in the form that faiss accepts
+
+faiss: Any = typed_faiss  # the library's type stubs omit its pointer interface
+pointer: Final = faiss.swig_ptr
+
+_QUANTIZERS: Final = {
+    ElementType.FLOAT16: faiss.ScalarQuantizer.QT_fp16,
+    ElementType.BFLOAT16: faiss.ScalarQuantizer.QT_bf16,
+    ElementType.INT8: faiss.ScalarQuantizer.QT_8bit_direct_signed,
+    ElementType.UINT8: faiss.ScalarQuantizer.QT_8bit_direct,
+}
+_ONE: Final = np.ones((), np.float32)
+# Stores with equal options share a codec. An application has only a few kinds of vectors.
+SHARED_CODECS_MAX: Final = 64
+
+
+@lru_cache(SHARED_CODECS_MAX)
+def codec_for(options: VectorOptions) -> Codec:
+    """Return the codec for a store."""
+    if options.element_type is ElementType.BIT:
+        return BitCodec(options)
+    return ScalarCodec(options) if options.element_type in _QUANTIZERS else Codec(options)
+
+
+def normalized(vector: Vector) -> tuple[Vector, float]:
+    """Return the vector scaled to length 1, and its original length. A zero vector stays zero."""
+    wide = vector.astype(np.float64)  # squares can overflow float32
+    length = math.sqrt(wide.dot(wide))
+    return (wide / length).astype(np.float32) if length else vector, length
+
+
+class Codec:
+    """Stores float32 components."""
+
+    raw_type: type = np.float32
+
+    def __init__(self, options: VectorOptions) -> None:
+        self.options = options
+        self.code_bytes = 4 * options.dimensions
+        self.is_cosine = options.metric is Metric.COSINE
+        self.is_euclidean = options.metric is Metric.L2
+
+    def encode(self, vector: Vector) -> bytes:
+        return self.query(vector).tobytes()
+
+    def decode(self, codes: Codes) -> Vector:
+        return codes.view(np.float32)
+
+    def query(self, vector: Vector) -> Operand:
+        """Prepare a vector for `compare` and for graph searches."""
+        return normalized(vector)[0] if self.is_cosine else vector
+
+    def operands(self, codes: Codes) -> Operand:
+        """Prepare stored vectors for insertion into a graph, which encodes them to the same codes."""
+        return self.decode(codes)
+
+    def compare(self, query: Operand, codes: Codes, rows: NDArray[np.int64]) -> Distances:
+        """Return the distances from the query to the given rows."""
+        raw = np.empty(len(rows), np.float32)
+        kernel = faiss.fvec_L2sqr_by_idx if self.is_euclidean else faiss.fvec_inner_products_by_idx
+        vectors = codes.view(np.float32)
+        kernel(pointer(raw), pointer(query), pointer(vectors), pointer(rows), len(query), 1, len(rows))
+        return self.distances(raw)
+
+    def distances(self, raw: NDArray[Any]) -> Distances:
+        if not self.is_euclidean:
+            return _ONE - raw
+        return raw / 2 if self.is_cosine else raw
+
+    def new_storage(self) -> tuple[Any, Any]:
+        """Return an empty flat faiss index, and the C++ vector of its codes."""
+        storage = faiss.IndexFlat(self.options.dimensions, self._faiss_metric())
+        return storage, storage.codes
+
+    def new_graph(self, storage: Any, m: int) -> Any:
+        return faiss.IndexHNSW(storage, m)
+
+    def _faiss_metric(self) -> Any:
+        return faiss.METRIC_L2 if self.is_euclidean else faiss.METRIC_INNER_PRODUCT
+
+
+class ScalarCodec(Codec):
+    """Stores components of 8 or 16 bits.
+
+    COSINE stores unit vectors, so integers become FLOAT16. Rounding changes a vector's length slightly. Half
+    the squared Euclidean distance is insensitive to that, and equals the cosine distance of unit vectors.
+    """
+
+    def __init__(self, options: VectorOptions) -> None:
+        super().__init__(options)
+        stored_type = ElementType.FLOAT16 if self.is_cosine else options.element_type
+        self.quantizer = faiss.ScalarQuantizer(options.dimensions, _QUANTIZERS[stored_type])
+        self.code_bytes = self.quantizer.code_size
+        self.is_euclidean = options.metric is not Metric.IP
+        self.scanner = self.quantizer.select_InvertedListScanner(self._faiss_metric(), None, True, None)
+        self.scanner.thisown = True
+        self.scanner.list_no = 0
+
+    def encode(self, vector: Vector) -> bytes:
+        return self._code(vector).tobytes()
+
+    def decode(self, codes: Codes) -> Vector:
+        vectors = np.empty((len(codes), self.options.dimensions), np.float32)
+        self.quantizer.decode_c(pointer(codes), pointer(vectors), len(codes))
+        return vectors
+
+    def query(self, vector: Vector) -> Operand:
+        return self.decode(self._code(vector)).ravel() if self.is_cosine else vector
+
+    def compare(self, query: Operand, codes: Codes, rows: NDArray[np.int64]) -> Distances:
+        # The scanner is faiss's only way to compare foreign codes without decoding them. It fills a heap.
+        count, chosen = len(rows), codes.take(rows, 0)
+        heap = np.full(count, np.inf if self.is_euclidean else -np.inf, np.float32)
+        positions = np.full(count, count, np.int64)
+        raw = np.full(count + 1, heap[0])
+        self.scanner.set_query(pointer(query))
+        self.scanner.scan_codes(count, pointer(chosen), None, pointer(heap), pointer(positions), count)
+        raw[positions] = heap
+        return self.distances(raw[:count])
+
+    def new_storage(self) -> tuple[Any, Any]:
+        storage = faiss.IndexScalarQuantizer(self.quantizer.d, self.quantizer.qtype, self._faiss_metric())
+        return storage, storage.codes
+
+    def _code(self, vector: Vector) -> Codes:
+        vector = super().query(vector)
+        code = np.empty((1, self.code_bytes), np.uint8)
+        self.quantizer.compute_codes_c(pointer(vector), pointer(code), 1)
+        return code
+
+
+class BitCodec(Codec):
+    """Stores the signs of the components, padded to 64 bits. The distance is the cosine distance of signs."""
+
+    raw_type = np.int32
+
+    def __init__(self, options: VectorOptions) -> None:
+        super().__init__(options)
+        self.code_bytes = (options.dimensions + 63) // 64 * 8
+
+    def decode(self, codes: Codes) -> Vector:
+        bits = np.unpackbits(codes, axis=1, count=self.options.dimensions, bitorder="little")
+        return np.where(bits, _ONE, -_ONE)
+
+    def query(self, vector: Vector) -> Operand:
+        bits = np.zeros(8 * self.code_bytes, np.bool_)
+        bits[: len(vector)] = vector > 0
+        return np.packbits(bits, bitorder="little")
+
+    def operands(self, codes: Codes) -> Operand:
+        return codes
+
+    def compare(self, query: Operand, codes: Codes, rows: NDArray[np.int64]) -> Distances:
+        raw = np.empty(len(rows), np.int32)
+        chosen = codes.take(rows, 0)
+        faiss.hammings(pointer(query), pointer(chosen), 1, len(rows), self.code_bytes, pointer(raw))
+        return self.distances(raw)
+
+    def distances(self, raw: NDArray[Any]) -> Distances:
+        return (raw * (2 / self.options.dimensions)).astype(np.float32)
+
+    def new_storage(self) -> tuple[Any, Any]:
+        storage = faiss.IndexBinaryFlat(8 * self.code_bytes)
+        return storage, storage.xb
+
+    def new_graph(self, storage: Any, m: int) -> Any:
+        return faiss.IndexBinaryHNSW(storage, m)

@@ -1,0 +1,37 @@
+"""Imports the libraries of the `search` extra at first use, or explains why they are not available.
+
+OpenBLAS and OpenMP start one thread per CPU by default, and reserve a large buffer for each. Those threads
+would exceed a container's limits and would not survive a fork, so both libraries are limited to one thread.
+"""
+
+from __future__ import annotations
+
+import os
+from functools import cache
+from importlib import import_module
+from typing import Final
+
+from redoubt.resp.replies import CommandError
+
+LIBRARIES: Final = ("numpy", "pyroaring", "sortedcontainers", "faiss")
+
+
+def limit_threads() -> None:
+    """Configure one thread. This takes effect only before the first import of numpy and faiss."""
+    os.environ.update(OMP_NUM_THREADS="1", OPENBLAS_NUM_THREADS="1")
+
+
+@cache
+def load() -> None:
+    """Import the libraries, or raise CommandError."""
+    limit_threads()
+    for name in LIBRARIES:
+        try:
+            import_module(name)
+        except ModuleNotFoundError:
+            raise CommandError(
+                f"ERR vectors need the Python package {name}. Install it with: pip install 'redoubt[search]'"
+            ) from None
+        except (ImportError, MemoryError) as error:
+            reason = str(error).strip().rpartition("\n")[2] or "out of memory"
+            raise CommandError(f"ERR cannot load the Python package {name}: {reason}") from None

@@ -1,0 +1,99 @@
+"""A searchable collection of vectors, each with an integer ID.
+
+A new vector goes into a flat buffer, where brute force finds it immediately. A FLAT store and a small HNSW
+store consist only of that buffer. A `GraphBuilder` moves the vectors of a larger HNSW store into graphs.
+
+Distances are those of Redis's search module (see `Metric`). A search that pauses may return a vector that was
+removed during the pause, and may miss one that was added.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from typing import Final
+
+from pyroaring import BitMap
+
+from redoubt.data.vectors.builder import Buildable
+from redoubt.data.vectors.codecs import codec_for
+from redoubt.data.vectors.decoding import Vector
+from redoubt.data.vectors.insertion import Insertion
+from redoubt.data.vectors.neighbors import Neighbors, Search
+from redoubt.data.vectors.options import Algorithm, VectorOptions
+from redoubt.data.vectors.table import VectorTable
+from redoubt.data.work import Work
+from redoubt.interfaces import ThreadJob
+
+# Below this size, brute force is about as fast as a graph, and needs no links.
+GRAPH_VECTORS_MIN: Final = 1024
+# The beam width that makes a search use only brute force.
+EXACT: Final = sys.maxsize
+
+
+class VectorStore(Buildable):
+    """The vectors of one index field or one vector set. `decoding` produces valid vectors."""
+
+    __slots__ = ("ef_construction", "options", "table")
+
+    def __init__(self, options: VectorOptions) -> None:
+        super().__init__()
+        self.table = VectorTable(codec_for(options))
+        self.options = self.table.codec.options
+        self.ef_construction = options.ef_construction
+
+    def __len__(self) -> int:
+        return len(self.table.members)
+
+    def ids(self) -> BitMap:
+        """Return the IDs of all vectors. Do not change the result."""
+        return self.table.members
+
+    def put(self, vector_id: int, vector: Vector) -> None:
+        """Add or replace a vector. An unchanged vector keeps its place in the graph."""
+        assert len(vector) == self.options.dimensions
+        self.table.put(vector_id, self.table.codec.encode(vector))
+        self.request_building()
+
+    def remove(self, vector_id: int) -> None:
+        """Remove a vector if it exists."""
+        if vector_id in self.table.members:
+            self.table.remove(vector_id)
+            self.request_building()
+
+    def get(self, vector_id: int) -> Vector | None:
+        """Return a vector as stored. With COSINE, its length is 1."""
+        table = self.table
+        return table.codec.decode(table.code_of(vector_id)).ravel() if vector_id in table.members else None
+
+    def nearest(
+        self, vector: Vector, count: int, allowed: BitMap | None = None, ef: int = 0
+    ) -> Work[Neighbors]:
+        """Return the nearest `count` allowed vectors. A larger `ef` improves the recall of a graph."""
+        assert len(vector) == self.options.dimensions
+        search = Search(self.table, self.table.codec.query(vector), min(count, len(self)))
+        return search.run(allowed if search.count > 0 else BitMap(), ef)
+
+    def within(
+        self, vector: Vector, radius: float, allowed: BitMap | None = None, epsilon: float = 0.01
+    ) -> Work[Neighbors]:
+        """Return the allowed vectors up to a distance. A larger `epsilon` improves the recall of a graph."""
+        assert len(vector) == self.options.dimensions
+        search = Search(self.table, self.table.codec.query(vector), sys.maxsize, radius)
+        return search.run(allowed, 0, epsilon)
+
+    def size_bytes(self) -> int:
+        """Return the allocated memory. Graph building changes the result, also between writes."""
+        return self.table.size_bytes()
+
+    def pending_count(self) -> int:
+        table = self.table
+        count = len(table.buffer.ids)
+        if not table.graphs:
+            return count if count >= GRAPH_VECTORS_MIN and self.options.algorithm is Algorithm.HNSW else 0
+        return count + sum(len(graph.members) for graph in table.graphs if graph.is_retired())
+
+    def next_job(self, on_done: Callable[[str, int], None]) -> ThreadJob | None:
+        if any(graph.waiting_count for graph in self.table.graphs):
+            return None
+        return Insertion(self.table, self.ef_construction, on_done)

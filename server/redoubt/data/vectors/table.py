@@ -1,0 +1,97 @@
+"""The vectors of one store by ID, spread over a buffer and any number of graphs.
+
+Each vector is in exactly one of these segments. IDs are small integers that the caller assigns and reuses.
+`store` adds the searches, and `insertion` moves vectors into graphs.
+"""
+
+from __future__ import annotations
+
+import sys
+from array import array
+from collections.abc import Iterator
+from typing import Final
+
+import numpy as np
+from numpy.typing import NDArray
+from pyroaring import BitMap
+
+from redoubt.data.vectors.codecs import Codec, Codes
+from redoubt.data.vectors.segments import Buffer, Graph
+
+# The objects of an empty store.
+STORE_BYTES: Final = 768
+
+
+class VectorTable:
+    """Finds, adds and removes codes."""
+
+    __slots__ = ("buffer", "codec", "graphs", "members", "moving", "rows")
+
+    def __init__(self, codec: Codec) -> None:
+        self.codec = codec
+        self.members = BitMap()
+        self.rows = array("i")  # by ID: the row in the vector's segment
+        self.buffer = Buffer(codec.code_bytes)
+        self.graphs: list[Graph] = []
+        # The vectors that the worker thread is inserting, unless they have changed since it began.
+        self.moving = BitMap()
+
+    def put(self, vector_id: int, code: bytes) -> None:
+        if vector_id in self.members:
+            if self.code_of(vector_id).tobytes() == code:
+                return
+            self.remove(vector_id)
+        if vector_id >= len(self.rows):
+            self.rows.frombytes(bytes(self.rows.itemsize * (vector_id + 1 - len(self.rows))))
+        self.rows[vector_id] = self.buffer.append(vector_id, code)
+        self.members.add(vector_id)
+
+    def remove(self, vector_id: int) -> None:
+        self._vacate(vector_id)
+        self.members.remove(vector_id)
+        self.moving.discard(vector_id)
+
+    def move(self, vector_id: int, graph: Graph, row: int) -> None:
+        """Replace a vector with its copy in a graph."""
+        self._vacate(vector_id)
+        self.rows[vector_id] = row
+        graph.ids[row] = vector_id
+        graph.members.add(vector_id)
+
+    def segment_of(self, vector_id: int) -> Buffer | Graph:
+        for graph in self.graphs:
+            if vector_id in graph.members:
+                return graph
+        return self.buffer
+
+    def code_of(self, vector_id: int) -> Codes:
+        """Return a copy of a member's code, as a matrix with one row."""
+        row = self.rows[vector_id]
+        return self.segment_of(vector_id).codes[row : row + 1].copy()
+
+    def locate(self, ids: BitMap) -> Iterator[tuple[Buffer | Graph, NDArray[np.uint32], NDArray[np.int64]]]:
+        """Yield each segment that holds some of the vectors, with their IDs and rows."""
+        segments: list[Buffer | Graph] = [self.buffer, *self.graphs]
+        for segment in segments:
+            if present := ids & segment.members:
+                found = np.frombuffer(present.to_array(), np.uint32)
+                yield segment, found, np.frombuffer(self.rows, np.int32).take(found).astype(np.int64)
+
+    def drop_empty_graphs(self) -> None:
+        self.graphs = [graph for graph in self.graphs if graph.members or graph.job is not None]
+
+    def size_bytes(self) -> int:
+        size = STORE_BYTES + sys.getsizeof(self.rows) + self.buffer.size_bytes()
+        size += len(self.rows) // 4  # each ID is in two bitmaps
+        for graph in self.graphs:
+            size += graph.size_bytes()
+        return size
+
+    def _vacate(self, vector_id: int) -> None:
+        segment, row = self.segment_of(vector_id), self.rows[vector_id]
+        if isinstance(segment, Buffer):
+            self.rows[segment.remove(row)] = row
+            return
+        segment.mask(row)
+        if not segment.members:
+            self.drop_empty_graphs()
