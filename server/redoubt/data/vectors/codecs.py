@@ -6,6 +6,7 @@ number that faiss computes, and `distances` converts raw distances to those of t
 
 from __future__ import annotations
 
+import atexit
 import math
 from functools import lru_cache
 from typing import Any, Final, TypeAlias
@@ -41,6 +42,10 @@ def codec_for(options: VectorOptions) -> Codec:
     if options.element_type is ElementType.BIT:
         return BitCodec(options)
     return ScalarCodec(options) if options.element_type in _QUANTIZERS else Codec(options)
+
+
+# SWIG prints a warning for each object that outlives the faiss module.
+atexit.register(codec_for.cache_clear)
 
 
 def normalized(vector: Vector) -> tuple[Vector, float]:

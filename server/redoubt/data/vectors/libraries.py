@@ -14,6 +14,7 @@ from typing import Final
 from redoubt.resp.replies import CommandError
 
 LIBRARIES: Final = ("numpy", "pyroaring", "sortedcontainers", "faiss")
+_MISSING: Final = b"ERR vectors need the Python package %b. Install it with: pip install 'redoubt[search]'"
 
 
 def limit_threads() -> None:
@@ -29,9 +30,7 @@ def load() -> None:
         try:
             import_module(name)
         except ModuleNotFoundError:
-            raise CommandError(
-                f"ERR vectors need the Python package {name}. Install it with: pip install 'redoubt[search]'"
-            ) from None
+            raise CommandError(_MISSING % name.encode()) from None
         except (ImportError, MemoryError) as error:
             reason = str(error).strip().rpartition("\n")[2] or "out of memory"
-            raise CommandError(f"ERR cannot load the Python package {name}: {reason}") from None
+            raise CommandError(f"ERR cannot load the Python package {name}: {reason}".encode()) from None
