@@ -20,7 +20,7 @@ from redoubt.commands.arguments import (
 )
 from redoubt.commands.array import ARRAY, index_reply, parse_index
 from redoubt.commands.array_reading import UNLIMITED, parse_limit, readable_array
-from redoubt.data.algorithms.posix_regex import InvalidRegex, compile_regex
+from redoubt.data.algorithms.posix_regex import InvalidRegex, compile_regex, required_text
 from redoubt.data.native.glob_match import Matcher
 from redoubt.data.native.sparse_slots import CALLS, CONTAINS, EQUALS
 from redoubt.resp.replies import CommandError, Reply
@@ -61,6 +61,12 @@ class Query:
         if not patterns:
             raise arguments.syntax_error()
         self.predicates = [_predicate(kind, pattern, self.ignores_case) for kind, pattern in patterns]
+        if self.needs_all or len(patterns) == 1:
+            # A substring search rejects most elements in a fraction of the time of a regular expression.
+            self.needs_all = True
+            for kind, pattern in patterns:
+                if kind == b"RE" and (text := required_text(pattern)):
+                    self.predicates.insert(0, _predicate(b"MATCH", text, self.ignores_case))
 
 
 @command(

@@ -62,6 +62,26 @@ def compile_regex(pattern: bytes, ignores_case: bool) -> Callable[[bytes], objec
     return matches
 
 
+@lru_cache(CACHED_PATTERNS)
+def required_text(pattern: bytes) -> bytes:
+    """Return an ASCII text that every match of a valid pattern contains, or nothing if none is evident."""
+    if re.search(rb"\(\?|\\[Qx]", pattern):  # Flags and these escapes change the meaning of later tokens.
+        return b""
+    runs = [b""]
+    depth = 0
+    for token in re.findall(_TOKEN, pattern):
+        if token == b"|" and not depth:
+            return b""
+        if token[:1] in b"*?{+":
+            runs[-1] = runs[-1][:-1]
+        depth = max(0, depth + (token == b"(") - (token == b")"))
+        if not depth and len(token) == 1 and token.isascii() and token not in b".^$*+?)":
+            runs[-1] += token
+        else:
+            runs.append(b"")
+    return max(runs, key=len)
+
+
 def _translate(pattern: bytes) -> bytes:
     translators = {b"\\": _escape, b"[": _bracket_expression, b"{": _bound}
     pieces: list[bytes] = []
