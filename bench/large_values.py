@@ -32,7 +32,8 @@ from bench.support.report import WRITE_HELP, Report
 from bench.support.workloads import Words
 from redoubt.build import BUILD
 from redoubt.cluster.migration.source import SLICE_BYTES, SLICE_KEYS
-from redoubt.cluster.migration.stream import EntryReader, SlotStream
+from redoubt.cluster.migration.staging import Staging
+from redoubt.cluster.migration.stream import SlotStream
 from redoubt.data.key_slot import key_slot
 from redoubt.data.keyspace.memory import release_slice
 from redoubt.data.keyspace.slot_tables import absorb, continue_absorb
@@ -176,13 +177,15 @@ def move(server: Server, slices: Pauses) -> None:
     """Run the source's and the target's side of a slot migration, including the final handover."""
     stream = SlotStream(server.state.keyspaces, 1 << key_slot(KEY))
     stream.send_parts()
-    reader, hidden = EntryReader(server.state.limits), Server().state.keyspaces[0]
+    staging = Staging(Server().state)
     while not stream.is_snapshot_done:
         slices.timed(partial(stream.advance, SLICE_KEYS, SLICE_BYTES))
         for batch in stream.take_keys():
-            slices.timed(partial(reader.store, batch, lambda _: hidden))
-    target = Server().state.keyspaces[0]
-    slices.timed(partial(absorb, target, hidden))
+            slices.timed(partial(staging.add, batch, True))
+        while staging.is_behind:
+            slices.timed(staging.advance)
+    target = staging.state.keyspaces[0]
+    slices.timed(partial(absorb, target, staging.hidden[0]))
     while slices.timed(partial(continue_absorb, target)):
         pass
 

@@ -1,10 +1,13 @@
 """A slot migration sends a large value in parts if the target supports PARTS."""
 
+import json
 from random import Random
 
 import pytest
 
 from redoubt.cluster.migration.stream import BATCH_KEYS, EntryReader
+from redoubt.cluster.model.slot_grants import SlotGrant
+from redoubt.data.json.nodes import text_of
 from redoubt.persist.codec.steps import COPIED_BYTES, ELEMENT_WORK, STEP_WORK
 from tests.redoubt.cluster.movers import NAME, batch_of, keys_in
 from tests.redoubt.cluster.test_migration_source import Move
@@ -103,3 +106,56 @@ def test_what_has_come_of_a_value_is_freed_little_by_little_if_the_move_fails(ki
     assert state_of(client)[0] == b"failed" and not dropped.discarded.is_empty()
     stage.talk(300)
     assert dropped.discarded.is_empty()
+
+
+def decoding(making_command, damage=lambda batch: batch):
+    """Return an import that has received a large value, but has not finished decoding it."""
+    maker = Harness()
+    run(maker.connect(), [making_command])
+    stage, source, client = importing()
+    source.say("CAPA", "PARTS")
+    batch = damage(batch_of([(KEY, maker.node.state.keyspaces[0].get(KEY), 0)]))
+    assert source.say("KEYS", NAME, batch) == [[b"CLUSTER", b"SYNCSLOTS", b"ACK", b"0"]]
+    assert stage.node.state.keyspaces[0].arriving[0].key_count == 0
+    return stage, source, client
+
+
+DOCUMENT = ["JSON.SET", KEY, "$", json.dumps(["x" * 100] * 5000 + [True])]
+FILTER = ["BF.RESERVE", KEY, "0.01", 15_000_000]
+
+
+@pytest.mark.parametrize(
+    ("value", "change", "read", "expected"),
+    [
+        (DOCUMENT, [b"JSON.ARRAPPEND", KEY, b"$", b"1"], ["JSON.ARRLEN", KEY], 5002),
+        (FILTER, [b"BF.ADD", KEY, b"item"], ["BF.EXISTS", KEY, "item"], 1),
+    ],
+    ids=["JSON", "Bloom"],
+)
+def test_changes_and_the_switch_wait_for_a_value_that_is_decoded_in_steps(value, change, read, expected):
+    stage, source, client = decoding(value)
+    source.changes(change)
+    source.say("SNAPSHOT-EOF")
+    assert source.say("PAUSED", 1) == []
+    stage.talk(300)
+    assert b"TAKEN" in [words[2] for words in source.say("GRANT", 2)]
+    assert client.ask(*read) == expected
+
+
+def test_an_error_in_a_later_step_fails_the_import():
+    stage, _, client = decoding(DOCUMENT, lambda batch: batch.replace(b"true", b"trux"))
+    stage.talk(300)
+    state, message = state_of(client)
+    assert state == b"failed" and b"JSON" in message
+    assert stage.node.state.keyspaces[0].arriving == []
+
+
+def test_a_replica_finishes_decoding_when_its_master_commits():
+    stage, source, _ = decoding(DOCUMENT)
+    source.changes([b"JSON.SET", KEY, b"$[0]", b"7"])
+    migrations, state = stage.cluster.migrations, stage.node.state
+    (job,) = migrations.jobs
+    assert migrations.apply_commit(
+        SlotGrant(job.name, job.source_id, job.target_id, 2, job.mask), state.now_ms
+    )
+    assert json.loads(text_of(state.keyspaces[0].get(KEY).root)) == [7] + ["x" * 100] * 4999 + [True]

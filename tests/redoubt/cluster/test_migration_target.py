@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import count
 
-from redoubt.cluster.migration.target import BUSY_US_MAX
+from redoubt.cluster.migration.staging import BUSY_US_MAX
 from redoubt.cluster.slot_sweeper import KEYS_PER_TICK
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.resp.replies import ErrorReply, SimpleString, encode_command

@@ -21,8 +21,9 @@ from redoubt.cluster.commands.inspection import cluster_of, keyspace_by_slot
 from redoubt.cluster.migration import job as job_state
 from redoubt.cluster.migration.job import CANCELLED, CATCHING_UP, mask_of_words
 from redoubt.cluster.migration.manager import IMPORTS_MAX
+from redoubt.cluster.migration.staging import BrokenImport
 from redoubt.cluster.migration.stream import PARTS
-from redoubt.cluster.migration.target import OUT_OF_MEMORY, BrokenImport, Import
+from redoubt.cluster.migration.target import OUT_OF_MEMORY, Import
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.slot_grants import SlotGrant
 from redoubt.cluster.slots import SlotRange, mask_of_ranges
@@ -307,7 +308,7 @@ def _handle_from_source(
         except BrokenImport as broken:
             arriving.fail(str(broken), now_ms)
             return
-        _propagate(ctx, argv, max(arriving.hidden))
+        _propagate(ctx, argv, max(arriving.staging.hidden))
         arriving.acknowledge()
         arriving.yield_if_busy(ctx, clock_us() - began_us)
     elif word == b"CAPA" and PARTS in argv[3:]:

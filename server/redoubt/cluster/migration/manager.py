@@ -30,6 +30,7 @@ from redoubt.cluster.migration.job import EXPORT, IMPORT, MigrationJob, range_wo
 from redoubt.cluster.migration.outcome import Outcome
 from redoubt.cluster.migration.requests import ImportRequests
 from redoubt.cluster.migration.source import Export
+from redoubt.cluster.migration.staging import BrokenImport
 from redoubt.cluster.migration.target import BUCKETS_RELEASED, Import
 from redoubt.cluster.model.nodes import ClusterNode, new_id
 from redoubt.cluster.model.slot_grants import SlotGrant, parse_grants, render_grants
@@ -238,6 +239,11 @@ class Migrations(Coordinator):
         arriving = self.imports.get(grant.name)
         if arriving is None or arriving.job.is_finished:
             return grant.name in self.topology.takings
+        try:
+            arriving.staging.finish()
+        except BrokenImport as broken:
+            arriving.drop(str(broken), now_ms)
+            return False
         arriving.install(grant.epoch)
         arriving.succeed(now_ms)
         self._forget_finished()
@@ -448,7 +454,7 @@ class Migrations(Coordinator):
         for name, arriving in list(self.imports.items()):
             if arriving.job.is_finished:
                 del self.imports[name]
-                self.keys_received += arriving.keys
+                self.keys_received += arriving.staging.key_count
                 self.bytes_received += arriving.received_bytes
                 self._count(arriving.job)
         finished = [job for job in self.jobs if job.is_finished]

@@ -32,7 +32,7 @@ from redoubt.data.storage.hash_table import Bucket, Table
 from redoubt.data.storage.limits import Limits
 from redoubt.data.types.value import Value
 from redoubt.hooks.replication import ChangeListener
-from redoubt.persist.codec.source import Underrun
+from redoubt.persist.codec.source import NO_PAUSE, Underrun
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
 from redoubt.persist.rdb.writer import NO_DATABASE, RdbWriter
 from redoubt.persist.snapshot.entry_queue import EntryQueue, QueuedBucket
@@ -48,6 +48,8 @@ BATCH_KEYS: Final = 64
 # The steps per slice when steps produce few bytes: table scan steps, and steps inside large values.
 STEPS_MAX: Final = 128
 VALUE_STEPS_MAX: Final = 2
+# The target decodes this much in one step. A batch is smaller, so only values that are slow to decode pause.
+STEP_BYTES: Final = 512 * 1024
 # The capability to accept batches that end inside a value.
 PARTS: Final = b"PARTS"
 
@@ -299,13 +301,15 @@ class EntryReader(RdbSink):
         self._reader: RdbReader | None = None
         self._limits = limits
         self._database = 0
+        # Whether decoding stopped before the end of the input. An empty batch continues it.
+        self.is_paused = False
 
     @property
     def is_within_entry(self) -> bool:
         """Return whether the last batch ended inside an entry."""
         return self._reader is not None
 
-    def read(self, batch: bytes) -> list[tuple[bytes, Value, int, int]]:
+    def read(self, batch: bytes, bytes_max: int = NO_PAUSE) -> list[tuple[bytes, Value, int, int]]:
         """Return the entries that end in this batch: (key, value, expiry in ms or 0, database).
 
         Raise CorruptFile.
@@ -315,7 +319,9 @@ class EntryReader(RdbSink):
             reader = RdbReader("a slot migration", self, limits=self._limits)
             reader.begin_without_header(self._database)
         self._reader = reader
-        reader.take(batch)
+        if batch:
+            reader.feed(batch)
+        self.is_paused = reader.advance(bytes_max)
         self._database = reader.database
         if reader.is_between_entries():
             self._reader = None
@@ -326,8 +332,8 @@ class EntryReader(RdbSink):
         self._items.append((key, value, expires_ms, database))
 
     def store(self, batch: bytes, keyspace_of: Callable[[int], Keyspace]) -> int:
-        """Store the entries that end in this batch, and return the count. Raise CorruptFile."""
-        items = self.read(batch)
+        """Decode one step, store the entries that end in it, and return the count. Raise CorruptFile."""
+        items = self.read(batch, STEP_BYTES)
         for key, value, expires_ms, database in items:
             keyspace = keyspace_of(database)
             keyspace.store(key, value)
@@ -341,6 +347,7 @@ class EntryReader(RdbSink):
         if self._reader is not None:
             self._reader.give_up(keyspace.discarded)
         self._reader = None
+        self.is_paused = False
 
 
 def read_commands(batch: bytes) -> list[list[bytes]]:

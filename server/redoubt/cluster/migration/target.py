@@ -16,22 +16,15 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-from redoubt.access.databases import database_in, named_database
 from redoubt.cluster.migration import job as job_state
 from redoubt.cluster.migration.context import Coordinator, MigrationContext
 from redoubt.cluster.migration.job import MigrationJob, range_words
-from redoubt.cluster.migration.stream import PARTS, EntryReader, read_commands
+from redoubt.cluster.migration.staging import BUSY_US_MAX, BrokenImport, Staging
+from redoubt.cluster.migration.stream import PARTS
 from redoubt.cluster.model.slot_grants import SlotGrant
 from redoubt.cluster.slots import slots_of
-from redoubt.command_table.declare import TABLE, Row, find
-from redoubt.command_table.renaming import with_original_name
-from redoubt.commands.generic import copy_key, move_key
-from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.slot_tables import absorb
-from redoubt.persist.codec.constants import CorruptFile
-from redoubt.persist.codec.source import Underrun
-from redoubt.resp.replies import CommandError, ErrorReply, ProtocolError, Reply, encode_command
-from redoubt.resp.requests import RequestParser
+from redoubt.resp.replies import encode_command
 from redoubt.state.server import Session
 
 log = logging.getLogger("redoubt")
@@ -41,20 +34,9 @@ KEEPALIVE_MS: Final = 1_000
 GRANT_MS_MAX: Final = 1_500
 # The replicas answered just before READY. A replica that stalls now must not leave the slots unserved.
 COMMIT_MS_MAX: Final = 500
-# Queued batches are applied back to back for this long. Then clients get their turn.
-BUSY_US_MAX: Final = 400
 # The buckets of flushed data that one tick frees.
 BUCKETS_RELEASED: Final = 256
 OUT_OF_MEMORY: Final = "Ran out of memory (OOM) during slot import"
-
-
-def never_expires(database: int, key: bytes) -> bool:
-    """Keep expired keys. The source decides on expiry until the target owns the slots."""
-    return False
-
-
-class BrokenImport(Exception):
-    """A received batch cannot be applied."""
 
 
 class Import:
@@ -69,19 +51,12 @@ class Import:
         self.coordinator = coordinator
         self.job = job
         self.session = session
-        # The hidden keyspaces by database, each created on first use.
-        self.hidden: dict[int, Keyspace] = {}
-        # The session that runs the changes. It has no gates, sends no replies, and expires nothing at time 0.
-        self._applier = Session(self.state, 0, RequestParser(), "slot import", "", is_master_link=True)
-        self._applier.db = self._hidden_keyspace(0)
-        self._applier.now_ms = 0
-        self._entries = EntryReader(self.state.limits)
+        self.staging = Staging(self.state)
         # Whether batches may end inside a value, and whether the replicas know that a batch did.
         self._takes_parts = session is None
         self._has_announced_parts = False
         self.received_bytes = 0
         self._acknowledged_bytes = 0
-        self.keys = 0
         self._busy_us = 0
         # The switch attempt that awaits READY (0 if none), and the offset that the replicas must reach first.
         self._attempt = 0
@@ -103,36 +78,12 @@ class Import:
 
     # Incoming data.
 
-    def _hidden_keyspace(self, database: int) -> Keyspace:
-        """Return the hidden keyspace of a database. Raise BrokenImport if this node lacks the database."""
-        hidden = self.hidden.get(database)
-        if hidden is not None:
-            return hidden
-        count = len(self.state.keyspaces)
-        if not 0 <= database < count:
-            raise BrokenImport(
-                f"The slots have keys in database {database}, but cluster-databases is {count} on the target"
-            )
-        main = self.state.keyspaces[database]
-        hidden = Keyspace(database, self.state.random, True, self.state.limits.compression)
-        hidden.on_expired = never_expires
-        hidden.clock_ms = self.state.now_ms
-        hidden.lfu_log_factor = main.lfu_log_factor
-        hidden.lfu_decay_minutes = main.lfu_decay_minutes
-        hidden.set_access_tracking(main.access)
-        main.arriving.append(hidden)
-        self.hidden[database] = hidden
-        return hidden
-
     def take_keys(self, batch: bytes) -> None:
         """Store a snapshot batch. Raise BrokenImport if the batch is invalid."""
-        try:
-            self.keys += self._entries.store(batch, self._hidden_keyspace)
-        except CorruptFile as error:
-            raise BrokenImport(f"Invalid batch of keys: {error}") from error
+        self.staging.add(batch, True)
         if not self._takes_parts:
-            self.require_whole()
-        elif self._entries.is_within_entry and not self._has_announced_parts:
+            self.staging.finish()
+        elif self.staging.is_within_entry and not self._has_announced_parts:
             # A replica without PARTS support ignores the last argument, drops the import and later needs a
             # full sync.
             self._has_announced_parts = True
@@ -154,56 +105,13 @@ class Import:
         self.send(b"CAPA", PARTS)
 
     def require_whole(self) -> None:
-        """Raise BrokenImport if the last value is incomplete."""
-        if self._entries.is_within_entry:
-            raise BrokenImport("Invalid batch of keys: the last entry is truncated")
+        """Fail the import if the batches so far end inside a value. May raise BrokenImport."""
+        self.staging.add(b"", False)
 
     def take_changes(self, batch: bytes) -> None:
         """Run a change batch. Raise BrokenImport if a command fails."""
-        self.require_whole()
-        try:
-            commands = read_commands(batch)
-        except (ProtocolError, Underrun) as error:
-            raise BrokenImport("Invalid batch of changes") from error
-        for argv in commands:
-            if argv[0] == b"FLUSHALL":
-                for hidden in self.hidden.values():
-                    hidden.flush(at_once=0)
-            elif argv[0] == b"FLUSHDB":
-                self._applier.db.flush(at_once=0)
-            elif argv[0] == b"SELECT":
-                self._applier.db = self._hidden_keyspace(database_in(argv[-1]))
-                self._applier.database = self._applier.db.database
-            else:
-                self._run(argv)
+        self.staging.add(batch, False)
         self.received_bytes += len(batch)
-
-    def _run(self, argv: list[bytes]) -> None:
-        row = TABLE.get(argv[0])
-        if row is None:
-            found = find(with_original_name(argv))
-            if not isinstance(found, Row):
-                raise BrokenImport(f"Unknown command {argv[0][:40]!r}")
-            row = found
-        applier = self._applier
-        applier.row = row
-        try:
-            reply = self._call(row, argv)
-        except CommandError as error:
-            reply = ErrorReply(error.text)
-        applier.rewritten = None
-        if isinstance(reply, ErrorReply):
-            raise BrokenImport(f"Failed to process {row.name}: {reply.text.decode('latin-1')}")
-
-    def _call(self, row: Row, argv: list[bytes]) -> Reply:
-        """Run a change. The handlers of MOVE and COPY would write to a visible database."""
-        applier = self._applier
-        if row.name != "move" and row.name != "copy":
-            return row.run(applier, argv)
-        target = self._hidden_keyspace(named_database(row, argv, applier.database))
-        if row.name == "move":
-            return move_key(applier, argv[1], target)
-        return copy_key(applier, argv[1], argv[2], target, True)
 
     # The protocol with the source.
 
@@ -216,14 +124,14 @@ class Import:
             self.state.mark_dirty(session)
 
     def acknowledge(self) -> None:
-        """Acknowledge the applied bytes. Stall the source while old keys of the slots are being swept."""
-        if not self._is_sweeping():
+        """Acknowledge the applied bytes. Stall the source while this node is behind."""
+        if not self._is_behind():
             self._acknowledged_bytes = self.received_bytes
         self.send(b"ACK", b"%d" % self._acknowledged_bytes)
 
-    def _is_sweeping(self) -> bool:
-        """Return whether old keys of these slots remain, which the switch would have to free at once."""
-        return self.context.sweeper.mask & self.job.mask != 0
+    def _is_behind(self) -> bool:
+        """Return whether batches wait, or old keys of these slots that the switch would have to free."""
+        return self.staging.is_behind or self.context.sweeper.mask & self.job.mask != 0
 
     def prepare(self, attempt: int, now_ms: int) -> None:
         """Handle PAUSED: send READY once the replicas have caught up."""
@@ -241,7 +149,7 @@ class Import:
     def _send_ready_when_acknowledged(self, now_ms: int) -> None:
         if self.job.state == job_state.REQUESTED or not self._may_switch(now_ms):
             return
-        if self.coordinator.is_source_switching() or self._is_sweeping():
+        if self.coordinator.is_source_switching() or self._is_behind():
             return
         if self.state.replication.is_acknowledged(self._ready_offset):
             self.job.enter(job_state.REQUESTED, now_ms)
@@ -261,7 +169,7 @@ class Import:
 
     def commit(self, epoch: int, now_ms: int) -> None:
         """Handle GRANT: make the keys visible, here and on the replicas."""
-        is_late = now_ms - self._ready_ms > GRANT_MS_MAX
+        is_late = now_ms - self._ready_ms > GRANT_MS_MAX or self.staging.is_behind
         if self.job.state != job_state.REQUESTED or is_late or self._objection():
             # The source will ask for the outcome and receive `unknown`.
             self.fail("The source granted the slots too late", now_ms)
@@ -284,9 +192,9 @@ class Import:
     def install(self, epoch: int) -> None:
         """Merge the hidden keys into the visible databases, and record the taking."""
         job = self.job
-        for database, hidden in self.hidden.items():
+        for database, hidden in self.staging.hidden.items():
             absorb(self.state.keyspaces[database], hidden)
-        self._leave_memory()
+        self.staging.leave_memory()
         grant = SlotGrant(job.name, job.source_id, job.target_id, epoch, job.mask)
         self.topology.takings[job.name] = grant
         self.context.sweeper.keep(job.mask)
@@ -375,8 +283,13 @@ class Import:
     # Timers and completion.
 
     def tick(self, now_ms: int) -> None:
-        """Check the replicas' acknowledgements, send keepalives and enforce the timeout."""
-        for hidden in self.hidden.values():
+        """Apply waiting batches, check acknowledgements, send keepalives and enforce the timeout."""
+        try:
+            self.staging.advance()
+        except BrokenImport as broken:
+            self.fail(str(broken), now_ms)
+            return
+        for hidden in self.staging.hidden.values():
             hidden.clock_ms = now_ms
             hidden.release(BUCKETS_RELEASED)
             if hidden.key_count:
@@ -397,10 +310,12 @@ class Import:
             self.acknowledge()
 
     def _owes_acknowledgement(self) -> bool:
-        return self._acknowledged_bytes < self.received_bytes and not self._is_sweeping()
+        return self._acknowledged_bytes < self.received_bytes and not self._is_behind()
 
     def next_tick_ms(self, now_ms: int) -> int:
         """Return when the next early tick is due, or 0."""
+        if self.staging.is_behind:
+            return now_ms + 1
         if self.session is None and not self.is_committed:
             return 0
         is_waiting = self.is_committed or (self._attempt and self.job.state != job_state.REQUESTED)
@@ -424,21 +339,13 @@ class Import:
 
     def drop(self, message: str, now_ms: int, how: str = job_state.FAILED) -> None:
         """Drop the imported keys. Their memory is freed incrementally."""
-        self._leave_memory()
-        self._entries.give_up(self.hidden[0])
-        for hidden in self.hidden.values():
-            hidden.flush(at_once=0)
-            self.context.dropped.append(hidden)
+        self.staging.discard()
+        self.context.dropped.extend(self.staging.hidden.values())
         self.job.finish(how, message, now_ms)
 
     def succeed(self, now_ms: int) -> None:
         self._leave_session()
         self.job.finish(job_state.SUCCESS, "", now_ms)
-
-    def _leave_memory(self) -> None:
-        for database, hidden in self.hidden.items():
-            main = self.state.keyspaces[database]
-            main.arriving = [keyspace for keyspace in main.arriving if keyspace is not hidden]
 
     def _leave_session(self) -> None:
         session, self.session = self.session, None
