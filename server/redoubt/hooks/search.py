@@ -1,0 +1,63 @@
+"""The interface to search indexes, for persistence, replication, eviction and the node.
+
+`redoubt.search` implements the hook. The catalog holds the index definitions, aliases, synonyms and
+dictionaries. Lower layers treat its encoding as opaque bytes.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from mypy_extensions import mypyc_attr
+
+from redoubt.resp.replies import OK, Reply
+
+if TYPE_CHECKING:
+    from redoubt.data.keyspace.database import Keyspace
+    from redoubt.interfaces import Link
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)
+class SearchHook:
+    """The search indexes of one server. The defaults describe a server without indexes."""
+
+    def __init__(self) -> None:
+        # Frequent callers test this flag first, because the implementation is not compiled.
+        self.is_active = False
+        # Indexing or a query needs the next time slice as soon as clients have been served.
+        self.is_behind = False
+
+    def tick(self, now_ms: int) -> None:
+        """Run the periodic work and one time slice."""
+
+    def run_slice(self) -> None:
+        """Continue indexing and queries for one time slice."""
+
+    def next_tick_ms(self) -> int:
+        """Return the time of the next early tick, or 0 if none is needed."""
+        return 0
+
+    def encoded_catalog(self) -> bytes:
+        """Return the catalog for a snapshot. An empty catalog has no bytes."""
+        return b""
+
+    def install_catalog(self, encoded: bytes) -> str:
+        """Replace the catalog with that of a loaded snapshot. Return an error text, or ""."""
+        return ""
+
+    def merge_catalog(self, encoded: bytes) -> str:
+        """Apply a change from the replication stream or the AOF. Return an error text, or ""."""
+        return ""
+
+    def flushed(self, ctx: Link, argv: list[bytes], database: int | None) -> Reply:
+        """Drop the indexes of one flushed database, or of all, and return the reply to the flush."""
+        return OK
+
+    def forget(self) -> None:
+        """Drop the catalog on this node only, because the node leaves its cluster."""
+
+    def key_evicted(self, database: int, key: bytes) -> None:
+        """Release the index memory of an evicted key, before the next victim is chosen."""
+
+    def import_began(self, staging: Keyspace) -> None:
+        """Index the keys of a slot import as they arrive in this empty keyspace."""

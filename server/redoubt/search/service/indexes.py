@@ -1,0 +1,244 @@
+"""The indexes of one server: builds them from the catalog, feeds them key changes and counts their memory.
+
+Only a database with an index has a listener. No index exists while the dataset loads, or without the search
+libraries. The catalog is complete in both cases.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import defaultdict
+from functools import cached_property
+from importlib.util import find_spec
+from typing import TYPE_CHECKING, Final
+
+from redoubt.command_table.gates import GATE_LOADING
+from redoubt.data.keyspace.listener import KeyListener
+from redoubt.data.keyspace.memory import used_memory
+from redoubt.data.keyspace.slot_tables import keys_in_slot
+from redoubt.resp.replies import CommandError
+from redoubt.search.schema import parse_definition
+from redoubt.search.service.catalog import INDEX, SYNONYMS, Catalog, Record
+
+if TYPE_CHECKING:
+    from redoubt.data.keyspace.database import Keyspace
+    from redoubt.data.keyspace.key_tables import KeyTables
+    from redoubt.data.work import Work
+    from redoubt.search.service.jobs import Scheduler
+    from redoubt.search.service.live_index import LiveIndex
+    from redoubt.state.server import ServerState
+
+log = logging.getLogger("redoubt")
+
+LIBRARIES: Final = ("faiss", "numpy", "pyroaring", "Stemmer", "sortedcontainers")
+NO_LIBRARIES: Final = b"ERR search needs the module %s. Install redoubt[search] and restart the server"
+# A backfill pauses at this multiple of maxmemory. The margin lets a full server rebuild its indexes.
+BACKFILL_MEMORY_MAX: Final = 1.1
+# Measuring the indexes costs about as much as one step.
+STEPS_PER_MEASUREMENT: Final = 16
+
+
+class Indexes(KeyListener):
+    """The live indexes of all databases."""
+
+    def __init__(self, state: ServerState, scheduler: Scheduler) -> None:
+        self.state = state
+        self.scheduler = scheduler
+        self.catalog = Catalog()
+        self.by_database: defaultdict[int, dict[bytes, LiveIndex]] = defaultdict(dict)
+        self.other_bytes = 0  # search memory outside the indexes and the catalog
+        self._unbuilt: dict[tuple[int, bytes], None] = {}  # the indexes that the next tick creates
+        self._is_updating = False
+        self._unmeasured_steps = 0
+
+    def all(self) -> list[LiveIndex]:
+        return [live for named in self.by_database.values() for live in named.values()]
+
+    def get(self, record: Record) -> LiveIndex:
+        """Return the index of a definition. Raise CommandError if this server cannot build the index."""
+        return self.by_database[record.database].get(record.name) or self._create(record, is_new=False)
+
+    def require_libraries(self) -> None:
+        if self._missing_library:
+            raise CommandError(NO_LIBRARIES % self._missing_library.encode())
+
+    @cached_property
+    def _missing_library(self) -> str:
+        return next((name for name in LIBRARIES if find_spec(name) is None), "")
+
+    # Following the catalog.
+
+    def replace_catalog(self, records: list[Record]) -> None:
+        for live in self.all():
+            self._retire(live)
+        self.catalog = Catalog()
+        self.catalog.merge(records)
+        self._unbuilt = {(record.database, record.name): None for record in self.catalog.live(kind=INDEX)}
+        self.measure()
+
+    def merge(self, records: list[Record]) -> list[Record]:
+        """Merge records into the catalog and apply them. Return the records that were new."""
+        stored = self.catalog.merge(records)
+        for database, kind, name in dict.fromkeys(record[:3] for record in stored):
+            live = self.by_database[database].get(name)
+            if kind == SYNONYMS and live is not None:
+                self._load_synonyms(live)
+            elif kind == INDEX:
+                self._redefine(database, name, live)
+        self.measure()
+        return stored
+
+    def _redefine(self, database: int, name: bytes, live: LiveIndex | None) -> None:
+        record = self.catalog.get(database, INDEX, name)
+        if live is not None:
+            if record is not None and record.words == live.record.words:
+                live.record = record
+                return
+            self._retire(live)
+        if self.state.gates & GATE_LOADING:
+            self._unbuilt[database, name] = None
+        else:
+            self._try_to_create(database, name, is_new=live is None)
+
+    def _try_to_create(self, database: int, name: bytes, is_new: bool) -> None:
+        record = self.catalog.get(database, INDEX, name)
+        if record is not None and name not in self.by_database[database]:
+            try:
+                self._create(record, is_new)
+            except CommandError as error:
+                log.warning("Index %r is kept but cannot be built: %s", name, error.text.decode("latin-1"))
+
+    def _create(self, record: Record, is_new: bool) -> LiveIndex:
+        self.require_libraries()
+        from redoubt.search.service.live_index import LiveIndex
+
+        if record.database >= len(self.state.keyspaces):
+            raise CommandError(b"ERR DB index is out of range")
+        live = LiveIndex(self.state, record, parse_definition(list(record.words or ())))
+        self.by_database[record.database][record.name] = live
+        self._load_synonyms(live)
+        for keyspace in (live.keyspace, *live.keyspace.arriving):
+            keyspace.listen(self)
+        if not (is_new and live.definition.skips_initial_scan):
+            live.backfill()
+            self._wake()
+        return live
+
+    def _retire(self, live: LiveIndex) -> None:
+        live.is_retired = True
+        named = self.by_database[live.record.database]
+        del named[live.name]
+        if not named:
+            for keyspace in (live.keyspace, *live.keyspace.arriving):
+                keyspace.unlisten(self)
+        self.scheduler.spawn(live.index.free(), lambda _: None)
+
+    def _load_synonyms(self, live: LiveIndex) -> None:
+        groups: dict[bytes, tuple[bytes, ...]] = {}
+        for group, record in self.catalog.members(live.record.database, SYNONYMS, live.name).items():
+            for term in record.words or ():
+                groups[term] = (*groups.get(term, ()), group)
+        live.index.synonyms = groups
+
+    # Following the keys.
+
+    def key_changed(self, database: int, key: bytes) -> None:
+        for live in self.by_database[database].values():
+            if live.definition.covers(key):
+                live.note_change(key)
+                self.count_step()
+                self._wake()
+
+    def key_evicted(self, database: int, key: bytes) -> None:
+        for live in self.by_database[database].values():
+            if live.definition.covers(key):
+                live.remove_now(key)
+                self.measure()
+
+    def database_swapped(self, keyspace: KeyTables, other: KeyTables) -> None:
+        self._rebuild(keyspace.database)
+
+    def database_flushed(self, keyspace: KeyTables) -> None:
+        if keyspace is self.state.keyspaces[keyspace.database]:
+            self._rebuild(keyspace.database)
+        elif keyspace.key_count:  # a slot import was aborted
+            slots = occupied_slots(keyspace)
+            for live in self.by_database[keyspace.database].values():
+                live.review(map(live.index.key_of, live.index.ids_in_slots(slots)))
+            self._wake()
+
+    def slot_deleted(self, database: int, slot: int) -> None:
+        keyspace = self.state.keyspaces[database]
+        keys = keys_in_slot(keyspace, slot, keyspace.key_count)
+        for live in self.by_database[database].values():
+            live.review(filter(live.definition.covers, keys))
+        self._wake()
+
+    def import_began(self, staging: Keyspace) -> None:
+        if self.by_database[staging.database]:
+            staging.listen(self)
+
+    def _rebuild(self, database: int) -> None:
+        for live in list(self.by_database[database].values()):
+            self._retire(live)
+            self._unbuilt[database, live.name] = None
+        self.measure()
+
+    # Background work.
+
+    def tick(self) -> None:
+        """Create the missing indexes, and resume the work that expiry or free memory has made possible."""
+        if not self.state.gates & GATE_LOADING:
+            unbuilt, self._unbuilt = self._unbuilt, {}
+            for database, name in unbuilt:
+                self._try_to_create(database, name, is_new=False)
+        self.measure()
+        if self._lagging():
+            self._wake()
+
+    def has_room(self) -> bool:
+        """Return whether a backfill may use more memory."""
+        limit = self.state.config.maxmemory
+        return not limit or used_memory(self.state.keyspaces) <= limit * BACKFILL_MEMORY_MAX
+
+    def count_step(self) -> None:
+        """Measure the indexes after every few steps of indexing."""
+        self._unmeasured_steps += 1
+        if self._unmeasured_steps >= STEPS_PER_MEASUREMENT:
+            self.measure()
+
+    def measure(self) -> None:
+        """Update the share of search in used_memory."""
+        self._unmeasured_steps = 0
+        index_bytes = sum([live.size_bytes() for live in self.all()])
+        self.state.keyspaces[0].search_bytes = index_bytes + self.catalog.size_bytes + self.other_bytes
+
+    def _wake(self) -> None:
+        if not self._is_updating:
+            self._is_updating = True
+            self.scheduler.spawn(self._update(), self._updated)
+
+    def _updated(self, _: object) -> None:
+        self._is_updating = False
+        self.measure()
+
+    def _lagging(self) -> list[LiveIndex]:
+        return [live for live in self.all() if not live.is_current() or (live.is_building and self.has_room())]
+
+    def _update(self) -> Work[None]:
+        while lagging := self._lagging():
+            for live in lagging:
+                may_scan = live.is_building and self.has_room()
+                for _ in range(STEPS_PER_MEASUREMENT):
+                    if live.is_retired or (live.is_current() and not live.is_building):
+                        break
+                    if not live.is_current():
+                        live.step()
+                    if may_scan and live.is_building:
+                        live.scan_step()
+                    self.count_step()
+                    yield
+
+
+def occupied_slots(keyspace: KeyTables) -> list[int]:
+    return [slot for slot, table in enumerate(keyspace.tables) if table is not None]

@@ -1,0 +1,210 @@
+"""Keeps one index equal to the keys that its definition covers.
+
+There is one way to update the index: read a key's current value, and put or remove its document. Three
+queues name the keys to read, so a key may be named twice and in any order:
+
+- changed keys, in the order of their writes,
+- keys whose TTL or earliest field TTL has passed, which a replica hides but does not delete,
+- scans: the backfill, and the slots that lost all their keys at once.
+
+`step` works on the queues. Background time slices call it, and so does a query that needs the result.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import OrderedDict, deque
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Final
+
+from redoubt.data.keyspace.scan import scan_keys
+from redoubt.data.types.expiry_index import ExpiryIndex
+from redoubt.data.types.hash import Hash
+from redoubt.search import documents
+from redoubt.search.index.index import Index
+from redoubt.search.pipeline.document_filter import DocumentFilter
+
+if TYPE_CHECKING:
+    from redoubt.data.keyspace.database import Keyspace
+    from redoubt.data.types.value import Value
+    from redoubt.data.work import Work
+    from redoubt.search.schema import Definition
+    from redoubt.search.service.catalog import Record
+    from redoubt.state.server import ServerState
+
+log = logging.getLogger("redoubt")
+
+# Beyond this many changed keys, each write indexes the oldest of them. That slows writers to the speed of
+# indexing, and bounds both the wait of a query and the memory that maxmemory has not seen yet.
+CHANGED_KEYS_MAX: Final = 512
+KEYS_PER_SCAN: Final = 64
+
+
+class LiveIndex:
+    """An index, and the keys that it has yet to read."""
+
+    def __init__(self, state: ServerState, record: Record, definition: Definition) -> None:
+        self.state = state
+        self.record = record
+        self.name = record.name
+        self.definition = definition
+        self.keyspace = state.keyspaces[record.database]
+        self.index = Index(definition)
+        self.is_retired = False  # dropped, or replaced by a rebuilt index
+        self.uses = 0
+        self.changed: OrderedDict[bytes, None] = OrderedDict()
+        self._changes_taken = 0
+        self._deadlines = ExpiryIndex()
+        # A scan yields None after a batch of work that found no key.
+        self._scans: deque[Iterator[bytes | None]] = deque()
+        self._keys_scanned = 0
+        self._keys_to_scan = 0
+        self._filter = None if definition.filter is None else DocumentFilter(definition)
+        self._update: Work[None] | None = None  # of a large document, which takes several steps
+
+    @property
+    def is_building(self) -> bool:
+        return bool(self._scans)
+
+    def progress(self) -> float:
+        """Return the completed fraction of the backfill, which is 1 only for a complete index."""
+        return min(self._keys_scanned / max(self._keys_to_scan, 1), 0.99) if self._scans else 1.0
+
+    def size_bytes(self) -> int:
+        return self.index.size_bytes() + self._deadlines.size_bytes()
+
+    def document(self, key: bytes) -> documents.Document | None:
+        """Return the current document of a key, without recording an access or deleting an expired key."""
+        return self._read(self.keyspace, key)[0]
+
+    # Naming keys.
+
+    def note_change(self, key: bytes) -> None:
+        self.changed[key] = None
+        while len(self.changed) > CHANGED_KEYS_MAX:
+            self.step()
+
+    def backfill(self) -> None:
+        """Index the existing keys. Staged keys come first, because they can move to the database meanwhile."""
+        for keyspace in (*self.keyspace.arriving, self.keyspace):
+            if keyspace.key_count:
+                self._keys_to_scan += keyspace.key_count
+                self._scans.append(self._covered_keys(keyspace))
+
+    def review(self, keys: Iterator[bytes | None]) -> None:
+        """Read these keys again before the next query."""
+        self._scans.append(keys)
+
+    def _covered_keys(self, keyspace: Keyspace) -> Iterator[bytes | None]:
+        cursor = 0
+        while True:
+            cursor, keys = scan_keys(keyspace, cursor, KEYS_PER_SCAN)
+            yield from filter(self.definition.covers, keys)
+            self._keys_scanned += len(keys)
+            if not cursor:
+                return
+            yield None
+
+    # Reading keys.
+
+    def is_current(self) -> bool:
+        """Return whether the index has all writes and expirations so far, apart from its scans."""
+        return not (self.changed or self._update or 0 < self._deadlines.next_ms < self.state.now_ms)
+
+    def catch_up(self) -> Work[None]:
+        """Index the writes and expirations so far. Later writes cannot prolong this work."""
+        now_ms = self.state.now_ms
+        changes_due = self._changes_taken + len(self.changed)
+        while self._changes_taken < changes_due:
+            self.step()
+            yield
+        while 0 < self._deadlines.next_ms < now_ms:
+            self._step(self._expired_key)
+            yield
+        last_update = self._update
+        while last_update is not None and self._update is last_update:
+            self.step()
+            yield
+
+    def step(self) -> None:
+        """Work on the next changed or expired key."""
+        self._step(self._changed_key if self.changed else self._expired_key)
+
+    def scan_step(self) -> None:
+        """Work on the next key of the scans."""
+        self._step(self._scanned_key)
+
+    def remove_now(self, key: bytes) -> None:
+        """Remove a deleted key ahead of its turn."""
+        while self._update is not None:
+            self.step()
+        self._deadlines.remove(key)
+        self.index.remove(key)
+
+    def _step(self, next_key: Callable[[], bytes | None]) -> None:
+        if self._update is None:
+            key = next_key()
+            if key is None:
+                return
+            self._update = self._index_key(key)
+        if next(self._update, True):
+            self._update = None
+
+    def _changed_key(self) -> bytes:
+        self._changes_taken += 1
+        return self.changed.popitem(last=False)[0]
+
+    def _expired_key(self) -> bytes | None:
+        return next(iter(self._deadlines.due(self.state.now_ms, 1)), None)
+
+    def _scanned_key(self) -> bytes | None:
+        try:
+            return next(self._scans[0])
+        except StopIteration:
+            self._scans.popleft()
+            return None
+
+    def _index_key(self, key: bytes) -> Work[None]:
+        try:
+            document, due_ms = self._read(self._holder(key), key)
+            if due_ms:
+                self._deadlines.set(key, due_ms)
+            else:
+                self._deadlines.remove(key)
+            if document is None or not (self._filter is None or self._filter.accepts(document)):
+                self.index.remove(key)
+            else:
+                yield from self.index.put(key, document)
+        except Exception:
+            # This code can run inside an unrelated write, which must still complete and replicate.
+            log.exception("Index %r could not index a key", self.name)
+            self._deadlines.remove(key)
+            self.index.failures.count += 1
+
+    def _holder(self, key: bytes) -> Keyspace:
+        """Return the database, or the staging keyspace of the slot import that has the key."""
+        for staging in self.keyspace.arriving:
+            if staging.exists(key, 0) and not self.keyspace.exists(key, 0):
+                return staging
+        return self.keyspace
+
+    def _read(self, keyspace: Keyspace, key: bytes) -> tuple[documents.Document | None, int]:
+        """Return a key's document, and the time after which a TTL changes the document, or 0."""
+        now_ms = self.state.now_ms
+        value = keyspace.get(key)
+        due_ms = keyspace.expire_at(key)
+        if value is None or 0 < due_ms < now_ms:
+            return None, 0
+        document = documents.read(self.definition, key, value, now_ms)
+        if document is None:
+            return None, 0
+        field_due_ms = _next_field_due_ms(value, now_ms)
+        return document, min(due_ms, field_due_ms) or due_ms or field_due_ms
+
+
+def _next_field_due_ms(value: Value, now_ms: int) -> int:
+    """Return the earliest expiry time among the hash fields that have not expired, or 0."""
+    if not isinstance(value, Hash) or value.deadlines is None:
+        return 0
+    expired = value.deadlines.count_due(now_ms)
+    return int(value.deadlines.names.at(expired)[1]) if expired < len(value.deadlines) else 0

@@ -1,0 +1,299 @@
+"""The search service of one server: what the `FT.*` handlers, the router and the lower layers call.
+
+`run` executes an operation. The operation first brings its index up to date, so a client finds its own
+writes. A reply that fits one time slice is returned directly. Otherwise the client blocks while a job
+continues. Inside a transaction or a script nothing can block, and the operation runs to its end.
+
+`change` alters the catalog. Changes are replicated as records (`redoubt.persist.replay.markers`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import TYPE_CHECKING, Final, TypeVar
+
+from redoubt.clients import blocking
+from redoubt.command_table.declare import DURATION_BITS_MAX
+from redoubt.command_table.gates import GATES_FROZEN
+from redoubt.data.work import Work, finish
+from redoubt.hooks.search import SearchHook
+from redoubt.persist.replay.markers import catalog_ping
+from redoubt.resp.replies import NO_REPLY, OK, CommandError, ErrorReply, Reply
+from redoubt.search.operation import Operation, Partial, ShardView
+from redoubt.search.service.catalog import Catalog, Record, decode_records, encode_records
+from redoubt.search.service.indexes import Indexes, occupied_slots
+from redoubt.search.service.jobs import TIMED_OUT, Job, JobWaiter, Scheduler, guarded
+from redoubt.search.service.permissions import require_access
+from redoubt.state.server import ServerState, Session, Waiter
+
+if TYPE_CHECKING:
+    from redoubt.data.keyspace.database import Keyspace
+    from redoubt.interfaces import Link
+    from redoubt.search.service.live_index import LiveIndex
+    from redoubt.search.service.router import Router
+
+T = TypeVar("T")
+
+# Clients recognize a missing index by either phrase, depending on the Redis version that they expect.
+NO_SUCH_INDEX: Final = b"%s: no such index (Unknown index name)"
+BUILDING: Final = b"INDEXING Index %s is still being built (%d%% done). %s"
+RETIRED: Final = b"ERR Index %s was dropped, altered or emptied while the command ran"
+# A transaction or a script stalls all other clients while it waits for a backfill.
+ATOMIC_BUILD_WAIT_MS: Final = 100
+
+
+class Counters:
+    """Statistics of the operations that ran on this node's indexes."""
+
+    def __init__(self) -> None:
+        self.queries = 0
+        self.timeouts = 0
+        self.usec = 0
+        self.durations = [0] * (DURATION_BITS_MAX + 1)  # as `Row.durations`
+
+    def add_query(self, duration_us: int) -> None:
+        self.queries += 1
+        self.usec += duration_us
+        self.durations[min(duration_us.bit_length(), DURATION_BITS_MAX)] += 1
+
+
+class SearchService(SearchHook):
+    """The catalog, the indexes and the running operations."""
+
+    def __init__(self, state: ServerState) -> None:
+        super().__init__()
+        self.is_active = True
+        self.state = state
+        self.scheduler = Scheduler(state)
+        self.indexes = Indexes(state, self.scheduler)
+        self.counters = Counters()
+        self.router: Router | None = None
+        self._informed_replicas: set[int] = set()
+
+    @property
+    def catalog(self) -> Catalog:
+        return self.indexes.catalog
+
+    def find(self, database: int, name: bytes) -> LiveIndex:
+        """Return the index with this name or alias, or raise CommandError."""
+        record = self.catalog.resolve(database, name)
+        if record is None:
+            raise CommandError(NO_SUCH_INDEX % name)
+        return self.indexes.get(record)
+
+    def open(self, ctx: Session, name: bytes, is_write: bool = False) -> LiveIndex:
+        """Return an index like `find`, if the client's user may access its keys."""
+        live = self.find(ctx.database, name)
+        require_access(ctx, name, live.definition.prefixes, is_write)
+        return live
+
+    # Operations.
+
+    def run(self, ctx: Session, operation: Operation, argv: list[bytes]) -> Reply:
+        """Run an operation on all shards for a client."""
+        live = self.open(ctx, operation.index_name, operation.is_write)
+        if self.router is not None and not self.router.is_local(ctx):
+            return self.router.run(ctx, operation, argv)
+        reply = self._start(ctx, self._run_alone(ctx, live, operation), partial(self.answer, ctx, operation))
+        return reply if reply is NO_REPLY else operation.conclude(ctx, reply)
+
+    def respond(self, ctx: Session, work: Work[Reply], timeout_ms: int | None = None) -> Reply:
+        """Reply to a client with the result of any computation."""
+        return self._start(ctx, self.limited(work, timeout_ms), partial(blocking.unblock, ctx))
+
+    def run_on_shard(
+        self, database: int, operation: Operation, on_done: Callable[[Partial | ErrorReply], None]
+    ) -> Job[Partial]:
+        """Compute this node's part of an operation, and call `on_done` in a later time slice."""
+
+        def work() -> Work[Partial]:
+            live = self.find(database, operation.index_name)
+            view = yield from self._prepare(live, operation, self.state.config.search_build_wait)
+            return (yield from self.limited(self._on_shard(operation, view), operation.timeout_ms, live))
+
+        return self.spawn(work(), on_done)
+
+    def spawn(self, work: Work[T], on_done: Callable[[T | ErrorReply], None]) -> Job[T]:
+        """Run a computation in later time slices."""
+        return self.scheduler.spawn(work, on_done)
+
+    def answer(self, ctx: Session, operation: Operation, reply: Reply) -> None:
+        """Conclude the operation of a blocked client with the merged reply or an error."""
+        if operation.is_write and not isinstance(reply, ErrorReply):
+            blocking.remove_session(ctx)
+            ctx.is_blocked = False
+            try:
+                reply = operation.conclude(ctx, reply)
+            except CommandError as error:
+                reply = ErrorReply(error.text)
+            if reply is NO_REPLY:
+                return
+            blocking.block(ctx, Waiter(0))
+        blocking.unblock(ctx, reply)
+
+    def limited(self, work: Work[T], timeout_ms: int | None, live: LiveIndex | None = None) -> Work[T]:
+        """Fail a computation after its timeout, or when the index that it reads is retired."""
+        limit_ms = self.state.config.search_timeout if timeout_ms is None else timeout_ms
+        began_ms = self.scheduler.steady_ms()
+
+        def check() -> None:
+            if live is not None and live.is_retired:
+                raise CommandError(RETIRED % live.name)
+            if limit_ms and self.scheduler.steady_ms() - began_ms > limit_ms:
+                self.counters.timeouts += 1
+                raise CommandError(TIMED_OUT)
+
+        return guarded(work, check)
+
+    def _start(self, ctx: Session, work: Work[Reply], on_done: Callable[[Reply], None]) -> Reply:
+        if ctx.is_atomic:
+            return finish(work)
+        try:
+            self.scheduler.advance(work)
+        except StopIteration as stop:
+            reply: Reply = stop.value
+            return reply
+        blocking.block(ctx, JobWaiter(self.spawn(work, on_done).cancel))
+        return NO_REPLY
+
+    def _run_alone(self, ctx: Session, live: LiveIndex, operation: Operation) -> Work[Reply]:
+        wait_ms = self.state.config.search_build_wait
+        if ctx.is_atomic:
+            wait_ms = min(wait_ms, ATOMIC_BUILD_WAIT_MS)
+        view = yield from self._prepare(live, operation, wait_ms)
+        if live.keyspace.arriving:
+            staged = [slot for staging in live.keyspace.arriving for slot in occupied_slots(staging)]
+            view.allowed = live.index.ids - live.index.ids_in_slots(staged)
+
+        def work() -> Work[Reply]:
+            return (yield from operation.merge([(yield from self._on_shard(operation, view))], ctx))
+
+        return (yield from self.limited(work(), operation.timeout_ms, live))
+
+    def _prepare(self, live: LiveIndex, operation: Operation, wait_ms: int) -> Work[ShardView]:
+        """Bring an index up to date. The operation's timeout starts afterwards."""
+        if live.is_building or not live.is_current():
+            yield from self.limited(self._update(live, operation, wait_ms), 0, live)
+        live.uses += 1
+        state, clock_us = self.state, self.scheduler.clock_us
+        database = live.record.database
+        return ShardView(live.index, live.name, database, live.document, state.now_ms, clock_us, state.config)
+
+    def _update(self, live: LiveIndex, operation: Operation, wait_ms: int) -> Work[None]:
+        until_ms = self.scheduler.steady_ms() + wait_ms
+        while True:
+            while live.is_building and operation.needs_complete_index:
+                has_room = self.indexes.has_room()
+                if not has_room or self.scheduler.steady_ms() >= until_ms:
+                    advice = b"Try again later" if has_room else b"Raise maxmemory or delete keys to continue"
+                    raise CommandError(BUILDING % (live.name, live.progress() * 100, advice))
+                live.scan_step()
+                self.indexes.count_step()
+                yield
+            yield from live.catch_up()
+            if not (live.is_building and operation.needs_complete_index):
+                self.indexes.measure()
+                return
+
+    def _on_shard(self, operation: Operation, view: ShardView) -> Work[Partial]:
+        began_us = view.clock_us()
+        try:
+            with view.index.pinned():
+                return (yield from operation.on_shard(view))
+        finally:
+            self.counters.add_query(view.clock_us() - began_us)
+
+    # Catalog changes.
+
+    def record(
+        self, ctx: Session, kind: bytes, name: bytes, words: Iterable[bytes] | None, member: bytes = b""
+    ) -> Record:
+        """Return a new version of an entry in the client's database. Without words, the entry is deleted."""
+        version = self.catalog.next_version(self.state.now_ms)
+        return Record(ctx.database, kind, name, member, version, None if words is None else tuple(words))
+
+    def change(self, ctx: Session, records: list[Record], reply: Reply) -> Reply:
+        """Apply a client's change on all shards, and reply."""
+        if ctx.is_master_link:  # a Redis master, or its AOF, has the commands themselves
+            self.indexes.merge(records)
+            return reply
+        self.commit(records)
+        return reply if self.router is None else self.router.publish(ctx, records, reply)
+
+    def commit(self, records: list[Record]) -> None:
+        """Apply records on this master, and replicate the new records."""
+        stored = self.indexes.merge(records)
+        self.state.dispatcher.elements_changed += len(stored)
+        self._replicate(stored)
+
+    def may_write(self) -> bool:
+        """Return whether this server may add to its replication stream outside a write command."""
+        return not (self.state.replication.is_replica or self.state.gates & GATES_FROZEN)
+
+    def _replicate(self, records: list[Record]) -> None:
+        replication = self.state.replication
+        if records and replication.is_feeding:
+            replication.feed(replication.stream_database(), catalog_ping(encode_records(records)))
+
+    def _inform_new_replicas(self) -> None:
+        """Repeat the catalog for a new replica, which has ignored the catalog if it ran an older release."""
+        replicas = set(self.state.replica_sessions)
+        if self.may_write():
+            if replicas - self._informed_replicas and self.catalog.size_bytes:
+                self._replicate(self.catalog.live())
+            self._informed_replicas = replicas
+
+    # SearchHook.
+
+    def tick(self, now_ms: int) -> None:
+        self.indexes.tick()
+        self._inform_new_replicas()
+        if self.router is not None:
+            self.router.tick(now_ms)
+        self.run_slice()
+
+    def run_slice(self) -> None:
+        self.scheduler.run_slice()
+
+    def next_tick_ms(self) -> int:
+        return 0 if self.router is None else self.router.next_tick_ms()
+
+    def encoded_catalog(self) -> bytes:
+        return self.catalog.encode()
+
+    def install_catalog(self, encoded: bytes) -> str:
+        return _decode_into(self.indexes.replace_catalog, encoded)
+
+    def merge_catalog(self, encoded: bytes) -> str:
+        return _decode_into(self.indexes.merge, encoded)
+
+    def flushed(self, ctx: Link, argv: list[bytes], database: int | None) -> Reply:
+        assert isinstance(ctx, Session)
+        if ctx.is_master_link:  # the tombstones are also in the stream
+            return OK
+        if self.router is not None:
+            return self.router.flushed(ctx, database)
+        if tombstones := self.indexes.merge(self.catalog.tombstones_for(database)):
+            ctx.rewrite(argv, catalog_ping(encode_records(tombstones)))
+        return OK
+
+    def forget(self) -> None:
+        self.indexes.replace_catalog([])
+        if self.state.log.is_on:
+            self.state.log.schedule()
+
+    def key_evicted(self, database: int, key: bytes) -> None:
+        self.indexes.key_evicted(database, key)
+
+    def import_began(self, staging: Keyspace) -> None:
+        self.indexes.import_began(staging)
+
+
+def _decode_into(apply: Callable[[list[Record]], object], encoded: bytes) -> str:
+    try:
+        records = decode_records(encoded)
+    except ValueError as error:
+        return str(error)
+    apply(records)
+    return ""
