@@ -136,6 +136,8 @@ from redoubt.replication import synchronous_report  # noqa: F401
 from redoubt.replication.coordinator import Replication
 from redoubt.reports import key_sizes, loop_info, server_info, server_metrics  # noqa: F401 - register fields
 from redoubt.scripting.service import Scripting
+from redoubt.search.commands import definitions, settings  # noqa: F401
+from redoubt.search.loader import DormantSearch
 from redoubt.shutdown import ABORTED, Shutdown
 from redoubt.state.server import ServerState, Session
 from redoubt.statistics.latency import LatencyMonitor
@@ -188,6 +190,7 @@ class Node(LifecycleHook):
         state.log = self.log
         self.maintenance = Maintenance(state, clock_us)
         state.maintenance = self.maintenance
+        state.search = DormantSearch(state)
         load_configured_users(state)
         state.limits.compression.clock_us = clock_us
         state.limits.bind(config)
@@ -282,6 +285,8 @@ class Node(LifecycleHook):
             blocking.time_out(state, now_ms)
             if self.maintenance.is_behind():
                 self.maintenance.catch_up(now_ms)
+            if state.search.is_behind:
+                state.search.run_slice()
             return
         self.ticked_ms = now_ms
         pauses.tick(state, now_ms)
@@ -295,6 +300,8 @@ class Node(LifecycleHook):
         self.clients.tick(now_ms)
         self.maintenance.tick(now_ms)
         self.was_behind = self.maintenance.is_behind()
+        if state.search.is_active:
+            state.search.tick(now_ms)
         state.persistence.tick(now_ms)
         self.log.tick(now_ms)
         state.graph_builder.tick(now_ms)
@@ -313,6 +320,8 @@ class Node(LifecycleHook):
 
     def next_tick_ms(self) -> int:
         """Return the time of the next tick: in 100 ms, or sooner if a component needs that."""
+        if self.state.search.is_behind:
+            return self.caught_up_ms
         if self.maintenance.is_behind():
             return self.caught_up_ms + CATCH_UP_MS
         return sooner(self._due_ms(), self.state.blocking.deadlines.earliest_ms)
@@ -320,6 +329,8 @@ class Node(LifecycleHook):
     def is_between_ticks(self, now_ms: int) -> bool:
         """Return whether only timeouts or maintenance need this tick. Frequent full ticks cost too much."""
         if 0 < self.state.blocking.deadlines.earliest_ms <= now_ms < self._due_ms():
+            return True
+        if self.state.search.is_behind and now_ms < self._due_ms():
             return True
         is_catching_up = self.was_behind and self.maintenance.is_behind()
         return is_catching_up and now_ms < self._due_ms() == self.ticked_ms + TICK_MS
@@ -334,6 +345,8 @@ class Node(LifecycleHook):
         wanted_ms = sooner(wanted_ms, state.persistence.next_tick_ms())
         wanted_ms = sooner(wanted_ms, self.log.next_tick_ms())
         wanted_ms = sooner(wanted_ms, state.graph_builder.resume_ms)
+        if state.search.is_active:
+            wanted_ms = sooner(wanted_ms, state.search.next_tick_ms())
         if state.cluster is not None:
             wanted_ms = sooner(wanted_ms, state.cluster.next_tick_ms())
         return max(wanted_ms, self.ticked_ms + 1)

@@ -117,6 +117,7 @@ COMMAND_GROUPS: Final = {
     "list": "Lists",
     "pubsub": "Publish and subscribe",
     "scripting": "Scripting and functions",
+    "search": "Search",
     "server": "Server management",
     "set": "Sets",
     "sorted-set": "Sorted sets",

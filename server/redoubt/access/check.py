@@ -102,11 +102,15 @@ def _is_plainly_permitted(selector: Selector, row: Row, argv: list[bytes]) -> bo
 
 def may_read_every_key(user: User, row: Row, argv: list[bytes], database: int) -> bool:
     """Return whether one selector permits this call and reading every key, for SORT with BY or GET."""
+    return any(
+        selector.may_use_every_key(READ) for selector in permitting_selectors(user, row, argv, database)
+    )
+
+
+def permitting_selectors(user: User, row: Row, argv: list[bytes], database: int) -> list[Selector]:
+    """Return the selectors that permit a call, for a command that also uses keys that it does not name."""
     call = _Call(row, argv, database)
-    for selector in user.selectors():
-        if _refused_by(selector, call) is None and selector.may_use_every_key(READ):
-            return True
-    return False
+    return [selector for selector in user.selectors() if _refused_by(selector, call) is None]
 
 
 def _refused_by(selector: Selector, call: _Call) -> Refusal | None:

@@ -412,6 +412,7 @@ class Cluster(ClusterRouter):
             self.roles.become_master()
             for keyspace in self.state.keyspaces:
                 keyspace.flush()
+        self.state.search.forget()
         self.synchronous.leave()
         self.migrations.reset(now_ms)
         topology.migrating.clear()

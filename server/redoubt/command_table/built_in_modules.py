@@ -13,7 +13,7 @@ from redoubt.version import REDIS_VERSION
 
 # The modules of Redis 8 have the server's version, with two digits each for the minor and the patch number.
 MODULE_VERSION: Final = int("".join([part.zfill(2) for part in REDIS_VERSION.split(".")]))
-MODULES_BY_PREFIX: Final = {"json": "ReJSON", "bf": "bf"}
+MODULES_BY_PREFIX: Final = {"json": "ReJSON", "bf": "bf", "ft": "search"}
 
 
 def module_of(command_name: str) -> str:

@@ -185,6 +185,7 @@ _CATEGORIES: Final = {
     HYPERLOGLOG: "hyperloglog",
     GEO: "geo",
     BITMAP: "bitmap",
+    "search": "search",
 }
 
 ARGC_UNLIMITED: Final = 1 << 31

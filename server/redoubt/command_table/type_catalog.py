@@ -77,8 +77,8 @@ _CORE_CATEGORIES: Final = (
 
 
 def acl_categories() -> list[str]:
-    """Return all ACL categories: those of Redis's core, followed by those that types add."""
-    return list(dict.fromkeys([*_CORE_CATEGORIES, *[info.acl_category for info in CATALOG]]))
+    """Return all ACL categories: those of Redis's core, followed by those that types and search add."""
+    return list(dict.fromkeys([*_CORE_CATEGORIES, *[info.acl_category for info in CATALOG], "search"]))
 
 
 def acl_category_of(command_group: str) -> str:

@@ -32,6 +32,7 @@ from redoubt.command_table.gates import GATE_ASKING, GATE_AUTH, GATE_NO_TOUCH, G
 from redoubt.command_table.tips import TO_ALL_SHARDS
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, integer
 from redoubt.commands.lookup import database_of
+from redoubt.persist.replay.markers import catalog_records
 from redoubt.resp.replies import OK, PONG, CommandError, ErrorReply, MapReply, Reply, SimpleString
 from redoubt.state.server import REPLIES_ON
 
@@ -65,6 +66,9 @@ def ping(ctx: Session, argv: list[bytes]) -> Reply:
     """Reply PONG. A RESP2 subscriber gets an array in the format of a Pub/Sub message."""
     if len(argv) > 2:
         return ErrorReply(b"ERR wrong number of arguments for 'ping' command")
+    if ctx.is_master_link and not ctx.is_script_session and catalog_records(argv):
+        problem = ctx.state.search.merge_catalog(catalog_records(argv))
+        return ErrorReply(b"ERR " + problem.encode()) if problem else PONG
     if ctx.gates & GATE_SUBSCRIBER and ctx.resp == 2:
         return [b"pong", argv[1] if len(argv) == 2 else b""]
     return argv[1] if len(argv) == 2 else PONG

@@ -50,7 +50,7 @@ def flushdb(ctx: Session, argv: list[bytes]) -> Reply:
     sync_buckets = _sync_free_buckets(ctx, argv)
     ctx.elements = ctx.db.key_count
     ctx.db.flush(sync_buckets)
-    return OK
+    return ctx.state.search.flushed(ctx, argv, ctx.database)
 
 
 @command(
@@ -69,7 +69,7 @@ def flushall(ctx: Session, argv: list[bytes]) -> Reply:
     ctx.elements = sum([keyspace.key_count for keyspace in ctx.state.keyspaces])
     for keyspace in ctx.state.keyspaces:
         keyspace.flush(sync_buckets)
-    return OK
+    return ctx.state.search.flushed(ctx, argv, None)
 
 
 def _sync_free_buckets(ctx: Session, argv: list[bytes]) -> int:

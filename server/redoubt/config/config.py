@@ -157,6 +157,17 @@ class Config:
     acl_pubsub_default: str = "resetchannels"
     acllog_max_len: int = 128
 
+    # Search
+    search_timeout: int = 5000
+    search_on_timeout: str = "fail"
+    search_build_wait: int = 2000
+    search_default_dialect: int = 1
+    search_max_search_results: int = 1_000_000
+    search_max_aggregate_results: int = 1 << 31
+    search_min_prefix: int = 2
+    search_max_prefix_expansions: int = 10_000
+    search_cursor_max_idle: int = 300_000
+
     # TLS
     tls_port: int = 0
     tls_replication: bool = False

@@ -202,6 +202,8 @@ class Maintenance(MaintenanceHook):
     def key_evicted(self, database: int, key: bytes) -> None:
         """Count, notify and propagate an eviction."""
         self.state.statistics.evicted_keys += 1
+        if self.state.search.is_active:
+            self.state.search.key_evicted(database, key)
         self.state.dispatcher.sample_next_command()
         self.state.events.notify(database, EVENT_EVICTED, b"evicted", key)
         if self.state.replication.is_feeding:

@@ -27,7 +27,7 @@ from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue
 from redoubt.persist.codec.formats import CAPABILITY, VALKEY_RELEASE_READ
 from redoubt.persist.replay.databases import NONE_MISSING, Databases
 from redoubt.persist.replay.errors import describe_failure, first_unknown, is_harmless
-from redoubt.persist.replay.markers import SPECIAL, announced_epoch, is_timestamp
+from redoubt.persist.replay.markers import SPECIAL, announced_epoch, catalog_records, is_timestamp
 from redoubt.replication.diverged import DivergedSave
 from redoubt.replication.out_of_sync import ResyncBackoff, lose_sync
 from redoubt.replication.sync_receiver import SyncReceiver
@@ -469,9 +469,11 @@ class MasterLink(LinkOwner):
             self._note_failure(argv, reply)
 
     def _run_special(self, session: Session, argv: list[bytes]) -> bool:
-        """Handle PING, REPLCONF, MULTI or EXEC, and return True."""
+        """Handle PING, REPLCONF, MULTI or EXEC. Return False for a PING that must run as a command."""
         name = argv[0].upper()
         if name == b"PING":
+            if catalog_records(argv):
+                return False
             epoch = announced_epoch(argv)
             if epoch >= 0:
                 self.replication.data_epoch = epoch

@@ -98,6 +98,9 @@ class SyncReceiver:
             if problem:
                 read_bytes = self.reader.offset()
                 raise CorruptFile(self.source, read_bytes, "valid function libraries", problem)
+            problem = self.state.search.install_catalog(self.loader.catalog)
+            if problem:
+                raise CorruptFile(self.source, self.reader.offset(), "valid search indexes", problem)
         return False
 
     def _load_step(self) -> bool:

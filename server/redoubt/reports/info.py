@@ -23,7 +23,7 @@ DEFAULT: Final = (
 )  # fmt: skip
 ORDER: Final = (
     *DEFAULT[:7], "hotkeys", "modules", "commandstats", "errorstats", "latencystats", *DEFAULT[9:],
-    "keysizes",
+    "keysizes", "search",
 )  # fmt: skip
 _TITLES: Final = {"cpu": "CPU"}
 

@@ -21,6 +21,7 @@ from redoubt.hooks.cluster import ClusterHook
 from redoubt.hooks.dataset import MaintenanceHook
 from redoubt.hooks.persistence import AppendLogHook
 from redoubt.hooks.process import ProcessHook
+from redoubt.hooks.search import SearchHook
 from redoubt.hooks.synchronous import AWAITS_WRITES
 from redoubt.interfaces import LANE_CLIENT, LANES, Close, Effect, Link, LinkOwner
 from redoubt.resp.replies import NO_REPLY, NULL_ARRAY, Reply
@@ -119,6 +120,7 @@ class ServerState:
         self.scripting: ScriptingHook
         self.transfers: TransfersHook
         self.maintenance = MaintenanceHook()
+        self.search = SearchHook()
         self.cluster: ClusterRouter | None = None  # None unless cluster mode is enabled
 
     def may_expire(self) -> bool:

@@ -137,6 +137,7 @@ class Staging:
         hidden.lfu_decay_minutes = main.lfu_decay_minutes
         hidden.set_access_tracking(main.access)
         main.arriving.append(hidden)
+        self.state.search.import_began(hidden)
         self.hidden[database] = hidden
         return hidden
 

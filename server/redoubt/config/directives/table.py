@@ -16,6 +16,7 @@ from redoubt.config.directives import (
     persistence,
     process,
     replication,
+    search,
     security,
     tls,
 )
@@ -32,6 +33,7 @@ TOPICS: Final[dict[str, list[Directive]]] = {
     "Persistence": persistence.ROWS,
     "Replication": replication.ROWS,
     "Cluster": cluster.ROWS,
+    "Search": search.ROWS,
 }
 
 ROWS: Final[list[Directive]] = [row for rows in TOPICS.values() for row in rows]

@@ -96,6 +96,8 @@ class Keyspace(KeyTables):
         # Staging keyspaces of slots that are being imported. Their keys are invisible until `absorb`, but
         # count as used memory.
         self.arriving: list[Keyspace] = []
+        # In database 0, the memory of all search indexes.
+        self.search_bytes = 0
         # The latest `now_ms`, also as an object, so that compiled code does not box it for each lookup.
         self._now_ms = 0
         self._boxed_now_ms: object = 0
@@ -394,7 +396,8 @@ class Keyspace(KeyTables):
         A database with more than `at_once` buckets is freed incrementally by `release`. With None, everything
         is freed immediately.
         """
-        self.notify_database_changed()
+        for listener in self.listeners:
+            listener.database_flushed(self)
         for table in self.tables:
             if table is not None:
                 table.detached_at = self.snapshot_number
@@ -441,7 +444,7 @@ class Keyspace(KeyTables):
             self.on_large()
 
     def notify_database_changed(self) -> None:
-        """Notify the listeners that all keys are about to be dropped, or that keys were imported."""
+        """Notify the listeners that keys were imported."""
         for listener in self.listeners:
             listener.database_changed(self.database)
 

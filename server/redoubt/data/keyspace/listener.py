@@ -1,6 +1,6 @@
 """The interface through which a keyspace reports changed keys.
 
-Blocked clients, WATCH and client tracking implement this interface.
+Blocked clients, WATCH, client tracking and search implement this interface.
 """
 
 from __future__ import annotations
@@ -22,6 +22,14 @@ class KeyListener:
 
     def database_changed(self, database: int) -> None:
         """Record that all keys are about to be deleted, or that keys were imported in bulk."""
+
+    def database_flushed(self, keyspace: KeyTables) -> None:
+        """Record that all keys are about to be deleted."""
+        self.database_changed(keyspace.database)
+
+    def slot_deleted(self, database: int, slot: int) -> None:
+        """Record that all keys of a slot are about to be deleted."""
+        self.database_changed(database)
 
     def database_swapped(self, keyspace: KeyTables, other: KeyTables) -> None:
         """Record that a database is about to receive the contents of another (SWAPDB, full sync)."""

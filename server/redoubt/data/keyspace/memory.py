@@ -3,7 +3,7 @@
 With maxmemory set, every write needs used_memory, so nothing here walks the data. Each keyspace keeps sums
 that every change updates. A server's memory has four parts: keys with their tables, expiry times, values, and
 the rest of the process (interpreter, buffers and fragmentation). maxmemory limits the first three. The
-operator leaves room for the fourth when it chooses maxmemory.
+operator leaves room for the fourth when it chooses maxmemory. Search indexes count as values.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def parts_of(keyspaces: list[Keyspace]) -> MemoryParts:
         parts.expiries += keyspace.expiring_count * EXPIRY_BYTES
         if keyspace.field_deadlines.next_ms:
             parts.expiries += keyspace.field_deadlines.size_bytes()
-        parts.values += keyspace.value_bytes
+        parts.values += keyspace.value_bytes + keyspace.search_bytes
         if keyspace.arriving:
             hidden = parts_of(keyspace.arriving)
             parts.keys += hidden.keys
@@ -52,7 +52,7 @@ def parts_of(keyspaces: list[Keyspace]) -> MemoryParts:
 
 def used_memory(keyspaces: list[Keyspace]) -> int:
     """Return the dataset size that maxmemory limits. This runs before every write if maxmemory is set."""
-    used = 0
+    used = keyspaces[0].search_bytes if keyspaces else 0
     for keyspace in keyspaces:
         if keyspace.key_count:
             used += keyspace.key_bytes + keyspace.value_bytes + keyspace.table_bytes()

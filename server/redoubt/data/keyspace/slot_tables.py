@@ -58,7 +58,8 @@ def delete_slot(keyspace: Keyspace, slot: int) -> int:
     table = keyspace.tables[slot]
     if table is None:
         return 0
-    keyspace.notify_database_changed()
+    for listener in keyspace.listeners:
+        listener.slot_deleted(keyspace.database, slot)
     table.detached_at = keyspace.snapshot_number
     for bucket in table.buckets:
         for key, value in bucket.values.items():

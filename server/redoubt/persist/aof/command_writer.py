@@ -16,6 +16,7 @@ from redoubt.data.types.value import SnapshotView, Structure, TextView, Value, s
 from redoubt.persist.codec.constants import VERSION_WRITTEN
 from redoubt.persist.codec.steps import COPIED_PER_WORK, ELEMENT_WORK, STEP_WORK, Slicer, Steps, slicer_of
 from redoubt.persist.rdb.writer import Entry, RdbWriter
+from redoubt.persist.replay.markers import CATALOG_FIELD, catalog_ping
 from redoubt.persist.value_types.registry import module_types, type_of
 from redoubt.resp.replies import encode_bulk, encode_command
 
@@ -27,7 +28,10 @@ class CommandWriter(RdbWriter):
         super().__init__(False, False)
 
     def header(self, fields: list[tuple[bytes, bytes]], version: int = VERSION_WRITTEN) -> None:
-        """Write nothing, because the command format has no header."""
+        """Write only the search catalog, because the command format has no header."""
+        for name, text in fields:
+            if name == CATALOG_FIELD:
+                self._out.append(encode_command(catalog_ping(text)))
 
     def function(self, library: bytes) -> None:
         self._write(b"FUNCTION", b"LOAD", library)

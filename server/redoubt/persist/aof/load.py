@@ -25,7 +25,13 @@ from redoubt.persist.rdb.loader import DatasetLoader
 from redoubt.persist.rdb.reader import RdbReader
 from redoubt.persist.replay.databases import NONE_MISSING, Databases
 from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD, describe_failure, is_harmless
-from redoubt.persist.replay.markers import SPECIAL, TIMESTAMPS_FIELD, announced_epoch, is_timestamp
+from redoubt.persist.replay.markers import (
+    SPECIAL,
+    TIMESTAMPS_FIELD,
+    announced_epoch,
+    catalog_records,
+    is_timestamp,
+)
 from redoubt.resp.replies import ErrorReply, ProtocolError
 from redoubt.resp.requests import ASTERISK, RequestParser
 from redoubt.state.server import Session
@@ -195,6 +201,9 @@ class AofLoader(FileJob):
         problem = self.state.scripting.install_libraries(self._loader.functions)
         if problem:
             raise CorruptFile(self._path, reader.offset(), "valid function libraries", problem)
+        problem = self.state.search.install_catalog(self._loader.catalog)
+        if problem:
+            raise CorruptFile(self._path, reader.offset(), "valid search indexes", problem)
         self.keys_loaded += self._loader.keys_loaded
         self._fields = dict(self._loader.fields)
         self._offset = int(self._fields.get(b"repl-offset", b"-1"))
@@ -411,9 +420,11 @@ class CommandFile:
             self.load.select(self._databases.selected)
 
     def _run_special(self, argv: list[bytes]) -> bool:
-        """Handle PING, REPLCONF, MULTI or EXEC, and return True."""
+        """Handle PING, REPLCONF, MULTI or EXEC. Return False for a PING that must run as a command."""
         name = argv[0].upper()
         if name == b"PING":
+            if catalog_records(argv):
+                return False
             self.load.take_ping(argv)
         elif name == b"MULTI":
             self._transaction = []

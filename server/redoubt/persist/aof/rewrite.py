@@ -14,7 +14,7 @@ from redoubt.hooks.persistence import AppendLogHook
 from redoubt.interfaces import FileJob
 from redoubt.persist.aof.command_writer import CommandWriter
 from redoubt.persist.aof.files import ON, RETRY_MS, WAIT_REWRITE, AofFiles
-from redoubt.persist.snapshot.forkless import Snapshot, begin_snapshot
+from redoubt.persist.snapshot.forkless import Snapshot, begin_snapshot, catalog_fields
 from redoubt.persist.snapshot.sliced_file import SlicedFile
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ def begin_base(state: ServerState, is_snapshot: bool) -> Snapshot:
     """Start a snapshot of the current dataset, as RDB data or as commands."""
     if is_snapshot:
         return begin_snapshot(state, [(b"aof-base", b"1")])
-    return Snapshot(state.keyspaces, CommandWriter(), [], state.scripting.library_codes())
+    return Snapshot(state.keyspaces, CommandWriter(), catalog_fields(state), state.scripting.library_codes())
 
 
 class Rewrite(FileJob):

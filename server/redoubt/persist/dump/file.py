@@ -288,6 +288,7 @@ class Load(FileJob):
                 self.fail(str(corrupt))
                 return
             problem = self.dump.state.scripting.install_libraries(self.loader.functions)
+            problem = problem or self.dump.state.search.install_catalog(self.loader.catalog)
             if problem:
                 self.fail(problem)
                 return

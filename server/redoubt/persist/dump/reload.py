@@ -84,10 +84,11 @@ class Reload(FileJob):
                 keyspace.flush()
 
     def completed(self) -> str:
-        """Check that the file is complete, and install its functions. Return any error text."""
+        """Check that the file is complete, and install its functions and indexes. Return any error text."""
         try:
             self.reader.finish()
         except CorruptFile as corrupt:
             return str(corrupt)
         log.warning("DB reloaded by DEBUG RELOAD")
-        return self.dump.state.scripting.install_libraries(self.loader.functions)
+        problem = self.dump.state.scripting.install_libraries(self.loader.functions)
+        return problem or self.dump.state.search.install_catalog(self.loader.catalog)

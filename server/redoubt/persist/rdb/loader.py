@@ -18,6 +18,7 @@ from redoubt.data.storage.hash_table import RESERVED_AT_ONCE
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.value import Value
 from redoubt.persist.rdb.reader import RdbSink
+from redoubt.persist.replay.markers import CATALOG_FIELD
 from redoubt.persist.value_types.module_type import ModuleType
 
 log = logging.getLogger("redoubt")
@@ -36,6 +37,8 @@ class DatasetLoader(RdbSink):
         self.fields: dict[bytes, bytes] = {}
         # The code of function libraries, which the caller installs at the end.
         self.functions: list[bytes] = []
+        # The encoded search catalog, which the caller also installs.
+        self.catalog = b""
         # Whether a loaded key may replace an existing key.
         self.replaces = False
         self.keys_loaded = 0
@@ -57,7 +60,10 @@ class DatasetLoader(RdbSink):
         self._entries: list[tuple[Value, int, int, int]] = []
 
     def field(self, name: bytes, text: bytes) -> None:
-        self.fields[name] = text
+        if name == CATALOG_FIELD:
+            self.catalog = text
+        else:
+            self.fields[name] = text
 
     def resize(self, database: int, key_count: int, expiry_count: int) -> None:
         """Reserve buckets for the announced keys."""

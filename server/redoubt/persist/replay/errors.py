@@ -18,6 +18,8 @@ OUT_OF_SYNC_FIELD: Final = b"redoubt-out-of-sync"
 # Descriptions appear in INFO and in the log, and both of their parts come from another server.
 NAME_BYTES_MAX: Final = 40
 ERROR_BYTES_MAX: Final = 160
+# The search commands of Redis that change no key. They fail for an index that the full sync has left out.
+_INDEX_CHANGES: Final = (b"CREATE", b"ALTER", b"ALIAS", b"DROP", b"SYN", b"DICT")
 
 
 def is_harmless(argv: list[bytes]) -> bool:
@@ -28,6 +30,8 @@ def is_harmless(argv: list[bytes]) -> bool:
     words = [word.upper() for word in argv[:3]]
     if words[:2] == [b"CLUSTER", b"SYNCSLOTS"]:
         return words[2:] != [b"COMMIT"]
+    if words[0].startswith((b"FT.", b"_FT.")):
+        return words[0].partition(b".")[2].lstrip(b"_").startswith(_INDEX_CHANGES)
     return words[0] in (b"PUBLISH", b"SPUBLISH")
 
 

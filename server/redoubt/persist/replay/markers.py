@@ -1,4 +1,4 @@
-"""The commands in the replication stream and the AOF that change no data.
+"""The commands in the replication stream and the AOF that change no key.
 
 MULTI and EXEC enclose a transaction, REPLCONF requests an acknowledgement, and PING keeps the link alive.
 `PING redoubt-epoch:<n>` also announces the config epoch of later writes. Other servers ignore the argument.
@@ -8,6 +8,9 @@ byte search and distinguish it from the same bytes inside a value:
 
     PING redoubt-time:<offset>:<last write, ms>:<now, ms>    see `redoubt.replication.timestamps`
     PING redoubt-slots:<offset>:<1 or 0>:<slot ranges>       the shard has all keys of these slots, or not
+
+`PING redoubt-search:<records>` carries changes of the search catalog. A server without search would discard
+an unknown command together with its transaction, but ignores a PING.
 """
 
 from __future__ import annotations
@@ -23,6 +26,19 @@ TIME_MARK: Final = b"redoubt-time:"
 SLOTS_MARK: Final = b"redoubt-slots:"
 # The auxiliary RDB field of a server whose stream has timestamps.
 TIMESTAMPS_FIELD: Final = b"redoubt-timestamps"
+_CATALOG_MARK: Final = b"redoubt-search:"
+# The auxiliary RDB field with the search catalog.
+CATALOG_FIELD: Final = b"redoubt-search"
+
+
+def catalog_ping(records: bytes) -> list[bytes]:
+    """Return the PING that carries encoded records of the search catalog."""
+    return [b"PING", _CATALOG_MARK + records]
+
+
+def catalog_records(ping: list[bytes]) -> bytes:
+    """Return the encoded records that a PING carries, if any."""
+    return ping[1][len(_CATALOG_MARK) :] if len(ping) > 1 and ping[1].startswith(_CATALOG_MARK) else b""
 
 
 def epoch_ping(epoch: int) -> bytes:

@@ -35,6 +35,7 @@ from redoubt.data.storage.hash_table import Bucket
 from redoubt.persist.codec.constants import VERSION_STREAM_PRODUCERS
 from redoubt.persist.codec.formats import FORMATS, WITH_ARRAYS, RdbFormat
 from redoubt.persist.rdb.writer import RdbWriter
+from redoubt.persist.replay.markers import CATALOG_FIELD
 from redoubt.persist.snapshot.entry_queue import EntryQueue, QueuedBucket
 from redoubt.persist.snapshot.stream_version import StreamVersion
 from redoubt.version import REDIS_VERSION
@@ -79,6 +80,7 @@ def begin_snapshot(
         (b"used-mem", b"%d" % (used_memory(state.keyspaces) + state.client_bytes)),
         *state.replication.dump_fields(),
         *(extra_fields or []),
+        *(catalog_fields(state) if has_data else []),
     ]
     config = state.config
     if has_data and state.limits.may_have_arrays():
@@ -93,6 +95,12 @@ def begin_snapshot(
     snapshot = Snapshot(keyspaces, writer, fields, functions, stream_version)
     snapshot.deferred_bytes_max = deferred_bytes_max(state)
     return snapshot
+
+
+def catalog_fields(state: ServerState) -> list[tuple[bytes, bytes]]:
+    """Return the auxiliary field with the search catalog, unless the catalog is empty."""
+    encoded = state.search.encoded_catalog()
+    return [(CATALOG_FIELD, encoded)] if encoded else []
 
 
 def has_field_ttls(keyspaces: list[Keyspace]) -> bool:

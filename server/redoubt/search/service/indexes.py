@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections import defaultdict
+from contextlib import suppress
 from functools import cached_property
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Final
@@ -53,6 +54,14 @@ class Indexes(KeyListener):
 
     def all(self) -> list[LiveIndex]:
         return [live for named in self.by_database.values() for live in named.values()]
+
+    def defined_count(self) -> int:
+        return len(self.catalog.live(kind=INDEX))
+
+    def backfills(self) -> list[float]:
+        """Return the progress of each index that is still being built."""
+        waiting = [0.0 for database, name in self._unbuilt if name not in self.by_database[database]]
+        return [*waiting, *[live.progress() for live in self.all() if live.is_building]]
 
     def get(self, record: Record) -> LiveIndex:
         """Return the index of a definition. Raise CommandError if this server cannot build the index."""
@@ -117,6 +126,8 @@ class Indexes(KeyListener):
         live = LiveIndex(self.state, record, parse_definition(list(record.words or ())))
         self.by_database[record.database][record.name] = live
         self._load_synonyms(live)
+        for store in live.index.vector_stores():
+            self.state.graph_builder.watch(store)
         for keyspace in (live.keyspace, *live.keyspace.arriving):
             keyspace.listen(self)
         if not (is_new and live.definition.skips_initial_scan):
@@ -196,6 +207,11 @@ class Indexes(KeyListener):
         if self._lagging():
             self._wake()
 
+    def update_briefly(self) -> None:
+        """Index for one time slice, which completes a new index in a small database."""
+        with suppress(StopIteration):
+            self.scheduler.advance(self._update())
+
     def has_room(self) -> bool:
         """Return whether a backfill may use more memory."""
         limit = self.state.config.maxmemory
@@ -223,7 +239,9 @@ class Indexes(KeyListener):
         self.measure()
 
     def _lagging(self) -> list[LiveIndex]:
-        return [live for live in self.all() if not live.is_current() or (live.is_building and self.has_room())]
+        return [
+            live for live in self.all() if not live.is_current() or (live.is_building and self.has_room())
+        ]
 
     def _update(self) -> Work[None]:
         while lagging := self._lagging():

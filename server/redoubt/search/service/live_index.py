@@ -85,7 +85,7 @@ class LiveIndex:
             self.step()
 
     def backfill(self) -> None:
-        """Index the existing keys. Staged keys come first, because they can move to the database meanwhile."""
+        """Index the existing keys. Staged keys come first, as they can move to the database meanwhile."""
         for keyspace in (*self.keyspace.arriving, self.keyspace):
             if keyspace.key_count:
                 self._keys_to_scan += keyspace.key_count

@@ -20,6 +20,7 @@ from redoubt.data.work import Work, finish
 from redoubt.hooks.search import SearchHook
 from redoubt.persist.replay.markers import catalog_ping
 from redoubt.resp.replies import NO_REPLY, OK, CommandError, ErrorReply, Reply
+from redoubt.search.languages import shown
 from redoubt.search.operation import Operation, Partial, ShardView
 from redoubt.search.service.catalog import Catalog, Record, decode_records, encode_records
 from redoubt.search.service.indexes import Indexes, occupied_slots
@@ -79,7 +80,7 @@ class SearchService(SearchHook):
         """Return the index with this name or alias, or raise CommandError."""
         record = self.catalog.resolve(database, name)
         if record is None:
-            raise CommandError(NO_SUCH_INDEX % name)
+            raise CommandError(NO_SUCH_INDEX % shown(name))
         return self.indexes.get(record)
 
     def open(self, ctx: Session, name: bytes, is_write: bool = False) -> LiveIndex:
@@ -139,7 +140,7 @@ class SearchService(SearchHook):
 
         def check() -> None:
             if live is not None and live.is_retired:
-                raise CommandError(RETIRED % live.name)
+                raise CommandError(RETIRED % shown(live.name))
             if limit_ms and self.scheduler.steady_ms() - began_ms > limit_ms:
                 self.counters.timeouts += 1
                 raise CommandError(TIMED_OUT)
@@ -187,7 +188,7 @@ class SearchService(SearchHook):
                 has_room = self.indexes.has_room()
                 if not has_room or self.scheduler.steady_ms() >= until_ms:
                     advice = b"Try again later" if has_room else b"Raise maxmemory or delete keys to continue"
-                    raise CommandError(BUILDING % (live.name, live.progress() * 100, advice))
+                    raise CommandError(BUILDING % (shown(live.name), live.progress() * 100, advice))
                 live.scan_step()
                 self.indexes.count_step()
                 yield
@@ -219,6 +220,7 @@ class SearchService(SearchHook):
             self.indexes.merge(records)
             return reply
         self.commit(records)
+        self.indexes.update_briefly()
         return reply if self.router is None else self.router.publish(ctx, records, reply)
 
     def commit(self, records: list[Record]) -> None:
