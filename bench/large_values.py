@@ -97,7 +97,9 @@ def shapes() -> Iterator[Shape]:
     yield Shape("array of 500,000", LARGE, lambda at: [[b"ARSET", KEY, b"%d" % at, b"element:%d" % at]])
     bloom = [b"BF.RESERVE", KEY, b"0.01", b"10000000"]
     yield Shape("Bloom filter of 14 MB", 100_000, lambda at: [[b"BF.ADD", KEY, b"%d" % at]], (bloom,))
-    yield Shape("JSON object of 100,000", 100_000, json_member, ([b"JSON.SET", KEY, b"$", b"{}"],))
+    # The first path imports the JSON libraries, which is a pause that occurs once per process.
+    document = ([b"JSON.SET", KEY, b"$", b"{}"], *json_member(0))
+    yield Shape("JSON object of 100,000", 100_000, json_member, document)
 
 
 def key_of(number: int) -> bytes:

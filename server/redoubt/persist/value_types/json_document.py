@@ -26,7 +26,7 @@ from redoubt.persist.value_types.module_type import ModuleType
 
 TEXT_VERSION: Final = 3
 # A loader pauses after this many leaves, which take at most about 0.5 ms.
-LEAVES_PER_STEP: Final = 4
+LEAVES_PER_STEP: Final = 2
 MIGRATION_ADVICE: Final = ". Migrate with redoubt-follow, which copies such keys with JSON.GET"
 
 
