@@ -37,6 +37,7 @@ _DIRECTIVES: Final = (
     *("--port", "0", "--save", "", "--appendonly", "no", "--databases", str(DATABASES)),
     *("--maxmemory", "0", "--maxmemory-container-percent", "0", "--maxmemory-policy", "noeviction"),
     *("--import-mode", "yes"),  # No key or hash field expires.
+    *("--search-indexing", "no"),
     *("--proto-max-bulk-len", str(VALUE_BYTES_MAX), "--client-query-buffer-limit", str(VALUE_BYTES_MAX)),
     # A slow target slows down the reader of the snapshot, and the server must wait for that reader.
     *("--client-output-buffer-limit", "replica 0 0 0", "--repl-timeout", "86400"),

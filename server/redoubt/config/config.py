@@ -158,6 +158,7 @@ class Config:
     acllog_max_len: int = 128
 
     # Search
+    search_indexing: bool = True
     search_timeout: int = 5000
     search_on_timeout: str = "fail"
     search_build_wait: int = 2000

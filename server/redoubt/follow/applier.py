@@ -19,6 +19,7 @@ from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.follow import calls
 from redoubt.follow.calls import Call, KeyRef
 from redoubt.follow.changes import Changes
+from redoubt.follow.indexes import IndexCopier
 from redoubt.follow.libraries import copy_libraries, libraries_of
 from redoubt.follow.streams import Stream
 from redoubt.follow.target_shards import (
@@ -31,6 +32,7 @@ from redoubt.follow.target_shards import (
     results,
 )
 from redoubt.follow.transactions import Result, refusal
+from redoubt.persist.replay.errors import is_index_change
 
 # The spool keeps this much of the applied stream, because a target that fails over may lose recent writes.
 KEPT_BYTES: Final = 64 * 1024 * 1024
@@ -68,6 +70,7 @@ class Applier:
         self.target = target
         self.streams = streams
         self.changes = Changes()
+        self.indexes = IndexCopier(streams[0].reader, target)
         self.has_source = True
         """Whether keys can be copied. Otherwise the keys keep their old values and are listed in `stale`."""
         self.stale: set[KeyRef] = set()
@@ -149,6 +152,8 @@ class Applier:
             self._empty(stream, database, call, end)
         elif name in calls.EVERYWHERE:
             self._broadcast(stream, call, end)
+        elif is_index_change(name):
+            self.indexes.note(call)
         elif self._crosses(database, calls.other_database(call)):
             raise FullSyncNeeded("a key moved between a followed database and one that is left out")
         elif not self.target.includes_database(database) or (len(call) > 1 and is_own(database, call[1])):

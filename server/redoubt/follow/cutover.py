@@ -168,6 +168,9 @@ class Cutover:
         """Apply and compare the last writes."""
         comparison = self._comparison
         self._drive(comparison.catch_up(), deadline_s)
+        self._replicator.indexes.copy()
+        if uncopied := self._replicator.indexes.uncopied:
+            self._results["uncopiedIndexes"] = uncopied
         if not self._compares:
             self._results["verifiedKeys"] = None
             return

@@ -33,6 +33,7 @@ from redoubt.follow.checks import Evictions, TargetEvicts, check_before_copy, so
 from redoubt.follow.control import ControlKey, control_key_of
 from redoubt.follow.cutover import failure, open_without_source
 from redoubt.follow.full_sync import BinaryJson, Interrupted, check_snapshot, copy
+from redoubt.follow.indexes import IndexCopier
 from redoubt.follow.libraries import copy_libraries
 from redoubt.follow.replicators import Replicator, ScanReplicator, StreamReplicator
 from redoubt.follow.requests import Requests
@@ -43,6 +44,7 @@ from redoubt.follow.transactions import Unsupported
 IDLE_S: Final = 0.003
 STATUS_S: Final = 0.5
 PROGRESS_S: Final = 1.0
+INDEXES_S: Final = 1.0
 LAYOUT_S: Final = 2.0
 MEMBERS_S: Final = 2.0
 RETRY_S: Final = 1.0
@@ -109,6 +111,7 @@ class Follower:
         self._members: list[str] = []
         """The last known addresses of the target's members."""
         self._refusals = Refusals(log_line)
+        self._uncopied_indexes: list[str] = []
         self._refusal_count = 0
         self._failures = 0
         """Consecutive attempts that did not reach the step Following."""
@@ -367,6 +370,8 @@ class Follower:
                 self._prepare(target)  # a replica may have joined
             if timers.now("progress", PROGRESS_S):
                 replicator.save_progress()
+            if timers.now("indexes", INDEXES_S):
+                self._copy_indexes(replicator.indexes)
             if timers.now("status", STATUS_S):
                 control_key.write(self.status("Following", **replicator.lag()))
                 requests.poll(control_key, replicator, target)
@@ -384,6 +389,20 @@ class Follower:
         stopped = self.status("Stopped")
         control_key.write(stopped)
         return stopped
+
+    def _copy_indexes(self, indexes: IndexCopier) -> None:
+        """Copy the search indexes. After a failure, the keys keep following and the next call tries again."""
+        try:
+            indexes.copy()
+            uncopied = indexes.uncopied
+        except TransferError as error:
+            if error.reason is Reason.SOURCE_UNAVAILABLE:
+                return  # the replicator reports an unreachable source
+            uncopied = [f"the latest index changes ({error})"]
+        for text in uncopied:
+            if text not in self._uncopied_indexes:
+                self.log_line(f"cannot copy {text}")
+        self._uncopied_indexes = uncopied
 
     def _end(self, control_key: ControlKey) -> dict[str, Any]:
         """Publish the last status. No error may cause another attempt, which would empty the live target."""
@@ -420,6 +439,7 @@ class Follower:
             "bytes": counts["bytes"],
             "keepsExpired": self._keeps_expired,
             "refusedCommands": list(self._refusals.names),
+            "uncopiedIndexes": self._uncopied_indexes,
             "comparing": self._requests.progress(),
             "cutover": self._requests.last,
             **more,

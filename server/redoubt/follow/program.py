@@ -148,6 +148,7 @@ def cutover_text(target: str, outcome: Mapping[str, Any]) -> str:
         words.append(f"{outcome['repairedKeys']} keys repaired")
     if outcome.get("verifiedFunctions") is False:
         words.append("Function libraries were not verified, because the source refuses FUNCTION LIST")
+    words += [f"Did not copy {text}" for text in outcome.get("uncopiedIndexes", ())]
     if outcome.get("staleKeys"):
         words.append(f"{outcome['staleKeys']} keys may lack their last writes")
     if unclosed := outcome.get("unclosedReplicas"):

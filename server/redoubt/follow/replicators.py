@@ -15,6 +15,7 @@ from redoubt.follow.applier import Applier, FullSyncNeeded
 from redoubt.follow.calls import KeyRef
 from redoubt.follow.changes import Changes
 from redoubt.follow.full_sync import raise_failure
+from redoubt.follow.indexes import IndexCopier
 from redoubt.follow.key_scanner import KeyScanner
 from redoubt.follow.libraries import Libraries, copy_libraries, libraries_of
 from redoubt.follow.reader import Reader
@@ -28,6 +29,7 @@ class Replicator(Protocol):
     """Applies the writes of all source shards. Every method except `lag` raises TransferError."""
 
     changes: Changes
+    indexes: IndexCopier
     source_shards: list[SourceShard]
 
     def step(self) -> bool:
@@ -69,6 +71,7 @@ class StreamReplicator:
     def __init__(self, applier: Applier) -> None:
         self._applier = applier
         self.changes = applier.changes
+        self.indexes = applier.indexes
         self.source_shards = [stream.source_shard for stream in applier.streams]
         self._sources = [Reader(source_shard.find) for source_shard in self.source_shards]
 
@@ -136,6 +139,7 @@ class ScanReplicator:
         self._scanners = [
             KeyScanner(source_shard, target, self.changes, count) for source_shard in source_shards
         ]
+        self.indexes = IndexCopier(self._scanners[0].reader, target)
         self._libraries: Libraries = {}
         self._streams_due_s = 0.0
 

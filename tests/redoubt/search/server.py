@@ -1,6 +1,6 @@
 """A simulated server for the search tests.
 
-A search command can take several time slices, so these clients advance the fake clock until the reply arrives.
+A query can take several time slices, so these clients advance the fake clock until the reply arrives.
 """
 
 from __future__ import annotations

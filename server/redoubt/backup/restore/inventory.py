@@ -23,7 +23,9 @@ from redoubt.data.types.hash import Hash
 from redoubt.data.types.value import Structure, Value, text_bytes, type_name
 from redoubt.persist.rdb.payload import dump
 from redoubt.persist.rdb.reader import RdbSink
+from redoubt.persist.replay.markers import CATALOG_FIELD
 from redoubt.persist.value_types.registry import type_of
+from redoubt.search.service.catalog import Catalog, decode_records
 
 LARGE_BYTES: Final = 256 * 1024
 """A smaller value fits any `proto-max-bulk-len`, whose minimum is 1 MiB."""
@@ -57,6 +59,8 @@ class Inventory(RdbSink):
         self.permanent: Counter[Group] = Counter()
         self.gone_ms: defaultdict[Group, array[int]] = defaultdict(lambda: array("q"))
         self.libraries: dict[str, bytes] = {}
+        self.catalog = Catalog()
+        """The search catalogs of all shards, merged."""
         self.samples: dict[tuple[bytes, int], tuple[bytes, bytes]] = {}
         """A key and its DUMP payload for each RDB type."""
         self.largest: dict[Master, tuple[int, bytes]] = {}
@@ -111,6 +115,14 @@ class Inventory(RdbSink):
             self._file.write(head + key)
         except OSError as error:
             raise _no_space(error) from None
+
+    def field(self, name: bytes, text: bytes) -> None:
+        """Record a shard's search catalog."""
+        if name == CATALOG_FIELD:
+            try:
+                self.catalog.merge(decode_records(text))
+            except ValueError as error:
+                raise TransferError(Reason.BACKUP_DAMAGED, str(error)) from None
 
     def function(self, library: bytes) -> None:
         """Record a library under the name in its first line, `#!lua name=NAME`."""

@@ -15,7 +15,7 @@ from redoubt.resp.replies import ErrorReply
 
 def check_target(target: Target, inventory: Inventory) -> None:
     """Raise TransferError if the target lacks a database, a data type or room for a single value."""
-    _check_databases(target, max(inventory.databases))
+    _check_databases(target, max(inventory.databases | {one.database for one in inventory.catalog.live()}))
     for key, payload in inventory.samples.values():
         _check_payload(target.owner(key_slot(key)), key, payload)
     for master, (size_bytes, key) in inventory.largest.items():

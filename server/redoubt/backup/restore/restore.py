@@ -1,7 +1,7 @@
 """Restore a restore point into an empty target and verify the result.
 
 1. Read the whole restore point and check that the target can accept it. A refusal here writes nothing.
-2. Write the marker key, then send each key to the master of its slot, then load the functions.
+2. Write the marker key and the indexes, send each key to the master of its slot, and load the functions.
 3. Wait for the replicas, count the keys, and delete the marker.
 
 After a temporary failure or a signal the marker stays, and the same command starts the restore again. After a
@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from redoubt.backup.interrupts import raise_if_interrupted
+from redoubt.backup.restore.indexes import Indexes
 from redoubt.backup.restore.inventory import Inventory, now_ms
 from redoubt.backup.restore.marker import (
     Marker,
@@ -37,6 +38,7 @@ from redoubt.client.transfer.key_sender import Counts, KeySender, sender_slots
 from redoubt.client.transfer.progress import Progress
 from redoubt.client.transfer.targets import RESTORE_MARKER_KEY, Target
 from redoubt.data.types.value import Value
+from redoubt.search.service.catalog import Catalog
 
 INVENTORY_MEMORY_BYTES: Final = 8 << 20
 """A longer list of keys goes to a temporary file."""
@@ -50,7 +52,9 @@ class Restored(Counts):
     """The number of keys that were counted in the target afterwards."""
 
 
-def restore(point: RestorePoint, target: Target, progress: Progress) -> Restored:
+def restore(
+    point: RestorePoint, target: Target, progress: Progress, *, skips_indexes: bool = False
+) -> Restored:
     """Restore all data into an empty target and verify the target. Raises TransferError."""
     progress.enter("Checking")
     try:
@@ -61,6 +65,8 @@ def restore(point: RestorePoint, target: Target, progress: Progress) -> Restored
         with tempfile.SpooledTemporaryFile(INVENTORY_MEMORY_BYTES) as file:
             inventory = Inventory(target, file)
             inventory.read(point)
+            if skips_indexes:
+                inventory.catalog = Catalog()
             return _Restore(point, target, inventory, progress).run()
     except ClusterError as error:
         raise transfer_error(error, Reason.TARGET_UNAVAILABLE) from None
@@ -81,6 +87,7 @@ class _Restore:
         check_target(target, inventory)
         leftovers = self._earlier.libraries if self._earlier else ()
         self._libraries = Libraries(target, inventory.libraries, leftovers)
+        self._indexes = Indexes(target, inventory.catalog.live())
         self._marker = new_marker(target, point, inventory, self._libraries.added())
 
     def run(self) -> Restored:
@@ -104,6 +111,7 @@ class _Restore:
         # If a failover lost the marker and kept other keys, the retry would be refused.
         self._verifier.wait_for_replicas()
         self._progress.restart("Restoring")
+        self._indexes.load()
         resumes = self._earlier is not None and self._earlier.is_of(self._point)
         for shard in self._point.shards():
             self._target.disconnect()
@@ -176,6 +184,7 @@ class _Restore:
                 return "The restore no longer owns the target and removed nothing"
             remove_keys(self._target, self._inventory)
             self._libraries.undo()
+            self._indexes.undo()
             marker_owner(self._target).send(0, [b"DEL", RESTORE_MARKER_KEY])
             self._target.finish()
         except TransferError as error:

@@ -8,9 +8,16 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.config.directives.directive import Directive
-from redoubt.config.kinds import Choice, Integer
+from redoubt.config.kinds import Choice, Integer, YesNo
 
 ROWS: Final[list[Directive]] = [
+    Directive(
+        "search-indexing",
+        YesNo(),
+        "Whether the server builds indexes. With `no`, stored definitions are kept and can be dropped, but "
+        "queries fail.",
+        is_mutable=False,
+    ),
     Directive(
         "search-timeout",
         Integer(),

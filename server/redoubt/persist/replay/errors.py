@@ -30,9 +30,12 @@ def is_harmless(argv: list[bytes]) -> bool:
     words = [word.upper() for word in argv[:3]]
     if words[:2] == [b"CLUSTER", b"SYNCSLOTS"]:
         return words[2:] != [b"COMMIT"]
-    if words[0].startswith((b"FT.", b"_FT.")):
-        return words[0].partition(b".")[2].lstrip(b"_").startswith(_INDEX_CHANGES)
-    return words[0] in (b"PUBLISH", b"SPUBLISH")
+    return words[0] in (b"PUBLISH", b"SPUBLISH") or is_index_change(words[0])
+
+
+def is_index_change(name: bytes) -> bool:
+    """Return whether an upper-case command of Redis changes only indexes, aliases or their vocabulary."""
+    return name.startswith((b"FT.", b"_FT.")) and name[3:].lstrip(b"._").startswith(_INDEX_CHANGES)
 
 
 def first_unknown(commands: list[list[bytes]]) -> list[bytes] | None:

@@ -17,6 +17,7 @@ from redoubt.command_table.gates import GATE_LOADING
 from redoubt.data.keyspace.listener import KeyListener
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.data.keyspace.slot_tables import keys_in_slot
+from redoubt.data.vectors import libraries
 from redoubt.resp.replies import CommandError
 from redoubt.search.schema import parse_definition
 from redoubt.search.service.catalog import INDEX, SYNONYMS, Catalog, Record
@@ -31,10 +32,12 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("redoubt")
 
-LIBRARIES: Final = ("faiss", "numpy", "pyroaring", "Stemmer", "sortedcontainers")
+LIBRARIES: Final = (*libraries.LIBRARIES, "Stemmer")
 NO_LIBRARIES: Final = b"ERR search needs the module %s. Install redoubt[search] and restart the server"
 # A backfill pauses at this multiple of maxmemory. The margin lets a full server rebuild its indexes.
 BACKFILL_MEMORY_MAX: Final = 1.1
+# A server that learns of an index later than this ignores SKIPINITIALSCAN, because it may have missed writes.
+SKIPPED_SCAN_MS: Final = 1000
 # Measuring the indexes costs about as much as one step.
 STEPS_PER_MEASUREMENT: Final = 16
 
@@ -68,11 +71,15 @@ class Indexes(KeyListener):
         return self.by_database[record.database].get(record.name) or self._create(record, is_new=False)
 
     def require_libraries(self) -> None:
+        """Raise CommandError unless this server can build indexes."""
+        if not self.state.config.search_indexing:
+            raise CommandError(b"ERR search is disabled. Restart the server with search-indexing yes")
         if self._missing_library:
             raise CommandError(NO_LIBRARIES % self._missing_library.encode())
 
     @cached_property
     def _missing_library(self) -> str:
+        libraries.limit_threads()
         return next((name for name in LIBRARIES if find_spec(name) is None), "")
 
     # Following the catalog.
@@ -130,13 +137,14 @@ class Indexes(KeyListener):
             self.state.graph_builder.watch(store)
         for keyspace in (live.keyspace, *live.keyspace.arriving):
             keyspace.listen(self)
-        if not (is_new and live.definition.skips_initial_scan):
+        is_recent = is_new and record.version // 1000 >= self.state.now_ms - SKIPPED_SCAN_MS
+        if not (is_recent and live.definition.skips_initial_scan):
             live.backfill()
             self._wake()
         return live
 
     def _retire(self, live: LiveIndex) -> None:
-        live.is_retired = True
+        live.retire()
         named = self.by_database[live.record.database]
         del named[live.name]
         if not named:

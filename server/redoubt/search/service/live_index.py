@@ -77,6 +77,12 @@ class LiveIndex:
         """Return the current document of a key, without recording an access or deleting an expired key."""
         return self._read(self.keyspace, key)[0]
 
+    def retire(self) -> None:
+        """Stop indexing. The unfinished work refers to this object, and would keep the index in memory."""
+        self.is_retired = True
+        self._scans.clear()
+        self._update = None
+
     # Naming keys.
 
     def note_change(self, key: bytes) -> None:

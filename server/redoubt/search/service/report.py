@@ -25,6 +25,7 @@ def search_fields(state: ServerState) -> info.Fields:
         ("search_number_of_active_indexes_indexing", len(progress)),
         ("search_backfill_progress", f"{min(progress, default=1):.4f}"),
         ("search_pending_keys", sum(len(live.changed) for live in indexes)),
+        ("search_pending_vectors", state.graph_builder.pending_count()),
         ("search_errors_indexing_failures", sum(live.index.failures.count for live in indexes)),
         ("search_total_queries_processed", 0 if service is None else service.counters.queries),
         ("search_total_query_timeouts", 0 if service is None else service.counters.timeouts),
