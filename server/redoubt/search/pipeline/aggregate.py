@@ -1,0 +1,157 @@
+"""FT.AGGREGATE as an operation.
+
+Each shard runs the plan's first stage and sends the state of its collector. With KNN, no step can run before
+the nearest neighbors of all shards are known, so each shard sends its neighbors as rows.
+
+A partial result is `[index name, KNN count, data]`.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from pyroaring import BitMap
+
+from redoubt.data.work import Work
+from redoubt.resp.replies import CommandError, Reply
+from redoubt.search.operation import Operation, Partial, ShardView
+from redoubt.search.pipeline.arguments import Arguments
+from redoubt.search.pipeline.collectors import Table, collector_for, run_stages
+from redoubt.search.pipeline.cursors import CursorOptions, Cursors
+from redoubt.search.pipeline.expressions.parser import MATCHED_TERMS
+from redoubt.search.pipeline.loading import SCORE, RowLoader, Source
+from redoubt.search.pipeline.meter import Meter
+from redoubt.search.pipeline.ordering import smallest, sort_key
+from redoubt.search.pipeline.plan import Plan
+from redoubt.search.pipeline.ranking import Scores
+from redoubt.search.pipeline.replies import rows_reply
+from redoubt.search.pipeline.request import Request, RequestCache
+from redoubt.search.pipeline.values import import_row
+from redoubt.search.query import Matches
+
+if TYPE_CHECKING:
+    from redoubt.state.server import Session
+
+
+class AggregateRequest(Request):
+    """A parsed FT.AGGREGATE."""
+
+    def __init__(self, argv: list[bytes]) -> None:
+        super().__init__(argv[2])
+        self.plan = Plan()
+        self.adds_scores = False
+        self.cursor: CursorOptions | None = None
+        arguments = Arguments(argv, 3)
+        while arguments:
+            option = arguments.keyword()
+            if option == b"ADDSCORES":
+                self.adds_scores = True
+            elif option == b"WITHCURSOR":
+                self.cursor = CursorOptions().updated(arguments)
+            elif not self.plan.read_option(option, arguments):
+                self.read_shared_option(option, arguments)
+        self.plan.close()
+
+
+_REQUESTS: Final = RequestCache(AggregateRequest)
+
+
+class Aggregate(Operation):
+    """One call of FT.AGGREGATE."""
+
+    def __init__(self, argv: list[bytes], cursors: Cursors) -> None:
+        self.request = _REQUESTS.get(argv)
+        self.parameters = self.request.parameters(argv)
+        self.index_name = argv[1]
+        self.timeout_ms = self.request.timeout_ms
+        self._cursors = cursors
+
+    def on_shard(self, view: ShardView) -> Work[Partial]:
+        matches = yield from self.request.match(view, self.parameters, view.allowed)
+        loader = yield from self._loader(view, matches)
+        if matches.knn_count is None:
+            data = yield from self._run_first_stage(loader, matches.ids, view.now_ms)
+        else:
+            neighbors = self.request.neighbors(view, self.parameters, matches)
+            data = yield from _export_neighbors(loader, neighbors)
+        return [view.name, matches.knn_count, data]
+
+    def merge(self, partials: list[Partial], ctx: Session) -> Work[Reply]:
+        stages, seed, cursor = self.request.plan.stages, ctx.state.now_ms, self.request.cursor
+        name, knn_count, _ = partials[0]
+        if knn_count is None:
+            collector, stages = collector_for(stages[0], seed), stages[1:]
+            for partial in partials:
+                yield from collector.absorb(partial[-1])
+            table = yield from collector.finish()
+        else:
+            table = yield from _nearest([row for partial in partials for row in partial[-1]], knn_count)
+        total, rows = yield from run_stages(stages, table, seed)
+        if len(rows) > (limit := ctx.state.config.search_max_aggregate_results):
+            raise CommandError(b"LIMIT exceeds maximum of %d (search-max-aggregate-results)" % limit)
+        if cursor is None:
+            return (yield from rows_reply(total, rows, ctx.resp))
+        reply = yield from rows_reply(total, rows[: cursor.count], ctx.resp)
+        if rest := rows[cursor.count :]:
+            return [reply, (yield from self._cursors.open(ctx, name, cursor, total, rest))]
+        return [reply, 0]
+
+    def _loader(self, view: ShardView, matches: Matches) -> Work[RowLoader]:
+        sources: dict[bytes, Source] = {name: distances.get for name, distances in matches.distances.items()}
+        if self.request.adds_scores:
+            sources[SCORE] = Scores(matches.ids, (yield from matches.scores())).of
+        if MATCHED_TERMS in self.request.plan.inputs:
+            sources[MATCHED_TERMS] = matches.matched_terms
+        return RowLoader(self.request.plan, view, self.request.dialect_on(view), sources, shown=sources)
+
+    def _run_first_stage(self, loader: RowLoader, ids: BitMap, seed: int) -> Work[list[Any]]:
+        stage = self.request.plan.stages[0]
+        collector, units, has_filter = (
+            collector_for(stage, seed),
+            loader.units + stage.units(),
+            stage.has_filter(),
+        )
+        for done, document_id in enumerate(ids):
+            if not has_filter and collector.is_full():
+                collector.row_count += len(ids) - done
+                break
+            row = loader.load(document_id)
+            if row is not None and stage.passes(row.fields):
+                yield from collector.add(row)
+            if collector.meter.is_due(units):
+                yield
+        return (yield from collector.export())
+
+
+def read_cursor(ctx: Session, cursors: Cursors, name: bytes, argv: list[bytes]) -> Work[Reply]:
+    """Return the reply to FT.CURSOR READ. `name` is the name of the index."""
+    arguments = Arguments(argv, 3, b"FT.CURSOR READ")
+    cursor_id = arguments.integer()
+    cursor = cursors.find(ctx, name, cursor_id)
+    if cursor is None:
+        raise CommandError(b"Cursor not found, id: %d" % cursor_id)
+    options = cursor.options.updated(arguments)
+    arguments.end()
+    cursor.options = options
+    rows = cursors.take(cursor, ctx.state.now_ms)
+    return [(yield from rows_reply(cursor.total, rows, ctx.resp)), cursor_id if cursor.rows else 0]
+
+
+def _export_neighbors(loader: RowLoader, neighbors: dict[int, float]) -> Work[list[Any]]:
+    exported, meter = [], Meter()
+    for document_id, distance in neighbors.items():
+        if (row := loader.load(document_id)) is not None:
+            meter.hold(row.size_bytes())
+            exported.append([[*sort_key(distance), document_id, row.key], row.export()])
+        if meter.is_due(loader.units):
+            yield
+    return exported
+
+
+def _nearest(exported: list[Any], count: int) -> Work[Table]:
+    rows, meter = [], Meter()
+    for _, row in (yield from smallest(exported, count)):
+        rows.append(import_row(row))
+        if meter.is_due(2):
+            yield
+    return Table(len(rows), rows)

@@ -1,0 +1,227 @@
+"""Compile an expression to a Python function of a row.
+
+`_LEVELS` lists the binary operators from the weakest to the strongest, as in Redis 8. Above them come `^`,
+which groups from the right, and then `!` and the signs. `&&`, `||` and `case` evaluate only the operands that
+they need, so that `exists(@a) && @a > 1` works for a row without `a`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final, NamedTuple, TypeAlias
+
+from redoubt.resp.replies import CommandError
+from redoubt.search.pipeline.expressions.functions import FUNCTIONS
+from redoubt.search.pipeline.expressions.operators import OPERATORS, operand
+from redoubt.search.pipeline.values import Fields, Value
+
+Evaluator: TypeAlias = Callable[[Fields], Value]
+
+# The hidden property in which the loader passes a document's terms to `matched_terms`.
+MATCHED_TERMS: Final = b"__matched_terms"
+MATCHED_TERMS_MAX: Final = 100
+# Parsing and one evaluation cannot pause, and both recurse.
+EXPRESSION_BYTES_MAX: Final = 16 * 1024
+DEPTH_MAX: Final = 64
+
+_LEVELS: Final = (
+    (b"||",),
+    (b"&&",),
+    (b"==", b"!="),
+    (b"<", b"<=", b">", b">="),
+    (b"+", b"-"),
+    (b"*", b"/", b"%"),
+)
+_TOKEN: Final = re.compile(
+    rb"""(?sx)
+      (?P<number> (?:\d++\.?\d*+|\.\d++)(?:[eE][-+]?\d++)? | inf\b )
+    | (?P<property> @(?:[\w\x80-\xff]|\\.)++ )
+    | (?P<string> "(?:[^"\\]|\\.)*+" | '(?:[^'\\]|\\.)*+' )
+    | (?P<name> [A-Za-z_]\w*+ )
+    | (?P<symbol> [=!<>]= | && | \|\| | ["'].* | \S )
+    """
+)
+_ESCAPE: Final = re.compile(rb"\\([^A-Za-z0-9])")
+
+
+@dataclass(frozen=True, slots=True)
+class Expression:
+    """A compiled expression, the properties that it reads, and its cost in units of work."""
+
+    evaluate: Evaluator
+    properties: tuple[bytes, ...]
+    units: int
+
+
+class MissingProperty(CommandError):
+    """An expression read a property that the row does not have."""
+
+
+def parse_expression(text: bytes) -> Expression:
+    """Compile an expression, or raise CommandError."""
+    if len(text) > EXPRESSION_BYTES_MAX:
+        raise CommandError(b"The expression exceeds %d bytes" % EXPRESSION_BYTES_MAX)
+    parser = _Parser(text)
+    evaluate = parser.binary()
+    parser.expect(b"")
+    return Expression(evaluate, tuple(dict.fromkeys(parser.properties)), parser.units)
+
+
+class _Token(NamedTuple):
+    kind: str | None
+    text: bytes
+    offset: int
+
+    def error(self) -> CommandError:
+        return CommandError(b"Syntax error at offset %d near '%b'" % (self.offset, self.text[:64]))
+
+
+class _Parser:
+    """A recursive-descent parser. `tokens` is a stack with the next token on top."""
+
+    def __init__(self, text: bytes) -> None:
+        tokens = [_Token(found.lastgroup, found[0], found.start()) for found in _TOKEN.finditer(text)]
+        self.tokens = [_Token(None, b"", len(text)), *reversed(tokens)]
+        self.properties: list[bytes] = []
+        self.units = len(self.tokens) // 2
+        self.depth = 0
+
+    def accept(self, *symbols: bytes) -> bytes | None:
+        return self.tokens.pop().text if self.tokens[-1].text in symbols else None
+
+    def expect(self, symbol: bytes) -> None:
+        if self.accept(symbol) is None:
+            raise self.tokens[-1].error()
+
+    def nested(self, parse: Callable[[], Evaluator]) -> Evaluator:
+        self.depth += 1
+        if self.depth > DEPTH_MAX:
+            raise CommandError(b"The expression is nested more than %d levels deep" % DEPTH_MAX)
+        inner = parse()
+        self.depth -= 1
+        return inner
+
+    def binary(self, level: int = 0) -> Evaluator:
+        if level == len(_LEVELS):
+            return self.power()
+        symbols, operands = [], [self.binary(level + 1)]
+        while symbol := self.accept(*_LEVELS[level]):
+            symbols.append(symbol)
+            operands.append(self.binary(level + 1))
+        return _chain(symbols, operands) if symbols else operands[0]
+
+    def power(self) -> Evaluator:
+        base = self.unary()
+        return _chain([b"^"], [base, self.nested(self.power)]) if self.accept(b"^") else base
+
+    def unary(self) -> Evaluator:
+        symbol = self.accept(b"!", b"-", b"+")
+        if symbol is None:
+            return self.primary()
+        inner = self.nested(self.unary)
+        if symbol == b"!":
+            return lambda row: float(not inner(row))
+        sign = -1.0 if symbol == b"-" else 1.0
+        return lambda row: sign * operand(inner(row))
+
+    def primary(self) -> Evaluator:
+        token = self.tokens.pop()
+        match token.kind:
+            case "number":
+                return _constant(float(token.text))
+            case "string":
+                return _constant(_ESCAPE.sub(rb"\1", token.text[1:-1]))
+            case "property":
+                return self.reference(_ESCAPE.sub(rb"\1", token.text[1:]))
+            case "name" if self.accept(b"("):
+                return self.call(token.text.lower())
+            case "name" if token.text == b"NULL":
+                return _constant(None)
+            case "name":
+                raise CommandError(b"Unknown symbol '%b'" % token.text)
+            case "symbol" if token.text == b"(":
+                inner = self.nested(self.binary)
+                self.expect(b")")
+                return inner
+        raise token.error()
+
+    def reference(self, name: bytes) -> Evaluator:
+        self.properties.append(name)
+        error = b"Could not find the value for a parameter name, consider using EXISTS if applicable for "
+
+        def read(row: Fields) -> Value:
+            if name not in row:
+                raise MissingProperty(error + name)
+            return row[name]
+
+        return read
+
+    def call(self, name: bytes) -> Evaluator:
+        arguments: list[Evaluator] = []
+        while not self.accept(b")"):
+            if arguments:
+                self.expect(b",")
+            arguments.append(self.nested(self.binary))
+        if name == b"exists":
+            return _exists(*_counted(name, arguments, 1, 1))
+        if name == b"case":
+            condition, if_true, if_false = _counted(name, arguments, 3, 3)
+            return lambda row: if_true(row) if condition(row) else if_false(row)
+        if name == b"matched_terms":
+            return _matched_terms(self.reference(MATCHED_TERMS), *_counted(name, arguments, 0, 1))
+        if name not in FUNCTIONS:
+            raise CommandError(b"Unknown function name '%b'" % name)
+        compute, least, most, units = FUNCTIONS[name]
+        _counted(name, arguments, least, most)
+        self.units += units
+        return lambda row: compute(*[argument(row) for argument in arguments])
+
+
+def _counted(name: bytes, arguments: list[Evaluator], least: int, most: int) -> list[Evaluator]:
+    count = len(arguments)
+    if not least <= count <= most:
+        expected = b"%d" % least if least == most else b"between %d and %d" % (least, most)
+        raise CommandError(b"Function '%b' expects %b arguments, but got %d" % (name, expected, count))
+    return arguments
+
+
+def _constant(value: Value) -> Evaluator:
+    return lambda row: value
+
+
+def _chain(symbols: list[bytes], operands: list[Evaluator]) -> Evaluator:
+    """Combine operands of one precedence from left to right. A long chain does not recurse."""
+    if symbols[0] in (b"&&", b"||"):
+        holds = all if symbols[0] == b"&&" else any
+        return lambda row: float(holds(evaluate(row) for evaluate in operands))
+    rest = [(OPERATORS[symbol], right) for symbol, right in zip(symbols, operands[1:], strict=True)]
+
+    def evaluate(row: Fields) -> Value:
+        value = operands[0](row)
+        for combine, right in rest:
+            value = combine(value, right(row))
+        return value
+
+    return evaluate
+
+
+def _exists(argument: Evaluator) -> Evaluator:
+    def evaluate(row: Fields) -> float:
+        try:
+            return float(argument(row) is not None)
+        except MissingProperty:
+            return 0.0
+
+    return evaluate
+
+
+def _matched_terms(read: Evaluator, limit: Evaluator | None = None) -> Evaluator:
+    def evaluate(row: Fields) -> Value:
+        terms, count = read(row), operand(limit(row)) if limit else 0
+        if not isinstance(terms, list) or not terms:
+            return None
+        return terms[: int(count) if 1 <= count < MATCHED_TERMS_MAX else MATCHED_TERMS_MAX]
+
+    return evaluate

@@ -1,0 +1,137 @@
+"""Read what FT.SEARCH returns for one document.
+
+The parts of a hit are the key, and then the score, the payload, the sort key and the content, as far as the
+request asks for them. RESP2 sends the parts as they are, and RESP3 labels them.
+"""
+
+from __future__ import annotations
+
+from itertools import chain
+from typing import Any, Final
+
+from redoubt.data.work import Work
+from redoubt.resp.replies import CommandError, FlatMap, MapReply, SimpleString
+from redoubt.search.documents import Document
+from redoubt.search.operation import ShardView
+from redoubt.search.pipeline.ranking import Scores, sort_value
+from redoubt.search.pipeline.replies import CONTENT, NO_VALUES
+from redoubt.search.pipeline.search_request import Highlight, SearchRequest, Summary
+from redoubt.search.pipeline.values import Value, format_number, text_of
+from redoubt.search.query import Matches, excerpts
+from redoubt.search.schema import FieldType
+
+_ID: Final = SimpleString(b"id")
+_OPTIONAL_PARTS: Final = {
+    b"WITHSCORES": SimpleString(b"score"),
+    b"WITHPAYLOADS": SimpleString(b"payload"),
+    b"WITHSORTKEYS": SimpleString(b"sortkey"),
+}
+
+
+def labeled(request: SearchRequest, parts: list[Any]) -> MapReply:
+    """Return a hit in the layout of RESP3."""
+    pairs = [(_ID, parts[0])]
+    for flag, label in _OPTIONAL_PARTS.items():
+        if flag in request.flags:
+            pairs.append((label, parts[len(pairs)]))
+    if request.has_content:
+        pairs.append((CONTENT, FlatMap(parts[-1])))
+    return MapReply([*pairs, NO_VALUES])
+
+
+class HitReader:
+    """Reads the hits of one request on one shard."""
+
+    def __init__(self, request: SearchRequest, view: ShardView, matches: Matches) -> None:
+        self._request = request
+        self._view = view
+        self._matches = matches
+        self._definition = definition = view.index.definition
+        self._dialect = request.dialect_on(view)
+        # What the content holds besides the whole document, each with its name in the reply.
+        self._distances: list[tuple[bytes, dict[int, float]]] = []
+        self._paths: list[tuple[bytes, bytes]] = []
+        implied = [*matches.distances, request.sort_by] if request.sort_by else matches.distances
+        for source, name in request.returned or zip(implied, implied, strict=True):
+            if source in matches.distances:
+                self._distances.append((name, matches.distances[source]))
+            else:
+                field = definition.field(source)
+                self._paths.append((name, source if field is None else field.path))
+        self.needs_document = request.returned is None or bool(self._paths)
+        self._summarized = self._excerpt_names(request.summary)
+        self._highlighted = self._excerpt_names(request.highlight)
+        self.has_excerpts = bool(self._summarized or self._highlighted)
+
+    def content(self, document_id: int, document: Document | None) -> list[bytes]:
+        """Return alternating names and values."""
+        fields = {}
+        for name, distances in self._distances:
+            if document_id in distances:
+                fields[name] = format_number(distances[document_id])
+        if document is not None:
+            for name, path in self._paths:
+                if (value := document.get(path, self._dialect)) is not None:
+                    fields[name] = value
+            if self._request.returned is None:
+                fields = fields | document.all_fields(self._dialect) | fields
+        return list(chain(*fields.items()))
+
+    def add_excerpts(self, content: list[bytes]) -> Work[None]:
+        """Apply SUMMARIZE and HIGHLIGHT to the content."""
+        summary, highlight = self._request.summary, self._request.highlight
+        for position in range(1, len(content), 2):
+            name, text = content[position - 1], content[position]
+            tags = highlight.tags if highlight and name in self._highlighted else None
+            if summary and name in self._summarized:
+                content[position] = yield from excerpts.summarize(
+                    self._matches, text, summary.fragments, summary.length, summary.separator, tags
+                )
+            elif tags:
+                content[position] = yield from excerpts.highlight(self._matches, text, tags)
+        yield
+
+    def optional_parts(self, document_id: int, key: bytes, scores: Scores | None) -> list[Any]:
+        """Return the parts between the key and the content."""
+        parts: list[Any] = []
+        flags = self._request.flags
+        if scores is not None and b"WITHSCORES" in flags:
+            score = scores.of(document_id)
+            is_explained = b"EXPLAINSCORE" in flags
+            parts.append([score, self._matches.explain_score(document_id)] if is_explained else score)
+        if b"WITHPAYLOADS" in flags:
+            path, document = self._definition.payload_field, self._view.document(key)
+            parts.append(document.get(path) if document and path else None)
+        if b"WITHSORTKEYS" in flags:
+            value = self._sort_value(document_id)
+            text = b"#%.17g" % value if isinstance(value, float) else b"$" + text_of(value)
+            parts.append(None if value is None else text)
+        return parts
+
+    def _sort_value(self, document_id: int) -> Value:
+        request = self._request
+        if request.sort_by is None:
+            return None
+        field = self._definition.field(request.sort_by)
+        if field is None:
+            return self._matches.distances[request.sort_by].get(document_id)
+        value = sort_value(self._view, document_id, field)
+        # When Redis loads a whole hash, the stored string replaces a number that is not SORTABLE.
+        is_whole_hash = request.has_content and request.returned is None and not self._definition.is_json
+        return text_of(value) if is_whole_hash and value is not None and not field.is_sortable else value
+
+    def _excerpt_names(self, option: Summary | Highlight | None) -> set[bytes]:
+        """Return the names in the content that an option applies to."""
+        if option is None:
+            return set()
+        definition = self._definition
+        if b"NOHL" in definition.flags or b"NOOFFSETS" in definition.flags:
+            raise CommandError(b"Cannot use HIGHLIGHT or SUMMARIZE on an index with NOOFFSETS or NOHL")
+        if definition.is_json and self._request.returned is None:
+            raise CommandError(b"HIGHLIGHT and SUMMARIZE need RETURN or FIELDS on a JSON index")
+        for name in option.fields:
+            if definition.field(name) is None:
+                raise CommandError(b"Property `%b` is not in schema" % name)
+        texts = [field for field in definition.fields if field.type is FieldType.TEXT]
+        paths = {field.path for field in texts if not option.fields or field.name in option.fields}
+        return paths | {name for name, path in self._paths if path in paths}

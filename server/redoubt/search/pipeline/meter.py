@@ -1,0 +1,50 @@
+"""Count the work and the memory of one query.
+
+Every loop over documents, rows or groups reports to a `Meter`. The meter says when the query must pause, and
+fails a query that holds too much memory.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from redoubt.resp.replies import CommandError
+
+# Intermediate results do not count toward maxmemory, so one query must not be able to exhaust the memory.
+RESULT_BYTES_MAX: Final = 256 * 1024 * 1024
+# A unit of work takes about a microsecond.
+UNITS_PER_STEP: Final = 200
+BYTES_PER_UNIT: Final = 128
+
+
+class Meter:
+    """The work since the last pause, and the memory of the results so far."""
+
+    __slots__ = ("held_bytes", "held_bytes_max", "units")
+
+    def __init__(self, held_bytes_max: int = RESULT_BYTES_MAX) -> None:
+        self.units = 0
+        self.held_bytes = 0
+        self.held_bytes_max = held_bytes_max
+
+    def is_due(self, units: int) -> bool:
+        """Count work, and return whether the caller must yield."""
+        self.units += units
+        if self.units < UNITS_PER_STEP:
+            return False
+        self.units = 0
+        return True
+
+    def hold(self, size_bytes: int) -> None:
+        """Count memory that the query keeps, and the work of producing it."""
+        self.units += size_bytes // BYTES_PER_UNIT
+        self.held_bytes += size_bytes
+        if self.held_bytes > self.held_bytes_max:
+            raise CommandError(
+                b"The query's results exceed %d bytes. Load fewer fields, or narrow the query."
+                % self.held_bytes_max
+            )
+
+    def release(self, size_bytes: int) -> None:
+        """Count memory that the query no longer keeps."""
+        self.held_bytes -= size_bytes
