@@ -38,6 +38,7 @@ class ShardView:
     config: Config
     allowed: BitMap | None = None  # the documents that this shard answers for, or None for all
     is_repeat: bool = False  # this node has already answered the same command for other slots
+    is_only_shard: bool = False  # the merge gets no other partial result
 
 
 class Operation(ABC):

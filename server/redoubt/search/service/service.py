@@ -22,6 +22,7 @@ from redoubt.persist.replay.markers import catalog_ping
 from redoubt.resp.replies import NO_REPLY, OK, CommandError, ErrorReply, Reply
 from redoubt.search.languages import shown
 from redoubt.search.operation import Operation, Partial, ShardView
+from redoubt.search.pipeline.cursors import Cursors
 from redoubt.search.service.catalog import Catalog, Record, decode_records, encode_records
 from redoubt.search.service.indexes import Indexes, occupied_slots
 from redoubt.search.service.jobs import TIMED_OUT, Job, JobWaiter, Scheduler, guarded
@@ -69,6 +70,7 @@ class SearchService(SearchHook):
         self.scheduler = Scheduler(state)
         self.indexes = Indexes(state, self.scheduler)
         self.counters = Counters()
+        self.cursors = Cursors()
         self.router: Router | None = None
         self._informed_replicas: set[int] = set()
 
@@ -163,6 +165,7 @@ class SearchService(SearchHook):
         if ctx.is_atomic:
             wait_ms = min(wait_ms, ATOMIC_BUILD_WAIT_MS)
         view = yield from self._prepare(live, operation, wait_ms)
+        view.is_only_shard = True
         if live.keyspace.arriving:
             staged = [slot for staging in live.keyspace.arriving for slot in occupied_slots(staging)]
             view.allowed = live.index.ids - live.index.ids_in_slots(staged)
@@ -250,6 +253,7 @@ class SearchService(SearchHook):
 
     def tick(self, now_ms: int) -> None:
         self.indexes.tick()
+        self.cursors.expire(self.state)
         self._inform_new_replicas()
         if self.router is not None:
             self.router.tick(now_ms)
