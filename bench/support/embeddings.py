@@ -20,7 +20,7 @@ from testbed import debian
 from testbed.client_libraries import python_with
 
 COUNT: Final = 51_000
-PACKAGES: Final = ("onnxruntime", "tokenizers", "huggingface-hub")
+PACKAGES: Final = ("onnxruntime==1.32.0", "tokenizers==0.22.1")
 WORDS_MIN: Final = 4
 
 
