@@ -1,0 +1,1 @@
+"""The in-memory structures of one search index. Start with `index.py`."""

@@ -1,0 +1,58 @@
+"""Optional objects by document id, with their memory.
+
+A column allocates pages on demand, so an unused column is free and growth copies nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from sys import getsizeof
+from typing import Final, Generic, TypeVar
+
+from redoubt.data.work import Work
+
+V = TypeVar("V")
+_PAGE_ROWS: Final = 512
+
+
+def allocated_bytes(value: object) -> int:
+    """Return the memory of one object, without the objects that it refers to."""
+    return (getsizeof(value) + 15) & -16
+
+
+class Column(Generic[V]):
+    """A list in which every row starts as None. The length includes the highest row that was ever set."""
+
+    def __init__(self, size_of: Callable[[V], int] = allocated_bytes) -> None:
+        self.size_bytes = 0
+        self._size_of = size_of
+        self._length = 0
+        self._pages: dict[int, list[V | None]] = {}
+
+    def __len__(self) -> int:
+        return self._length
+
+    def get(self, row: int) -> V | None:
+        page = self._pages.get(row // _PAGE_ROWS)
+        return None if page is None else page[row % _PAGE_ROWS]
+
+    def put(self, row: int, value: V | None) -> None:
+        page = self._pages.get(row // _PAGE_ROWS)
+        if page is None:
+            if value is None:
+                return
+            page = self._pages[row // _PAGE_ROWS] = [None] * _PAGE_ROWS
+            self.size_bytes += allocated_bytes(page)
+        if (old := page[row % _PAGE_ROWS]) is not None:
+            self.size_bytes -= self._size_of(old)
+        page[row % _PAGE_ROWS] = value
+        if value is not None:
+            self.size_bytes += self._size_of(value)
+            if row >= self._length:
+                self._length = row + 1
+
+    def free(self) -> Work[None]:
+        """Release the memory in steps."""
+        while self._pages:
+            self._pages.popitem()
+            yield

@@ -1,0 +1,80 @@
+"""The interface between `Index` and the index of one field.
+
+`Index` parses all fields of a document before it stores any, because one invalid value excludes the whole
+document. Only one `store` runs at a time, and it always runs to its end.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import Any, Final, TypeVar
+
+from pyroaring import BitMap
+
+from redoubt.data.work import Work
+from redoubt.resp.replies import CommandError
+from redoubt.search.index.columns import Column
+from redoubt.search.languages import lowered, shown
+from redoubt.search.schema import Field
+
+T = TypeVar("T")
+# Indexing this many values takes about one step of a `Work`.
+VALUES_PER_STEP: Final = 96
+
+
+class FieldIndex(ABC):
+    """The index of one field. `missing` is maintained only with INDEXMISSING."""
+
+    def __init__(self, field: Field, is_json: bool) -> None:
+        self.field = field
+        self.is_json = is_json
+        self.missing = BitMap()
+        self.sort_texts: Column[bytes] = Column()
+
+    @abstractmethod
+    def parse(self, values: list[Any]) -> list[Any]:
+        """Convert the values at the field's path for `store`, or raise CommandError."""
+
+    @abstractmethod
+    def store(self, document_id: int, values: list[Any]) -> Work[None]:
+        """Replace the values of a document. A new id is always the next one."""
+
+    def sort_value(self, document_id: int) -> float | bytes | None:
+        return self.sort_texts.get(document_id)
+
+    def record_count(self) -> int:
+        """Return the number of pairs of a value and a document."""
+        return 0
+
+    def size_bytes(self) -> int:
+        return self.sort_texts.size_bytes
+
+    def free(self) -> Work[None]:
+        """Release the memory in steps."""
+        yield from self.sort_texts.free()
+
+    def _store_sort_text(self, document_id: int, texts: list[bytes]) -> None:
+        if self.field.is_sortable:
+            first = texts[0] if texts else None
+            self.sort_texts.put(document_id, lowered(first) if first and not self.field.is_unf else first)
+
+    def _scalars(self, values: list[Any], *types: type) -> list[Any]:
+        """Unpack a single JSON array, drop nulls, and check the types."""
+        if not self.is_json:
+            return values
+        if len(values) == 1 and isinstance(values[0], list):
+            values = [value.encode() if isinstance(value, str) else value for value in values[0]]
+        values = [value for value in values if value is not None]
+        if not set(map(type, values)).issubset(types):
+            field = self.field
+            raise CommandError(b"Invalid JSON type for %b field `%b`" % (field.type.value, shown(field.name)))
+        return values
+
+
+def batches(items: Iterable[T], size: int = VALUES_PER_STEP) -> Iterator[list[T]]:
+    """Yield lists of `size` items. The last list can be shorter."""
+    iterator = iter(items)
+    while batch := list(islice(iterator, size)):
+        yield batch

@@ -1,0 +1,163 @@
+"""The words of all TEXT fields of an index, with their documents and frequencies.
+
+An entry stands for one word in one field and one language. Its key is the word, a zero byte, and one byte
+each for the field and the language. A stem refers to the entries of its words and has no postings. Each word
+is therefore stemmed once, and stemming costs no memory per document.
+
+Frequencies are bit planes: plane n holds the documents for which bit n of (frequency - 1) is set. The usual
+frequency of 1 is free, and scoring reads the frequencies of many documents with a few intersections.
+"""
+
+from __future__ import annotations
+
+from array import array
+from dataclasses import dataclass
+from typing import Final
+
+from redoubt.data.storage.sorted_terms import SortedTerms
+from redoubt.data.work import Work
+from redoubt.search.index.columns import Column
+from redoubt.search.index.postings import POSTING_BYTES, Postings, added, contains, removed
+from redoubt.search.index.tokenizer import stem_of
+from redoubt.search.languages import LANGUAGES
+from redoubt.search.schema import Field
+
+# Redis's default for MINSTEMLEN.
+STEMMED_BYTES_MIN: Final = 4
+SUFFIX_BYTES: Final = 3
+# An entry, its number, and the header of a typical posting list.
+_ENTRY_BYTES: Final = 160
+
+
+@dataclass(slots=True, eq=False)
+class Entry:
+    """A word in one field and one language. Documents store `number`, which is never 0."""
+
+    key: bytes
+    number: int
+    postings: Postings = None
+    planes: list[Postings] | None = None
+
+    @property
+    def word(self) -> bytes:
+        return self.key[:-SUFFIX_BYTES]
+
+    @property
+    def field_number(self) -> int:
+        return self.key[-2]
+
+
+class Lexicon:
+    """The entries by word, by stem and by number."""
+
+    def __init__(self, fields: list[Field]) -> None:
+        self.fields = fields
+        # As in Redis, each occurrence counts as the whole part of its field's weight, and at least once.
+        self.weights = [max(int(field.weight), 1) for field in fields]
+        self.words: SortedTerms[Entry] = SortedTerms()
+        self.by_number: Column[Entry] = Column(lambda _: _ENTRY_BYTES)
+        self.word_count = 0
+        self.record_count = 0
+        self._stems: SortedTerms[Entry] = SortedTerms()
+        self._free_numbers = array("I")
+
+    def entries_of(self, word: bytes) -> list[Entry]:
+        """Return the entries of a word in all fields and languages."""
+        return _lookup(self.words, word)
+
+    def entries_with_stem(self, stem: bytes) -> list[Entry]:
+        """Return the entries of the other words that have this stem."""
+        return _lookup(self._stems, stem)
+
+    def first_word_from(self, start: bytes) -> bytes | None:
+        """Return the word of the lowest key that is not below `start`."""
+        key = self.words.first_from(start)
+        return None if key is None else key[:-SUFFIX_BYTES]
+
+    def add(self, key: bytes, document_id: int, frequency: int, is_new: bool) -> int:
+        """Count occurrences and return the entry's number. `is_new` promises that these are the first."""
+        entry = self.words.get(key) or self._create(key)
+        if is_new or not contains(entry.postings, document_id):
+            entry.postings = added(entry.postings, document_id)
+            self.record_count += 1
+            repeats = frequency - 1
+        else:
+            repeats = frequency + _take_repeats(entry, document_id)
+        if repeats:
+            _put_repeats(entry, document_id, repeats)
+        return entry.number
+
+    def discard(self, number: int, document_id: int) -> None:
+        """Remove any occurrences of an entry in a document."""
+        entry = self.by_number.get(number)
+        if entry is None or not contains(entry.postings, document_id):
+            return
+        _take_repeats(entry, document_id)
+        entry.postings = removed(entry.postings, document_id)
+        self.record_count -= 1
+        if entry.postings is None:
+            self._delete(entry)
+
+    def size_bytes(self) -> int:
+        entries = self.words.size_bytes + self._stems.size_bytes + self.by_number.size_bytes
+        return entries + self.record_count * POSTING_BYTES
+
+    def free(self) -> Work[None]:
+        """Release the memory in steps."""
+        while self.words.free_block() or self._stems.free_block():
+            yield
+        yield from self.by_number.free()
+
+    def _create(self, key: bytes) -> Entry:
+        entry = Entry(key, self._free_numbers.pop() if self._free_numbers else self.words.count + 1)
+        self.word_count += self.first_word_from(entry.word) != entry.word
+        self.words.put(key, entry)
+        self.by_number.put(entry.number, entry)
+        if stem_key := self._stem_key(entry):
+            self._stems.put(stem_key, entry)
+        return entry
+
+    def _delete(self, entry: Entry) -> None:
+        self.words.remove(entry.key)
+        self.word_count -= self.first_word_from(entry.word) != entry.word
+        self.by_number.put(entry.number, None)
+        self._free_numbers.append(entry.number)
+        if stem_key := self._stem_key(entry):
+            self._stems.remove(stem_key)
+
+    def _stem_key(self, entry: Entry) -> bytes | None:
+        word = entry.word
+        if len(word) < STEMMED_BYTES_MIN or b"NOSTEM" in self.fields[entry.field_number].flags:
+            return None
+        stem = stem_of(word, LANGUAGES[entry.key[-1]])
+        return None if stem == word else b"%b\0%x" % (stem, entry.number)
+
+
+def key_suffix(field_number: int, language: bytes) -> bytes:
+    """Return the bytes that turn a word into the key of an entry."""
+    return bytes((0, field_number, LANGUAGES.index(language)))
+
+
+def _lookup(entries: SortedTerms[Entry], word: bytes) -> list[Entry]:
+    if b"\0" in word:
+        return []
+    return [entry for block in entries.with_prefix(word + b"\0") for _, entry in block]
+
+
+def _put_repeats(entry: Entry, document_id: int, repeats: int) -> None:
+    planes = entry.planes = entry.planes or []
+    for bit in range(repeats.bit_length()):
+        if bit == len(planes):
+            planes.append(None)
+        if repeats >> bit & 1:
+            planes[bit] = added(planes[bit], document_id)
+
+
+def _take_repeats(entry: Entry, document_id: int) -> int:
+    repeats = 0
+    planes = entry.planes or []
+    for bit, plane in enumerate(planes):
+        if contains(plane, document_id):
+            planes[bit] = removed(plane, document_id)
+            repeats |= 1 << bit
+    return repeats

@@ -1,0 +1,78 @@
+"""Sets of document ids in the smallest form for their size.
+
+Most terms occur in one document or in a few, and an almost empty bitmap takes about 200 bytes. A posting
+list is therefore None, one id, a short array or a bitmap. A change returns the form to store.
+"""
+
+from __future__ import annotations
+
+from array import array
+from bisect import bisect_left
+from collections.abc import Iterator
+from typing import Final, TypeAlias
+
+import numpy as np
+from numpy.typing import NDArray
+from pyroaring import BitMap
+
+Postings: TypeAlias = "int | array[int] | BitMap | None"
+Floats: TypeAlias = NDArray[np.float64]
+ARRAY_IDS_MAX: Final = 128
+# An id takes 4 bytes in an array and at most 2 in a bitmap, plus spare capacity.
+POSTING_BYTES: Final = 4
+
+
+def added(postings: Postings, document_id: int) -> Postings:
+    """Add an id that is not in the set."""
+    if postings is None:
+        return document_id
+    if isinstance(postings, BitMap):
+        postings.add(document_id)
+        return postings
+    if isinstance(postings, int):
+        return array("I", sorted((postings, document_id)))
+    postings.insert(bisect_left(postings, document_id), document_id)
+    return postings if len(postings) <= ARRAY_IDS_MAX else BitMap(postings, optimize=False)
+
+
+def removed(postings: Postings, document_id: int) -> Postings:
+    """Remove an id that is in the set."""
+    if postings is None or isinstance(postings, int):
+        return None
+    postings.remove(document_id)
+    count = len(postings)
+    if count == 1:
+        return postings[0]
+    return array("I", postings) if count == ARRAY_IDS_MAX // 2 else postings
+
+
+def contains(postings: Postings, document_id: int) -> bool:
+    """Return whether an id is in the set."""
+    if postings is None or isinstance(postings, int):
+        return postings == document_id
+    return document_id in postings
+
+
+def as_bitmap(postings: Postings) -> BitMap:
+    """Return the ids for reading. The result can be the live set."""
+    if isinstance(postings, BitMap):
+        return postings
+    return BitMap((postings,) if isinstance(postings, int) else postings)
+
+
+def as_array(ids: BitMap) -> NDArray[np.uint32]:
+    """Return the ids in ascending order."""
+    return np.frombuffer(ids.to_array(), np.uint32)
+
+
+def blocks(ids: BitMap, size: int) -> Iterator[BitMap]:
+    """Split a copy of the ids into ascending parts, so that the original can change in between."""
+    ids = ids.copy()
+    count = len(ids)
+    for first in range(0, count, size):
+        yield ids if count <= size else ids[first : first + size]
+
+
+def gathered(column: array[float], ids: BitMap) -> Floats:
+    """Return a copy of some rows of an array of doubles."""
+    return np.frombuffer(column, np.float64).take(as_array(ids))

@@ -1,0 +1,107 @@
+"""TAG fields: exact strings, each with the ids of its documents.
+
+A hash value is split at the separator and trimmed. A JSON string is one tag, unless the field declares a
+separator. A document refers to the stored tags, so a common tag costs the document only a pointer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, Final
+
+from redoubt.data.storage.sorted_terms import SortedTerms
+from redoubt.data.work import Work
+from redoubt.search.index.columns import Column, allocated_bytes
+from redoubt.search.index.field_index import VALUES_PER_STEP, FieldIndex
+from redoubt.search.index.postings import POSTING_BYTES, Postings, added, contains, removed
+from redoubt.search.languages import lowered
+from redoubt.search.schema import Field
+
+# The integer that holds the only id of a tag.
+_POSTINGS_BYTES: Final = 32
+
+
+class TagIndex(FieldIndex):
+    """The index of a TAG field."""
+
+    def __init__(self, field: Field, is_json: bool) -> None:
+        super().__init__(field, is_json)
+        self.tags: SortedTerms[Postings] = SortedTerms()
+        self._by_document: Column[bytes | tuple[bytes, ...]] = Column(_own_bytes)
+        self._record_count = 0
+
+    def normalized(self, tag: bytes) -> bytes:
+        """Return the form in which a tag is stored and searched."""
+        return tag if b"CASESENSITIVE" in self.field.flags else lowered(tag)
+
+    def parse(self, values: list[Any]) -> list[bytes]:
+        scalars = self._scalars(values, bytes, bool)
+        return [b"true" if value is True else b"false" if value is False else value for value in scalars]
+
+    def store(self, document_id: int, values: list[bytes]) -> Work[None]:
+        self._store_sort_text(document_id, values)
+        if not self.field.is_indexed:
+            return
+        new: list[bytes] = []
+        for count, tag in enumerate(self._split(values), 1):
+            if tag or b"INDEXEMPTY" in self.field.flags:
+                new.append(self.normalized(tag))
+            if not count % VALUES_PER_STEP:
+                yield
+        stored = self._by_document.get(document_id)
+        old = [stored] if isinstance(stored, bytes) else list(stored or ())
+        if new == old:
+            return
+        for count, tag in enumerate(old, 1):
+            self._remove(tag, document_id)
+            if not count % VALUES_PER_STEP:
+                yield
+        for count, tag in enumerate(new, 1):
+            new[count - 1] = self._add(tag, document_id)
+            if not count % VALUES_PER_STEP:
+                yield
+        self._by_document.put(document_id, new[0] if len(new) == 1 else tuple(new) or None)
+
+    def record_count(self) -> int:
+        return self._record_count
+
+    def size_bytes(self) -> int:
+        postings = self.tags.count * _POSTINGS_BYTES + self._record_count * POSTING_BYTES
+        return super().size_bytes() + self.tags.size_bytes + postings + self._by_document.size_bytes
+
+    def free(self) -> Work[None]:
+        yield from super().free()
+        yield from self._by_document.free()
+        while self.tags.free_block():
+            yield
+
+    def _split(self, values: list[bytes]) -> Iterator[bytes]:
+        if not (separator := self.field.separator):
+            yield from values
+            return
+        for value in values:
+            first = 0
+            while (past := value.find(separator, first)) >= 0:
+                yield value[first:past].strip()
+                first = past + 1
+            yield value[first:].strip()
+
+    def _add(self, tag: bytes, document_id: int) -> bytes:
+        postings = self.tags.get(tag)
+        if not contains(postings, document_id):
+            postings = added(postings, document_id)
+            self._record_count += 1
+        return self.tags.put(tag, postings)
+
+    def _remove(self, tag: bytes, document_id: int) -> None:
+        postings = self.tags.get(tag)
+        if contains(postings, document_id):
+            self._record_count -= 1
+            if (rest := removed(postings, document_id)) is None:
+                self.tags.remove(tag)
+            else:
+                self.tags.put(tag, rest)
+
+
+def _own_bytes(tags: bytes | tuple[bytes, ...]) -> int:
+    return 0 if isinstance(tags, bytes) else allocated_bytes(tags)

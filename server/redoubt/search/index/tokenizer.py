@@ -1,0 +1,62 @@
+"""Split text into words, and reduce words to their stems.
+
+Whitespace and ASCII punctuation other than the underscore separate words, unless a backslash escapes them.
+Chinese has no spaces, so each Chinese character is a word, and a query term becomes a phrase.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from functools import cache
+from typing import Any, Final
+
+import Stemmer
+
+from redoubt.search.index.field_index import batches
+from redoubt.search.languages import CHINESE, lowered
+
+# A longer word is data, such as Base64, and has no stem.
+STEMMED_BYTES_MAX: Final = 256
+_SHORT_TEXT_BYTES: Final = 640
+# A word never contains a zero byte, which ends the word in the keys of the lexicon.
+_WORD: Final = re.compile(rb"(?:[\w\x80-\xff]+|\\[^\0])++")
+_CHINESE_WORD: Final = re.compile(
+    rb"(?!\xe3\x80)[\xe3-\xe9][\x80-\xbf]{2}|(?:\w+|\\[^\0]|[\xc2-\xe1\xea-\xed\xf0-\xf4][\x80-\xbf]+)++"
+)
+_ESCAPE: Final = re.compile(rb"\\(.)", re.DOTALL)
+
+
+def tokens(text: bytes, language: bytes) -> Iterator[re.Match[bytes]]:
+    """Find the words of a text as they are written."""
+    return (_CHINESE_WORD if language == CHINESE else _WORD).finditer(text)
+
+
+def normalized(token: bytes) -> bytes:
+    """Return the word that a token stands for."""
+    return lowered(_ESCAPE.sub(rb"\1", token) if b"\\" in token else token)
+
+
+def word_batches(text: bytes, language: bytes) -> Iterator[list[bytes]]:
+    """Yield the normalized words in parts that each take one step to index."""
+    if len(text) <= _SHORT_TEXT_BYTES and text.isascii() and b"\\" not in text:
+        yield _WORD.findall(text.lower())
+        return
+    for batch in batches(tokens(text, language)):
+        yield [normalized(token[0]) for token in batch]
+
+
+def stem_of(word: bytes, language: bytes) -> bytes:
+    """Return the stem of a normalized word, which can be the word itself."""
+    if language == CHINESE or len(word) > STEMMED_BYTES_MAX:
+        return word
+    try:
+        stem: str = _stemmer(language).stemWord(word.decode())
+    except UnicodeDecodeError:
+        return word
+    return stem.encode() or word
+
+
+@cache
+def _stemmer(language: bytes) -> Any:
+    return Stemmer.Stemmer(language.decode(), 0)

@@ -1,0 +1,244 @@
+"""Bind a syntax tree to an index and to the options of a command.
+
+The planner resolves fields and parameters, drops stop words, and applies attributes. A node that consists
+only of stop words has no clause. An unknown field is an error, except in dialect 1, where it matches nothing.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import islice
+from typing import Final, TypeVar
+
+from redoubt.commands.arguments import integer_between, number
+from redoubt.data.work import Work
+from redoubt.resp.replies import CommandError
+from redoubt.search.index.field_index import FieldIndex
+from redoubt.search.index.index import Index
+from redoubt.search.index.numeric_index import GeoIndex, NumericIndex
+from redoubt.search.index.tag_index import TagIndex
+from redoubt.search.index.text_index import TextIndex
+from redoubt.search.index.tokenizer import normalized, stem_of, tokens
+from redoubt.search.index.vector_index import VectorIndex
+from redoubt.search.languages import CHINESE, LANGUAGES, lowered, shown
+from redoubt.search.query import clauses, syntax
+from redoubt.search.query.clauses import CLAUSES_PER_STEP, Clause, nothing
+from redoubt.search.query.field_clauses import GeoRadius, NumericRange, Tag
+from redoubt.search.query.lexer import unescaped
+from redoubt.search.query.options import MatchOptions
+from redoubt.search.query.patterns import Pattern
+from redoubt.search.query.proximity import Phrase, Proximity
+from redoubt.search.query.syntax import FieldName, Form, Node, Query, Term, value_of
+from redoubt.search.query.text_clauses import FuzzyWord, Scope, Word, WordPattern
+from redoubt.search.query.vector_clauses import Knn, VectorRange
+from redoubt.search.schema import WEIGHT_MAX
+
+F = TypeVar("F", bound=FieldIndex)
+# A phrase is one token of the query, and is planned without a pause.
+PHRASE_WORDS_MAX: Final = 1024
+_NO_EMPTY: Final = b"Use `INDEXEMPTY` in field creation in order to index and query for empty strings"
+_TYPE_NAMES: Final = {
+    TagIndex: b"TAG", NumericIndex: b"NUMERIC", GeoIndex: b"GEO", TextIndex: b"TEXT", VectorIndex: b"VECTOR",
+}  # fmt: skip
+_BOOLEANS: Final = {b"true": True, b"1": True, b"false": False, b"0": False}
+
+
+class Planner:
+    """Builds the clauses for one run of a query."""
+
+    def __init__(self, index: Index, query: Query, options: MatchOptions) -> None:
+        self._index = index
+        self._query = query
+        self._options = options
+        self._parameters = options.parameters
+        self._slop = -1 if options.slop is None else options.slop
+        self._node_count = 0
+        self.vector_ranges: list[VectorRange] = []
+        self.language = (options.language or index.definition.language).lower()
+        if self.language not in LANGUAGES:
+            raise CommandError(b"No such language `%b`" % shown(self.language))
+
+    def root(self) -> Work[Clause]:
+        """Return the clause for the query without its KNN part."""
+        if isinstance(self._query.root, syntax.Everything):
+            return clauses.Wildcard()
+        lexicon, names = self._index.corpus.lexicon, self._options.infields
+        fields = [at for at, field in enumerate(lexicon.fields) if not names or field.name in names]
+        scope = Scope(lexicon, frozenset(fields), self._options.expansions_max)
+        return (yield from self._clause(self._query.root, scope)) or nothing()
+
+    def knn(self) -> Knn | None:
+        """Return the KNN part of the query. Call `root` first."""
+        query, parameters = self._query, self._parameters
+        if query.knn is None:
+            return None
+        field = self._field(query.knn.field, VectorIndex)
+        count, name = query.knn_count(parameters), query.knn_name(parameters)
+        assert field is not None and count is not None and name is not None
+        self._check_distance_name(name)
+        return Knn(field, query.knn, parameters, count, name)
+
+    def _clause(self, node: Node, scope: Scope) -> Work[Clause | None]:
+        self._node_count += 1
+        if not self._node_count % CLAUSES_PER_STEP:
+            yield
+        match node:
+            case syntax.Tags():
+                return (yield from self._tags(node))
+            case syntax.Predicate():
+                return self._predicate(node)
+            case Term():
+                return self._term(node, scope)
+            case syntax.And() | syntax.Or():
+                children = []
+                for each in node.children:
+                    if child := (yield from self._clause(each, scope)):
+                        children.append(child)
+                if len(children) < 2:
+                    return children[0] if children else None
+                if isinstance(node, syntax.Or):
+                    return clauses.Union(children, scope.label() + b"UNION ")
+                return self._intersection(children, scope, self._slop, self._options.inorder)
+            case syntax.Not():
+                child = yield from self._clause(node.child, scope)
+                return child and clauses.Negation([child], b"NOT")
+            case syntax.Maybe():
+                child = yield from self._clause(node.child, scope)
+                return child and clauses.Optional([child], b"OPTIONAL")
+            case syntax.InFields():
+                fields = {field.number for name in node.fields if (field := self._field(name, TextIndex))}
+                return (yield from self._clause(node.child, replace(scope, fields=scope.fields & fields)))
+            case syntax.Attributed():
+                child = yield from self._clause(node.child, scope)
+                return child and self._attributed(child, node.attributes, scope)
+        return clauses.Wildcard()
+
+    def _intersection(self, children: list[Clause], scope: Scope, slop: int, is_ordered: bool) -> Clause:
+        label = scope.label() + b"INTERSECT "
+        if slop < 0 and not is_ordered:
+            return clauses.Intersection(children, label)
+        return Proximity(children, label, self._index.corpus, slop, is_ordered)
+
+    def _attributed(self, clause: Clause, attributes: syntax.Attributes, scope: Scope) -> Clause:
+        weight, slop, is_ordered = clause.weight, self._slop, self._options.inorder
+        for name, operand in attributes.items():
+            value = value_of(operand, self._parameters)
+            error = b"Invalid value (%b) for `%b`" % (shown(value), shown(name))
+            if name == b"weight":
+                if not 0 <= (weight := number(value, error)) <= WEIGHT_MAX:
+                    raise CommandError(error)
+            elif name == b"slop":
+                slop = integer_between(value, -1, 1 << 32, error)
+            elif name not in (b"inorder", b"phonetic"):
+                raise CommandError(b"Invalid attribute " + shown(name))
+            elif (is_on := _BOOLEANS.get(value.lower())) is None:
+                raise CommandError(error)
+            elif name == b"inorder":
+                is_ordered = is_on
+            elif is_on:
+                raise CommandError(b"$phonetic is not supported")
+        if type(clause) in (clauses.Intersection, Proximity) and attributes.keys() & {b"slop", b"inorder"}:
+            clause = self._intersection(list(clause.children), scope, slop, is_ordered)
+        clause.weight = weight
+        return clause
+
+    # Text.
+
+    def _term(self, term: Term, scope: Scope) -> Clause | None:
+        text = lowered(value_of(term.text, self._parameters))
+        if term.form is Form.FUZZY:
+            return FuzzyWord(scope, unescaped(text), term.distance)
+        if term.form not in (Form.PLAIN, Form.QUOTED):
+            return WordPattern(scope, Pattern(term.form, text, self._options.prefix_length_min))
+        if not text:
+            if not any(b"INDEXEMPTY" in scope.lexicon.fields[each].flags for each in scope.fields):
+                raise CommandError(_NO_EMPTY)
+            return Word(scope, b"")
+        if term.form is Form.QUOTED or (self.language == CHINESE and not text.isascii()):
+            return self._phrase(text, scope)
+        if self._is_stop_word(word := unescaped(text)):
+            return None
+        if self._options.verbatim:
+            return Word(scope, word)
+        return Word(scope, word, stem_of(word, self.language), self._synonym_groups(word))
+
+    def _phrase(self, text: bytes, scope: Scope) -> Clause | None:
+        words = [normalized(token[0]) for token in islice(tokens(text, self.language), PHRASE_WORDS_MAX + 1)]
+        if len(words) > PHRASE_WORDS_MAX:
+            raise CommandError(b"A phrase has more than %d words" % PHRASE_WORDS_MAX)
+        children = [Word(scope, word) for word in words if not self._is_stop_word(word)]
+        if len(children) < 2:
+            return children[0] if children else None
+        return Phrase(children, scope.label() + b"EXACT ", self._index.corpus, 0, True)
+
+    def _is_stop_word(self, word: bytes) -> bool:
+        return word in self._index.corpus.stop_words and not self._options.no_stop_words
+
+    def _synonym_groups(self, word: bytes) -> dict[bytes, list[bytes]]:
+        synonyms = self._index.synonyms
+        return {
+            group: [other for other, groups in synonyms.items() if group in groups]
+            for group in synonyms.get(word, ())
+        }
+
+    # Other fields.
+
+    def _tags(self, node: syntax.Tags) -> Work[Clause]:
+        if (field := self._field(node.field, TagIndex)) is None:
+            return nothing()
+        children = []
+        for terms in node.alternatives:
+            text = field.normalized(b" ".join([value_of(term.text, self._parameters) for term in terms]))
+            if terms[0].form not in (Form.PLAIN, Form.QUOTED):
+                children.append(Tag(field, Pattern(terms[0].form, text, self._options.prefix_length_min)))
+            elif text or b"INDEXEMPTY" in field.field.flags:
+                children.append(Tag(field, unescaped(text)))
+            else:
+                raise CommandError(_NO_EMPTY)
+            if not len(children) % CLAUSES_PER_STEP:
+                yield
+        return clauses.Union(children, b"TAG:@%b " % field.field.name)
+
+    def _predicate(self, node: syntax.Predicate) -> Clause:
+        match node:
+            case syntax.Range() if numbers := self._field(node.field, NumericIndex):
+                return NumericRange(numbers, node, self._parameters)
+            case syntax.Circle() if points := self._field(node.field, GeoIndex):
+                return GeoRadius(points, node, self._parameters)
+            case syntax.Similarity() if vectors := self._field(node.field, VectorIndex):
+                clause = VectorRange(vectors, node, self._parameters)
+                if clause.alias is not None:
+                    self._check_distance_name(clause.alias)
+                    self.vector_ranges.append(clause)
+                return clause
+            case syntax.IsMissing():
+                return self._missing(node.field)
+        return nothing()
+
+    def _missing(self, name: FieldName) -> Clause:
+        if (field := self._index.fields.get(name.name)) is None:
+            raise _field_error(b"Unknown field", name)
+        if b"INDEXMISSING" not in field.field.flags:
+            raise CommandError(
+                b"'ismissing' requires field '%b' to be defined with 'INDEXMISSING'" % shown(name.name)
+            )
+        return clauses.Among(field.missing, b"ISMISSING{%b}" % name.name)
+
+    def _field(self, name: FieldName, kind: type[F]) -> F | None:
+        field = self._index.fields.get(name.name)
+        if type(field) is kind:
+            return field
+        if self._query.dialect == 1:
+            return None
+        raise _field_error(b"Expected a %b field" % _TYPE_NAMES[kind] if field else b"Unknown field", name)
+
+    def _check_distance_name(self, name: bytes) -> None:
+        if name in self._index.fields:
+            raise CommandError(b"Property `%b` already exists in schema" % shown(name))
+        for clause in self.vector_ranges:
+            if clause.alias == name:
+                raise CommandError(b"Property `%b` specified more than once" % shown(name))
+
+
+def _field_error(reason: bytes, name: FieldName) -> CommandError:
+    return CommandError(b"%b at offset %d near %b" % (reason, name.offset, shown(name.name)))

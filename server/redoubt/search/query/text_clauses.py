@@ -1,0 +1,173 @@
+"""The clauses that expand a query term into words of the lexicon.
+
+As in Redis, a plain word matches itself, the other words with its stem, the stem, and its synonyms. Each of
+these expansions is scored separately, so the exact word ranks higher than another inflection.
+"""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from pyroaring import BitMap
+
+from redoubt.data.algorithms.edit_distance import TARGET_BYTES_MAX, words_near
+from redoubt.data.work import Work
+from redoubt.resp.replies import CommandError
+from redoubt.search.index.lexicon import SUFFIX_BYTES, Entry, Lexicon
+from redoubt.search.index.postings import as_bitmap
+from redoubt.search.languages import shown
+from redoubt.search.query.clauses import CLAUSES_PER_STEP, Clause, Cost, enclosed
+from redoubt.search.query.patterns import Pattern
+
+
+@dataclass(slots=True)
+class Scope:
+    """The numbers of the TEXT fields that a term searches, and the most words that it can expand to."""
+
+    lexicon: Lexicon
+    fields: frozenset[int]
+    expansions_max: int
+
+    def label(self) -> bytes:
+        if len(self.fields) == len(self.lexicon.fields):
+            return b""
+        names = [self.lexicon.fields[number].name for number in sorted(self.fields)]
+        return b"@%b:" % (b"|".join(names) or b"NULL")
+
+
+class Expansion:
+    """Entries that are scored as one term. As in Redis, the statistics also cover fields out of scope."""
+
+    def __init__(self, text: bytes, entries: list[Entry], fields: frozenset[int]) -> None:
+        self.text = text
+        self.entries = entries
+        self.searched = [entry for entry in entries if entry.field_number in fields]
+        self.matched = BitMap()
+        self.document_count = len(_documents_of(entries))
+
+
+class Words(Clause):
+    """The documents that have any expansion of a term. `numbers` identifies the searched entries."""
+
+    def __init__(self, scope: Scope) -> None:
+        self.scope = scope
+        self.expansions: dict[bytes, Expansion] = {}
+        self.numbers: set[int] = set()
+
+    @abstractmethod
+    def expand(self) -> Work[Iterable[Expansion]]:
+        """Look up the term in the lexicon."""
+
+    def select(self, within: BitMap) -> Work[BitMap]:
+        found = BitMap()
+        earlier, self.expansions, self.numbers = self.expansions, {}, set()
+        for count, expansion in enumerate((yield from self.expand()), 1):
+            if expansion.searched:
+                expansion.matched = _documents_of(expansion.searched) & within
+                found |= expansion.matched
+                if expansion.text in earlier:
+                    expansion.matched |= earlier[expansion.text].matched - within
+                self.expansions[expansion.text] = expansion
+                self.numbers.update([entry.number for entry in expansion.searched])
+                self._check_expansions(len(self.expansions))
+            if not count % CLAUSES_PER_STEP:
+                yield
+        return found
+
+    def _expansion_of(self, word: bytes) -> Expansion:
+        return Expansion(word, self.scope.lexicon.entries_of(word), self.scope.fields)
+
+    def _check_expansions(self, count: int) -> None:
+        if count > self.scope.expansions_max and self.cost is Cost.SCAN:
+            raise CommandError(
+                b"%b matches more than %d words. Use a longer term, or raise search-max-prefix-expansions"
+                % (shown(self.label()), self.scope.expansions_max)
+            )
+
+
+class Word(Words):
+    """A word, with its stem and with the words of its synonym groups."""
+
+    def __init__(
+        self, scope: Scope, word: bytes, stem: bytes = b"", groups: dict[bytes, list[bytes]] | None = None
+    ) -> None:
+        super().__init__(scope)
+        self.word = word
+        fields = scope.lexicon.fields
+        self._stemmed = frozenset([each for each in scope.fields if b"NOSTEM" not in fields[each].flags])
+        self._stem = stem if self._stemmed else b""
+        self._groups = groups or {}
+
+    def expand(self) -> Work[Iterable[Expansion]]:
+        yield from ()
+        return self._variants()
+
+    def label(self) -> bytes:
+        scope = self.scope.label()
+        word = scope + (self.word or b'""')
+        others = [scope + variant.text + b"(expanded)" for variant in self._variants()[1:]]
+        return b"\n".join(enclosed(scope + b"UNION ", [word, *others])) if others else word
+
+    def lines(self) -> list[bytes]:
+        return super().lines()[0].split(b"\n")
+
+    def _variants(self) -> list[Expansion]:
+        lexicon, stem = self.scope.lexicon, self._stem
+        variants = [self._expansion_of(self.word)]
+        for group, words in self._groups.items():
+            entries = [entry for word in words for entry in lexicon.entries_of(word)]
+            variants.append(Expansion(b"~" + group, entries, self.scope.fields))
+        if stem:
+            variants.append(Expansion(b"+" + stem, lexicon.entries_with_stem(stem), self._stemmed))
+            if stem != self.word:
+                variants.append(Expansion(stem, lexicon.entries_of(stem), self._stemmed))
+        return variants
+
+
+class WordPattern(Words):
+    """The words that match a pattern."""
+
+    cost = Cost.SCAN
+
+    def __init__(self, scope: Scope, pattern: Pattern) -> None:
+        super().__init__(scope)
+        self._pattern = pattern
+
+    def expand(self) -> Work[Iterable[Expansion]]:
+        words: dict[bytes, None] = {}
+        for block in self._pattern.scan(self.scope.lexicon.words, SUFFIX_BYTES):
+            words |= {entry.word: None for entry in block if entry.field_number in self.scope.fields}
+            self._check_expansions(len(words))
+            yield
+        return map(self._expansion_of, words)
+
+    def label(self) -> bytes:
+        return self.scope.label() + self._pattern.label
+
+
+class FuzzyWord(Words):
+    """The words within a Levenshtein distance."""
+
+    cost = Cost.SCAN
+
+    def __init__(self, scope: Scope, word: bytes, distance: int) -> None:
+        super().__init__(scope)
+        if len(word) > TARGET_BYTES_MAX:
+            raise CommandError(b"A fuzzy term is longer than %d bytes" % TARGET_BYTES_MAX)
+        self._word = word
+        self._distance = distance
+
+    def expand(self) -> Work[Iterable[Expansion]]:
+        near = yield from words_near(self.scope.lexicon.first_word_from, self._word, self._distance)
+        return (self._expansion_of(word) for word, _ in near if word)
+
+    def label(self) -> bytes:
+        return self.scope.label() + b"FUZZY{%b}" % self._word
+
+
+def _documents_of(entries: list[Entry]) -> BitMap:
+    if len(entries) == 1:
+        return as_bitmap(entries[0].postings)
+    return BitMap().union(*[as_bitmap(entry.postings) for entry in entries])
