@@ -10,7 +10,7 @@ SHARDED: Final = "sharded"
 STANDALONE_PORT: Final = 6379
 SHARD_PORTS: Final = (7000, 7001, 7002)
 # What the stand-in for sentence-transformers needs.
-EMBEDDING_PACKAGES: Final = ("huggingface-hub", "numpy", "onnxruntime", "tokenizers")
+EMBEDDING_PACKAGES: Final = ("huggingface-hub", "numpy", "onnxruntime", "tokenizers<0.23")
 
 
 @dataclass(frozen=True)
