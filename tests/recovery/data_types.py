@@ -488,6 +488,19 @@ def _read_array(key: bytes) -> Reader:
     return cursor, dict(elements)
 
 
+# Autocomplete dictionaries. The model maps each string to its payload.
+
+
+def _add_suggestion(draw: Draw) -> Change:
+    string, payload = b"s%d" % draw.random.randrange(12), b"p%d" % draw.random.randrange(1000)
+    return [("FT.SUGADD", draw.key, string, 1, "PAYLOAD", payload)], lambda old, _: old | {string: payload}
+
+
+def _read_suggestions(key: bytes) -> Reader:
+    (found,) = yield [("FT.SUGGET", key, "", "WITHPAYLOADS", "MAX", 100)]
+    return dict(zip(found[::2], found[1::2], strict=True))
+
+
 # Bloom filters. The model is the item count and the items. The error rate rules out false positives.
 
 BLOOM_ITEMS = range(12)
@@ -549,6 +562,7 @@ DATA_TYPES = {
         "array", (0, {}), _read_array, (_set_elements, _insert_element, _restart_ring, _delete_elements)
     ),
     "bloom": DataType("MBbloom--", (0, frozenset()), _read_bloom_filter, (_add_items,)),
+    "suggestions": DataType("trietype0", {}, _read_suggestions, (_add_suggestion,)),
     "geo": DataType("zset", {}, _read_scores, (_add_place, _add_place, _keep_places)),
     "stream": DataType(
         "stream",

@@ -54,6 +54,7 @@ SORTED_SET_INFO: Final = TypeInfo(
 JSON_INFO: Final = TypeInfo(b"ReJSON-RL", (b"raw",), b"JSON.DEBUG MEMORY", "bytes", "json", "json", "d")
 ARRAY_INFO: Final = TypeInfo(b"array", (b"sliced-array",), b"ARCOUNT", "elements", "array", "array", "a")
 BLOOM_INFO: Final = TypeInfo(b"MBbloom--", (b"raw",), b"BF.CARD", "items", "bf", "bloom", "d")
+SUGGESTIONS_INFO: Final = TypeInfo(b"trietype0", (b"raw",), b"FT.SUGLEN", "strings", "search", "search", "d")
 
 # In the order of the summary of `redis-cli --bigkeys`.
 CATALOG: Final = [
@@ -66,6 +67,7 @@ CATALOG: Final = [
     JSON_INFO,
     ARRAY_INFO,
     BLOOM_INFO,
+    SUGGESTIONS_INFO,
 ]
 
 # In the order in which Redis lists the categories of a command.

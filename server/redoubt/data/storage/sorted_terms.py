@@ -89,6 +89,14 @@ class SortedTerms(Generic[V]):
                 start = self._bounds[block]
             yield list(zip(terms[first:past], self._values[block][first:past], strict=True))
 
+    def copy(self) -> SortedTerms[V]:
+        """Return an independent map that shares the terms and the values."""
+        clone: SortedTerms[V] = SortedTerms()
+        clone.count, clone.size_bytes, clone._bounds = self.count, self.size_bytes, self._bounds.copy()
+        clone._terms = [block.copy() for block in self._terms]
+        clone._values = [block.copy() for block in self._values]
+        return clone
+
     def free_block(self) -> bool:
         """Release the last block of a map that is no longer used. Return whether other blocks remain."""
         if self._bounds:

@@ -22,6 +22,7 @@ from redoubt.persist.value_types.set import SetType
 from redoubt.persist.value_types.sorted_set import SortedSetType
 from redoubt.persist.value_types.stream import StreamType
 from redoubt.persist.value_types.string import StringType
+from redoubt.persist.value_types.suggestions import SuggestionsType
 
 # The abstract methods of each interface. Compiled classes do not mark them at run time.
 REQUIRED_METHODS: Final[dict[type, tuple[str, ...]]] = {
@@ -117,3 +118,4 @@ register(StreamType())
 register(JsonType())
 register(ArrayType())
 register(BloomType())
+register(SuggestionsType())

@@ -75,7 +75,7 @@ class Tokens:
         self.kind = self._tokens[0].kind
 
     def peek(self, ahead: int = 0) -> Token:
-        """Return the next token, or the one after it."""
+        """Return the next token, or one of its two neighbors."""
         return self._tokens[self._at + ahead]
 
     def take(self, *kinds: str) -> Token:
@@ -93,6 +93,15 @@ class Tokens:
     def skip_keyword(self, keyword: bytes) -> bool:
         """Consume the next token if it is the upper-case `keyword`, ignoring case."""
         return self.peek().text.upper() == keyword and self.skip("word")
+
+    def is_at_apostrophe(self) -> bool:
+        """Return whether a quote opens inside a word, as in `don't can't`."""
+        before, token = self.peek(-1), self.peek()
+        return (
+            token.text[:1] == b"'"
+            and before.kind == "word"
+            and before.offset + len(before.text) == token.offset
+        )
 
     def error(self, hint: bytes = b"") -> CommandError:
         """Return a syntax error at the next token."""

@@ -116,6 +116,8 @@ class _Parser:
         return tuple(terms)
 
     def _term(self) -> Term:
+        if self._tokens.is_at_apostrophe():
+            raise self._tokens.error(b"escape each apostrophe with a backslash")
         kind, text, _ = self._tokens.take(*_SIMPLE, "quoted", "wildcard", "affix")
         if kind == "quoted":
             return Term(text[1:-1], Form.QUOTED)

@@ -175,7 +175,8 @@ class _TfIdf(_SpreadScorer):
 class _TfIdfByLength(_SpreadScorer):
     def scores(self, root: Clause) -> Work[Floats]:
         scores = yield from super().scores(root)
-        return scores / self.lengths(self.ids).clip(1)
+        scores /= self.lengths(self.ids).clip(1)
+        return scores
 
 
 class _DisMax(Scorer):

@@ -1,0 +1,1 @@
+"""The commands that read words instead of documents: tag values, spelling and completions."""
