@@ -136,7 +136,14 @@ from redoubt.replication import synchronous_report  # noqa: F401
 from redoubt.replication.coordinator import Replication
 from redoubt.reports import key_sizes, loop_info, server_info, server_metrics  # noqa: F401 - register fields
 from redoubt.scripting.service import Scripting
-from redoubt.search.commands import definitions, queries, settings, suggestions, vocabulary  # noqa: F401
+from redoubt.search.commands import (  # noqa: F401
+    definitions,
+    queries,
+    settings,
+    suggestions,
+    vector_sets,  # noqa: F401
+    vocabulary,
+)
 from redoubt.search.loader import DormantSearch
 from redoubt.shutdown import ABORTED, Shutdown
 from redoubt.state.server import ServerState, Session

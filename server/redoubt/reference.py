@@ -106,6 +106,7 @@ In the syntax, `[...]` is optional, `<...>` is a required choice, `(...)` is a g
 COMMAND_GROUPS: Final = {
     "array": "Arrays",
     "bf": "Bloom filters",
+    "vector_set": "Vector sets",
     "bitmap": "Bitmaps",
     "cluster": "Cluster management",
     "connection": "Connections",

@@ -1,6 +1,6 @@
-"""Runs the JSON, Bloom filter and array tests of redis-py and fakeredis against Redoubt, in RESP2 and RESP3.
+"""Runs the JSON, Bloom filter, array and vector set tests of redis-py and fakeredis, in RESP2 and RESP3.
 
-    python -m tests.clients.data_type_suites [json] [bloom] [array]
+    python -m tests.clients.data_type_suites [json] [bloom] [array] [vectorset]
 
 The suites have fixed ports and flush the servers that they find there. They therefore run in their own
 network namespace, which has only a loopback interface. The program exits with 1 if the tests that fail or are
@@ -32,11 +32,13 @@ REDIS_PY_TESTS: Final = {
     "json": ("test_json.py", ""),
     "bloom": ("test_bloom.py", "test_bf or test_create"),
     "array": ("test_commands.py", "test_ar"),
+    "vectorset": ("test_vsets.py", ""),
 }
 FAKEREDIS_TESTS: Final = {
     "json": ("test_json*.py", ""),
     "bloom": ("test_bloomfilter.py", ""),
     "array": ("test_*_array_commands.py", ""),
+    "vectorset": ("test_v*set*.py", ""),
 }
 
 

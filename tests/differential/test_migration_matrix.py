@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import pytest
 
+from redoubt.follow.values import Dumped, difference
 from redoubt.resp.replies import OK
 from testbed.follow import following
 from testbed.preloaded import server_process
@@ -202,10 +203,33 @@ def refusal_of(way: str, source: ServerProcess, target: ServerProcess, expected:
 @pytest.mark.parametrize(
     "way", ["file", "REPLICAOF", pytest.param("redoubt-follow", marks=pytest.mark.proof)]
 )
-def test_a_type_that_redoubt_lacks_is_refused_by_name(way: str) -> None:
+def test_a_value_that_redoubt_cannot_hold_is_refused_with_the_reason(way: str) -> None:
     with beside("redis-8.8") as (reference, ours):
-        assert ask(reference, "VADD", "special", "VALUES", 2, 1, 2, "x") == 1
-        refusal_of(way, reference, ours, "'vectorset' (key b'special')")
+        assert ask(reference, "VADD", "special", "VALUES", 2, 1, "inf", "x") == 1
+        refusal_of(way, reference, ours, "a vector that is NaN, infinite or not normalized")
+
+
+@pytest.mark.parametrize(
+    "way", ["REPLICAOF", *(pytest.param(way, marks=pytest.mark.proof) for way in MOVES if way != "REPLICAOF")]
+)
+def test_a_vector_set_moves_in_and_back_out(way: str) -> None:
+    with beside("redis-8.8") as (reference, ours):
+        set_format(ours, "redis-8.8", way)
+        ask(ours, "CONFIG", "SET", "replicas-have-modules", "yes")
+        writer = VectorWriter("redis-8.8")
+        for source, target in ((reference, ours), (ours, reference)):
+            writer.write(source, rounds=3)
+            ask(target, "FLUSHALL")
+            MOVES[way](source, target, writer)
+            assert difference(*(Dumped(ask(one, "DUMP", "vectors")) for one in (source, target)), 0) == ""
+
+
+class VectorWriter(Writer):
+    def write(self, server: ServerProcess, rounds: int = 1) -> None:
+        for _ in range(rounds):
+            name = ask(server, "VCARD", "vectors")
+            assert ask(server, "VADD", "vectors", "VALUES", 3, name, "0.3", "-1.7", name, "CAS") == 1
+            assert ask(server, "VSETATTR", "vectors", name, "{}") == 1
 
 
 @pytest.mark.parametrize(

@@ -518,6 +518,35 @@ def _read_bloom_filter(key: bytes) -> Reader:
     return count, frozenset(item for item in BLOOM_ITEMS if answers[item])
 
 
+# Vector sets. The model maps each name to its attributes and its rounded vector, which Q8 preserves.
+
+LARGE_VECTOR_COUNT = 40
+
+
+def _add_vectors(draw: Draw) -> Change:
+    added = {
+        name: (b'{"n":%d}' % draw.random.randrange(9), tuple(draw.random.sample(range(-9, 10), 3)))
+        for name in draw.members()[:LARGE_VECTOR_COUNT]
+    }
+    commands: list[Command] = [
+        ("VADD", draw.key, "VALUES", 3, *vector, name, "SETATTR", attributes)
+        for name, (attributes, vector) in added.items()
+    ]
+    return commands, lambda old, _: old | added
+
+
+def _remove_vector(draw: Draw) -> Change:
+    name = draw.members()[0]
+    return [("VREM", draw.key, name)], lambda old, _: _without(old, [name]) or None
+
+
+def _read_vector_set(key: bytes) -> Reader:
+    (names,) = yield [("VRANGE", key, "-", "+")]
+    replies = yield [(command, key, name) for name in names for command in ("VGETATTR", "VEMB")]
+    vectors = [tuple(round(float(number)) for number in vector or ()) for vector in replies[1::2]]
+    return dict(zip(names, zip(replies[::2], vectors, strict=True), strict=True))
+
+
 @dataclass(frozen=True, slots=True)
 class DataType:
     """One row of the registry."""
@@ -563,6 +592,7 @@ DATA_TYPES = {
     ),
     "bloom": DataType("MBbloom--", (0, frozenset()), _read_bloom_filter, (_add_items,)),
     "suggestions": DataType("trietype0", {}, _read_suggestions, (_add_suggestion,)),
+    "vectors": DataType("vectorset", {}, _read_vector_set, (_add_vectors, _add_vectors, _remove_vector)),
     "geo": DataType("zset", {}, _read_scores, (_add_place, _add_place, _keep_places)),
     "stream": DataType(
         "stream",

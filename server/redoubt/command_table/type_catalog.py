@@ -55,6 +55,9 @@ JSON_INFO: Final = TypeInfo(b"ReJSON-RL", (b"raw",), b"JSON.DEBUG MEMORY", "byte
 ARRAY_INFO: Final = TypeInfo(b"array", (b"sliced-array",), b"ARCOUNT", "elements", "array", "array", "a")
 BLOOM_INFO: Final = TypeInfo(b"MBbloom--", (b"raw",), b"BF.CARD", "items", "bf", "bloom", "d")
 SUGGESTIONS_INFO: Final = TypeInfo(b"trietype0", (b"raw",), b"FT.SUGLEN", "strings", "search", "search", "d")
+VECTOR_SET_INFO: Final = TypeInfo(
+    b"vectorset", (b"raw",), b"VCARD", "vectors", "vector_set", "vectorset", "d"
+)
 
 # In the order of the summary of `redis-cli --bigkeys`.
 CATALOG: Final = [
@@ -68,6 +71,7 @@ CATALOG: Final = [
     ARRAY_INFO,
     BLOOM_INFO,
     SUGGESTIONS_INFO,
+    VECTOR_SET_INFO,
 ]
 
 # In the order in which Redis lists the categories of a command.

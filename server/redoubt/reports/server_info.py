@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.build import BUILD, source_revision
 from redoubt.clients import hot_keys, key_waits, pauses, watches
-from redoubt.command_table.built_in_modules import MODULE_VERSION, MODULES_BY_PREFIX
+from redoubt.command_table.built_in_modules import MODULE_VERSION, MODULES
 from redoubt.command_table.declare import DURATION_BITS_MAX, Row, all_rows
 from redoubt.config.kinds import format_percentile
 from redoubt.reports import info
@@ -349,7 +349,7 @@ def hotkeys(state: ServerState) -> Fields:
 def modules(state: ServerState) -> Fields:
     """Return one line for each built-in module."""
     details = f"ver={MODULE_VERSION},api=1,filters=0,usedby=[],using=[],options=[]"
-    return [("module", f"name={name},{details}") for name in MODULES_BY_PREFIX.values()]
+    return [("module", f"name={name},{details}") for name in MODULES]
 
 
 for _name, _section in (

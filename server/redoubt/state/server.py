@@ -83,6 +83,7 @@ class ServerState:
         self.keyspaces: list[Keyspace] = []
         self.effects: list[Effect] = []
         self.graph_builder = GraphBuilder(self.request)
+        self.limits.on_vectors_loaded = self.graph_builder.watch
         self.dirty_lanes: list[list[Link]] = [[] for _ in range(LANES)]
         self.gates = 0  # the gate bits that apply to every session
         self.event_classes = 0  # the enabled classes of keyspace notifications

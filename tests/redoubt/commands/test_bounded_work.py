@@ -43,6 +43,7 @@ KEYS: Final = {
     "geo": b"geo",
     "array": b"array",
     "bf": b"bloom",
+    "vector_set": b"vectors",
     "hyperloglog": b"hll",
     "generic": b"list",
 }
@@ -74,6 +75,7 @@ DATASET: Final = [
         "PFADD hll a",
         "ARMSET array 0 a 9000000000 b",
         "BF.ADD bloom a",
+        "VADD vectors VALUES 1 1 a",
     )
 ]
 

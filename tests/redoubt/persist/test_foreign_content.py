@@ -89,8 +89,8 @@ def test_restore_skips_optional_key_metadata() -> None:
         (metadata(0) + b"\x00\x01v", b"key metadata of the class 'KMT_', which needs its module"),
         (b"\x1d\x00", b"a hash that uses a template (Redis 8.10), which Redoubt does not support (type 29)"),
         (
-            b"\x07\x81" + module_id_of("vectorset", 0).to_bytes(8, "big"),
-            b"a value of the module type 'vectorset'",
+            b"\x07\x81" + module_id_of("TSDB-TYPE", 0).to_bytes(8, "big"),
+            b"a value of the module type 'TSDB-TYPE'",
         ),
     ],
 )

@@ -202,7 +202,9 @@ def test_a_command_that_fails_in_the_aof_is_reported(caplog):
 def test_a_replica_of_a_server_with_more_commands_has_every_write_that_wait_confirms():
     with (
         redis_process("--repl-diskless-sync-delay", "0", program=reference_program("redis-8.8")) as redis,
-        server_process("--replicaof", "127.0.0.1", str(redis.port)) as replica,
+        server_process(
+            "--replicaof", "127.0.0.1", str(redis.port), "--rename-command", "VADD", "OTHER"
+        ) as replica,
     ):
         master, reader = redis.connect(), replica.connect()
         until(lambda: b"master_link_status:up" in reader.ask("INFO", "replication"))

@@ -58,6 +58,10 @@ def set_json(texts: list[bytes]) -> Words:
     return ("JSON.SET", "$", b'{"texts":["%b"],"n":1.5}' % b'","'.join(texts))
 
 
+def add_vectors(names: list[bytes], *options: Any, reduce: Words = ()) -> list[Words]:
+    return [("VADD", *reduce, "VALUES", 3, at, -0.7, 3, name, *options) for at, name in enumerate(names)]
+
+
 SAMPLES = [
     Sample(b"ReJSON-RL", b"raw", [set_json(NAMES[:2])], INCREMENT_JSON, "inline"),
     Sample(b"ReJSON-RL", b"raw", [set_json(NAMES[:100])], INCREMENT_JSON, "text"),
@@ -106,6 +110,18 @@ SAMPLES = [
     Sample(b"MBbloom--", b"raw", [("BF.ADD", "a")], ("BF.ADD", "b")),
     Sample(b"MBbloom--", b"raw", [("BF.MADD", *NAMES)], ("BF.MADD", *range(200)), "scaled"),
     Sample(b"MBbloom--", b"raw", [("BF.INSERT", "CAPACITY", 10**6, "ITEMS", 1)], ("BF.ADD", "b"), "large"),
+    Sample(b"vectorset", b"raw", add_vectors(NAMES[:3]), add_vectors(NAMES[2:3])[0]),
+    Sample(b"vectorset", b"raw", add_vectors(NAMES[:3], "BIN", "M", 4), ("VSETATTR", NAMES[2], "{}"), "bin"),
+    Sample(
+        b"vectorset",
+        b"raw",
+        add_vectors(NAMES[:3], "NOQUANT", reduce=("REDUCE", 2)),
+        ("VREM", NAMES[1]),
+        "reduced",
+    ),
+    Sample(
+        b"vectorset", b"raw", add_vectors(NAMES[:130], "SETATTR", BLOCKS[0]), ("VREM", NAMES[99]), "large"
+    ),
     Sample(tape.NAME, b"tape", [("TAPE.PUSH", "a", 12, "")], ("TAPE.PUSH", "b")),
     Sample(tape.NAME, b"tape", [("TAPE.PUSH", *BLOCKS, BLOCKS[0] * 20)], ("TAPE.PUSH", "b"), "large"),
 ]

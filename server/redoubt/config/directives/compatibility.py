@@ -115,5 +115,5 @@ ROWS: Final[list[Directive]] = [
     _ignored("array-slice-size", Integer(256, 65536), _ARRAY_LAYOUT),
     _ignored("array-sparse-kmax", Integer(0, 256), _ARRAY_LAYOUT),
     _ignored("array-sparse-kmin", Integer(0, 256), _ARRAY_LAYOUT),
-    _ignored("vset-force-single-threaded-execution", YesNo(), "Redoubt has no vector sets."),
+    _ignored("vset-force-single-threaded-execution", YesNo(), "VSIM never uses a thread."),
 ]

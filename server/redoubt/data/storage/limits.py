@@ -6,7 +6,8 @@ changes. An unbound `Limits` has Redis's defaults.
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Callable
+from typing import Any, Final
 
 from redoubt.config.config import Config, ConfigError
 from redoubt.data.storage.compression import Compression
@@ -70,6 +71,8 @@ class Limits:
         # Whether an array has been created since the last snapshot began, and whether one may be older.
         self.has_new_arrays = False
         self.has_earlier_arrays = False
+        # Receives the `VectorStore` of each loaded vector set, to build its graph.
+        self.on_vectors_loaded: Callable[[Any], None] | None = None
         self.compression = Compression()
         self._config: Config | None = None
 

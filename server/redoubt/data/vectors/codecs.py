@@ -6,8 +6,8 @@ number that faiss computes, and `distances` converts raw distances to those of t
 
 from __future__ import annotations
 
-import atexit
 import math
+import weakref
 from functools import lru_cache
 from typing import Any, Final, TypeAlias
 
@@ -44,8 +44,9 @@ def codec_for(options: VectorOptions) -> Codec:
     return ScalarCodec(options) if options.element_type in _QUANTIZERS else Codec(options)
 
 
-# SWIG prints a warning for each object that outlives the faiss module.
-atexit.register(codec_for.cache_clear)
+def release_at_exit(owner: object) -> None:
+    """Drop an object's attributes in time. SWIG prints a warning for each object that outlives faiss."""
+    weakref.finalize(owner, vars(owner).clear)
 
 
 def normalized(vector: Vector) -> tuple[Vector, float]:
@@ -121,6 +122,7 @@ class ScalarCodec(Codec):
         self.scanner = self.quantizer.select_InvertedListScanner(self._faiss_metric(), None, True, None)
         self.scanner.thisown = True
         self.scanner.list_no = 0
+        release_at_exit(self)
 
     def encode(self, vector: Vector) -> bytes:
         return self._code(vector).tobytes()

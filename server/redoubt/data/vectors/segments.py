@@ -14,7 +14,7 @@ import numpy as np
 from numpy.typing import NDArray
 from pyroaring import BitMap
 
-from redoubt.data.vectors.codecs import Codec, Codes, Operand, faiss, pointer
+from redoubt.data.vectors.codecs import Codec, Codes, Operand, faiss, pointer, release_at_exit
 from redoubt.data.work import Work
 from redoubt.interfaces import ThreadJob
 
@@ -89,6 +89,7 @@ class Graph:
         self.is_damaged = False
         self.job: ThreadJob | None = None
         self.waiting_count = 0
+        release_at_exit(self)
 
     def mask(self, row: int) -> None:
         self.members.remove(self.ids[row])

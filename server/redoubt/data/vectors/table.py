@@ -37,13 +37,20 @@ class VectorTable:
         self.moving = BitMap()
 
     def put(self, vector_id: int, code: bytes) -> None:
-        if vector_id in self.members:
-            if self.code_of(vector_id).tobytes() == code:
-                return
-            self.remove(vector_id)
+        """Add or replace a code. If the buffer cannot grow, the old code remains."""
+        exists = vector_id in self.members
+        if exists and self.code_of(vector_id).tobytes() == code:
+            return
+        self.moving.discard(vector_id)
+        if vector_id in self.buffer.members:
+            self.buffer.codes[self.rows[vector_id]] = np.frombuffer(code, np.uint8)
+            return
         if vector_id >= len(self.rows):
             self.rows.frombytes(bytes(self.rows.itemsize * (vector_id + 1 - len(self.rows))))
-        self.rows[vector_id] = self.buffer.append(vector_id, code)
+        row = self.buffer.append(vector_id, code)
+        if exists:
+            self._vacate(vector_id)
+        self.rows[vector_id] = row
         self.members.add(vector_id)
 
     def remove(self, vector_id: int) -> None:

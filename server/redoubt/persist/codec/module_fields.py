@@ -41,6 +41,15 @@ class ModuleWriter:
         write_length(number, self._steps.out)
         return self._steps.add_work(ELEMENT_WORK)
 
+    def unsigned_list(self, numbers: list[int]) -> bool:
+        """Append several unsigned integers, without their count."""
+        parts: list[bytes] = []
+        for number in numbers:
+            write_length(MODULE_OP_UNSIGNED, parts)
+            write_length(number, parts)
+        self._steps.out.append(b"".join(parts))
+        return self._steps.add_work(ELEMENT_WORK * len(numbers))
+
     def signed(self, number: int) -> bool:
         """Append a signed 64-bit integer. Redis writes its two's complement under the unsigned opcode."""
         assert -_SIGN_BIT <= number < _SIGN_BIT
@@ -84,6 +93,10 @@ class ModuleSource:
         """Read an unsigned 64-bit integer."""
         self._expect(MODULE_OP_UNSIGNED, "an integer field")
         return self._source.length()
+
+    def unsigned_list(self, count: int) -> list[int]:
+        """Read several unsigned integers."""
+        return [self.unsigned() for _ in range(count)]
 
     def signed(self) -> int:
         """Read a signed 64-bit integer."""

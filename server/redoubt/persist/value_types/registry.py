@@ -23,6 +23,7 @@ from redoubt.persist.value_types.sorted_set import SortedSetType
 from redoubt.persist.value_types.stream import StreamType
 from redoubt.persist.value_types.string import StringType
 from redoubt.persist.value_types.suggestions import SuggestionsType
+from redoubt.persist.value_types.vector_set import VectorSetType
 
 # The abstract methods of each interface. Compiled classes do not mark them at run time.
 REQUIRED_METHODS: Final[dict[type, tuple[str, ...]]] = {
@@ -119,3 +120,4 @@ register(JsonType())
 register(ArrayType())
 register(BloomType())
 register(SuggestionsType())
+register(VectorSetType())

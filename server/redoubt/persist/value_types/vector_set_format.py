@@ -1,0 +1,121 @@
+"""The RDB format of a vector set, as Redis 8.0 to 8.8 write and read it.
+
+    header       dimensions, element count, quantization + 256 * M, flags, [input dimensions, matrix]
+    element      name, [attributes], quantized vector, number of parameters, parameters
+    parameters   node ID, top layer, each layer's (link count, capacity, links), scales
+
+Newer Redis releases add a number to each layer, and still read the form above. Redoubt writes the links only
+for Redis. The reader skips the links, and the server builds its own graph in the background.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from typing import Final
+
+from redoubt.data.vector_sets.exported_graph import ExportedGraph
+from redoubt.data.vector_sets.projection import matrix_bytes, matrix_slice
+from redoubt.data.vector_sets.quantization import SCALES
+from redoubt.data.vector_sets.shape import M_DEFAULT, Element, Shape
+from redoubt.data.vector_sets.value import VectorSet, VectorSetView
+from redoubt.data.vectors.decoding import InvalidVector
+from redoubt.persist.codec.module_fields import ModuleSource, ModuleWriter
+from redoubt.persist.codec.source import RdbSource
+from redoubt.persist.codec.steps import COPIED_BYTES
+from redoubt.persist.value_types.interface import ValueReader
+
+HAS_PROJECTION: Final = 1
+HAS_ATTRIBUTES: Final = 2
+# A node with one empty layer, and more than a node with the largest M in every layer.
+PARAMETERS_MIN: Final = 5
+PARAMETERS_MAX: Final = 1 << 19
+
+
+def write_set(view: VectorSetView, out: ModuleWriter) -> Iterator[None]:
+    """Append all fields."""
+    shape = view.members.shape
+    flags = HAS_PROJECTION * bool(shape.input_dimensions) | HAS_ATTRIBUTES * view.has_attributes
+    out.unsigned_list([shape.dimensions, len(view.ids), shape.quantization | shape.m << 8, flags])
+    if shape.input_dimensions:
+        out.unsigned(shape.input_dimensions)
+        yield from out.long_string(partial(matrix_slice, shape), matrix_bytes(shape))
+    graph = ExportedGraph(view.members, view.ids)
+    view.hold(graph.size_bytes())
+    yield from graph.build()
+    for member_id, (name, attributes, blob, scales) in view.elements():
+        for text in (name, attributes, blob) if view.has_attributes else (name, blob):
+            if out.string(text):
+                yield from out.pause()
+        layers = graph.pop(member_id)
+        parameters = [member_id + 1, len(layers) - 1]  # Redis numbers nodes from 1
+        for layer, links in enumerate(layers):
+            capacity = max(len(links), shape.m if layer else 2 * shape.m)
+            parameters += [len(links), capacity, *[other + 1 for other in links]]
+        if out.unsigned_list([len(parameters) + 1, *parameters, int.from_bytes(scales, "little")]):
+            yield from out.pause()
+    view.hold(-graph.size_bytes())
+
+
+class VectorSetReader(ValueReader):
+    """Reads a set, one element at a time."""
+
+    def __init__(self) -> None:
+        self.vector_set: VectorSet | None = None
+        self.count = 0
+        self.has_attributes = False
+
+    def read(self, source: RdbSource) -> VectorSet:
+        if self.vector_set is None:
+            self.vector_set = VectorSet(self._read_header(source))
+            source.commit()
+        vector_set = self.vector_set
+        while vector_set.count() < self.count:
+            self._read_element(source, vector_set)
+            source.commit()
+        if not self.count:
+            raise source.empty()
+        vector_set.measure()
+        if source.limits.on_vectors_loaded is not None:
+            source.limits.on_vectors_loaded(vector_set.members.store)
+        return vector_set
+
+    def unfinished(self) -> VectorSet | None:
+        if self.vector_set is not None:
+            self.vector_set.measure()
+        return self.vector_set
+
+    def _read_header(self, source: RdbSource) -> Shape:
+        fields = ModuleSource(source)
+        dimensions, self.count, settings, flags = fields.unsigned_list(4)
+        self.has_attributes = bool(flags & HAS_ATTRIBUTES)
+        input_dimensions = fields.unsigned() if flags & HAS_PROJECTION else 0
+        shape = Shape(dimensions, settings & 0xFF, settings >> 8 or M_DEFAULT, input_dimensions)
+        if not shape.is_valid() or flags > HAS_PROJECTION | HAS_ATTRIBUTES:
+            raise source.unsupported("the header of a vector set", f"a vector set of {shape}, flags {flags}")
+        if flags & HAS_PROJECTION and not _is_standard_matrix(shape, fields.string()):
+            raise source.unsupported("Redis's projection matrix", "a vector set with another REDUCE matrix")
+        return shape
+
+    def _read_element(self, source: RdbSource, vector_set: VectorSet) -> None:
+        fields = ModuleSource(source)
+        name = fields.string()
+        attributes = fields.string() if self.has_attributes else b""
+        blob = fields.string()
+        parameter_count = fields.unsigned()
+        if not PARAMETERS_MIN <= parameter_count <= PARAMETERS_MAX:
+            raise source.corrupt("the links of a vector", f"{parameter_count} parameters")
+        scales = fields.unsigned_list(parameter_count)[-1].to_bytes(SCALES.size, "little")
+        if vector_set.members.id_of(name) is not None:
+            raise source.corrupt("distinct elements in a vector set", f"{name[:64]!r} twice")
+        try:
+            vector_set.put(Element(name, attributes, blob, scales))
+        except InvalidVector as error:
+            raise source.unsupported("a valid vector", f"{error} in the element {name[:64]!r}") from None
+
+
+def _is_standard_matrix(shape: Shape, matrix: bytes) -> bool:
+    return len(matrix) == matrix_bytes(shape) and all(
+        matrix.startswith(matrix_slice(shape, first, first + COPIED_BYTES), first)
+        for first in range(0, len(matrix), COPIED_BYTES)
+    )
