@@ -136,6 +136,7 @@ from redoubt.replication import synchronous_report  # noqa: F401
 from redoubt.replication.coordinator import Replication
 from redoubt.reports import key_sizes, loop_info, server_info, server_metrics  # noqa: F401 - register fields
 from redoubt.scripting.service import Scripting
+from redoubt.search import metrics  # noqa: F401 - registers metrics
 from redoubt.search.commands import (  # noqa: F401
     definitions,
     queries,

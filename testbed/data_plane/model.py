@@ -123,6 +123,7 @@ class Server:
     bootstrap_marker: str = "none"
     cluster_ok: bool = True
     write_error: str = ""
+    indexes_building: int = 0
     voters_version: int = 0
     voters: tuple[str, ...] = ()
     accepted: set[str] = field(default_factory=lambda: {"pw"})  # Password digests.

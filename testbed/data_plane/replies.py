@@ -25,6 +25,7 @@ def status_of(server: Server) -> MemberStatus:
         data_lost=server.data_lost,
         bootstrap_marker=server.bootstrap_marker,
         cluster_ok=server.cluster_ok,
+        indexes_building=server.indexes_building,
         write_error=server.write_error,
         voters_version=server.voters_version,
         voters=",".join(server.voters),

@@ -56,6 +56,7 @@ def of_server(pod: str, *words: str) -> Iterator[Series]:
     client = harness.connect()
     for command in (("SET", "a", "1"), ("GET", "a"), ("INCR", "a", "b")):
         client.ask(*command)
+    client.ask("FT.CREATE", "products", "SCHEMA", "name", "TEXT")
     harness.connect().send(b"PSYNC ? -1\r\n")
     text = "".join(metrics.render(harness.node.state, set()))
     [added] = re.findall(r"podTargetLabels: \[(.*)\]", MONITORS)

@@ -17,6 +17,7 @@ from __future__ import annotations
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.slots import mask_of
 from redoubt.command_table.gates import GATE_AWAITING
+from redoubt.data.keyspace.slot_tables import count_in_databases
 from redoubt.replication.coordinator import Replication
 from testbed.simulator.world import Host, World
 
@@ -135,4 +136,7 @@ def writable_slots(cluster: Cluster, now_ms: int) -> int:
         return 0
     if cluster.state.blocking.pauses:
         return 0
-    return cluster.topology.myself.slots & ~mask_of(cluster.routing.held)
+    # The source of a key-by-key migration redirects all writes once the slot is empty.
+    keyspaces = cluster.state.keyspaces
+    emptied = [slot for slot in cluster.topology.migrating if not count_in_databases(keyspaces, slot)]
+    return cluster.topology.myself.slots & ~mask_of([*cluster.routing.held, *emptied])

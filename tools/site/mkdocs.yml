@@ -32,6 +32,7 @@ nav:
   - How-to guides:
       - Connect:
           - how-to/connect.md
+          - how-to/semantic-search.md
           - how-to/external-access.md
           - how-to/migrate-from-redis.md
           - how-to/migrate-from-bitnami.md
@@ -75,6 +76,7 @@ nav:
       - concepts/security.md
       - concepts/managed-mode.md
       - concepts/cluster.md
+      - concepts/sharded-search.md
       - concepts/replication.md
       - concepts/synchronous-replication.md
       - concepts/persistence.md

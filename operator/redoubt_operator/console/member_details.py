@@ -1,4 +1,4 @@
-"""Query members on demand for latencies, memory breakdown, hot slots and slow commands.
+"""Query members on demand for latencies, memory breakdown, search indexes, hot slots and slow commands.
 
 A slow command is reported by its name and its number of arguments only, because access to the console must
 not expose user data. The page computes rates by comparing two responses.
@@ -25,7 +25,14 @@ LATENCY: Final = "redoubt_command_latency_seconds"
 CALLS: Final = "redis_commands_total"
 SECONDS: Final = "redis_commands_duration_seconds_total"
 CLIENTS: Final = ("redis_connected_clients", "redis_blocked_clients", "redis_max_clients")
-QUERY: Final = "&".join(f"name[]={name}" for name in (MEMORY, SAVED, LATENCY, CALLS, SECONDS, *CLIENTS))
+SEARCH_LATENCY: Final = "redoubt_search_query_duration_seconds"
+INDEX_FIELDS: Final = {
+    "redoubt_search_index_documents": "documents",
+    "redoubt_search_index_bytes": "sizeBytes",
+    "redoubt_search_index_backfill_ratio": "progress",
+}
+FAMILIES: Final = (MEMORY, SAVED, LATENCY, CALLS, SECONDS, *CLIENTS, SEARCH_LATENCY, *INDEX_FIELDS)
+QUERY: Final = "&".join(f"name[]={name}" for name in FAMILIES)
 SLOW_COMMANDS: Final = 10
 HOT_SLOTS: Final = 5
 PIPELINED: Final = re.compile(rb"\(one of (\d+) pipelined commands")  # see redoubt.dispatch.slow_commands
@@ -98,6 +105,11 @@ def read_metrics(text: str) -> dict[str, Any]:
                 row["calls" if name == CALLS else "seconds"] = value
             elif name in CLIENTS:
                 found["clients"][name.split("_")[1]] = value
+            elif name in INDEX_FIELDS:
+                index = labels["index"] + ("" if labels["db"] == "db0" else f" ({labels['db']})")
+                found.setdefault("indexes", {}).setdefault(index, {})[INDEX_FIELDS[name]] = value
+            elif name == f"{SEARCH_LATENCY}_bucket" and labels["le"] != "+Inf":
+                found.setdefault("searchLatency", []).append([float(labels["le"]), value])
     return found
 
 

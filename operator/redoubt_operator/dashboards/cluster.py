@@ -17,6 +17,7 @@ from redoubt_operator.dashboards.panels import (
     timeline,
     variable,
 )
+from redoubt_operator.dashboards.search import search_row
 from redoubt_operator.model.slots import SLOTS
 
 OPERATOR_LABELS: Final = 'namespace="$namespace",cluster="$cluster"'
@@ -39,7 +40,7 @@ def cluster() -> Json:
             variable("namespace", "redoubt_operator_shard_serving"),
             variable("cluster", 'redoubt_operator_shard_serving{namespace="$namespace"}'),
         ],
-        [_stats(), _timelines(), _memory(), _speed(), _replication(), _clients()],
+        [_stats(), _timelines(), _memory(), _speed(), _replication(), _clients(), search_row(POD_LABELS)],
         outages=OPERATOR_LABELS,
     )
 

@@ -5,7 +5,7 @@ can read all data with PSYNC, and the operator can change directives and users. 
 `spec.auth`, therefore remains an administrator's password.
 
 The rules must cover the operator's commands in act/ and observe/, and the commands that servers send to each
-other for replication, failover and slot migration.
+other for replication, failover, search and slot migration.
 """
 
 from typing import Final

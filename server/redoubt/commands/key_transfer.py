@@ -124,9 +124,15 @@ class Transfers(TransfersHook):
     """A server's active transfers and cached links."""
 
     def __init__(self, state: ServerState) -> None:
+        super().__init__()
         self.state = state
         self.active: list[Transfer] = []
         self.cached: list[TargetLink] = []
+
+    def hold(self, is_held: bool) -> None:
+        self.holds += 1 if is_held else -1
+        if not self.holds:
+            pauses.retry_postponed(self.state)
 
     def begin(self, ctx: Session, transfer: Transfer) -> None:
         """Block the client and send the keys."""
@@ -160,6 +166,7 @@ class Transfers(TransfersHook):
             self._handle_reply(transfer, reply)
         if transfer.restored and not transfer.is_copy:
             deleted = [key for key in transfer.restored if transfer.keyspace.delete(key)]
+            self.keys_moved += len(deleted)
             for key in deleted:
                 ctx.notify(EVENT_GENERIC, b"del", key)
             ctx.rewrite([b"DEL", *deleted])
@@ -360,6 +367,7 @@ class Transfers(TransfersHook):
     def _delete(self, transfer: Transfer) -> None:
         """Delete the restored keys, and propagate one DEL."""
         deleted = [key for key in transfer.restored if transfer.keyspace.delete(key)]
+        self.keys_moved += len(deleted)
         for key in deleted:
             self.state.events.notify(transfer.database, EVENT_GENERIC, b"del", key)
         replication = self.state.replication

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients import pauses
 from redoubt.command_table.declare import (
     ACCESS,
     DELETE,
@@ -116,5 +117,8 @@ def migrate(ctx: Session, argv: list[bytes]) -> Reply:
     assert isinstance(transfers, Transfers)
     if ctx.is_atomic:
         return transfers.run_synchronously(ctx, transfer)
-    transfers.begin(ctx, transfer)
+    if transfers.holds:
+        pauses.postpone(ctx, argv)
+    else:
+        transfers.begin(ctx, transfer)
     return NO_REPLY

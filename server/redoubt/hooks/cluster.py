@@ -98,6 +98,14 @@ class ClusterHook:
 class TransfersHook(LinkOwner):
     """The running MIGRATE transfers and their cached connections."""
 
+    def __init__(self) -> None:
+        self.keys_moved = 0  # the keys that MIGRATE has deleted from this server
+        self.holds = 0  # the search queries for which MIGRATE waits
+
+    def hold(self, is_held: bool) -> None:
+        """Add or remove one reason to postpone MIGRATE."""
+        raise AssertionError
+
     def tick(self, now_ms: int) -> None:
         """Time out transfers and idle connections."""
         raise AssertionError

@@ -53,6 +53,14 @@ class SearchHook:
         """Drop the indexes of one flushed database, or of all, and return the reply to the flush."""
         return OK
 
+    def serve_peer(self, ctx: Link, message: bytes) -> Reply:
+        """Handle REPLCONF SEARCH, the request of another node in cluster mode."""
+        raise AssertionError
+
+    def building_count(self) -> int:
+        """Count the indexes that cannot answer queries yet."""
+        return 0
+
     def forget(self) -> None:
         """Drop the catalog on this node only, because the node leaves its cluster."""
 

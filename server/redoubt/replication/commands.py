@@ -306,6 +306,8 @@ def replconf(ctx: Session, argv: list[bytes]) -> Reply:
             return _mark(replication)
         if option == b"member" and replication.quorum is not None:
             return replication.quorum.handle(value.decode("latin-1"))
+        if option == b"search" and ctx.state.config.is_cluster_mode:
+            return ctx.state.search.serve_peer(ctx, value)
         _set_option(ctx, replication, option, value)
     return reply
 

@@ -21,7 +21,7 @@ from redoubt.version import REDOUBT_VERSION
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
 
-_BOUNDS_S: Final = [(1 << bits) / 1_000_000 for bits in range(DURATION_BITS_MAX)]
+DURATION_BOUNDS_S: Final = [(1 << bits) / 1_000_000 for bits in range(DURATION_BITS_MAX)]
 _BOUNDS_US: Final = [float(1 << bits) for bits in range(DURATION_BITS_MAX)]
 
 UP: Final = gauge("redis_up", "Always 1 while the server responds.")
@@ -308,7 +308,7 @@ def class_latencies(state: ServerState) -> list[Sample]:
             for place, count in enumerate(row.durations):
                 counts[place] += count
         total_s = sum(row.usec for row in rows) / 1_000_000
-        samples += metrics.distribution(CLASS_LATENCY, _BOUNDS_S, counts, total_s, f'class="{name}"')
+        samples += metrics.distribution(CLASS_LATENCY, DURATION_BOUNDS_S, counts, total_s, f'class="{name}"')
     return samples
 
 

@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, cast
 from redoubt.hooks.search import SearchHook
 
 if TYPE_CHECKING:
+    from redoubt.interfaces import Link
+    from redoubt.resp.replies import Reply
     from redoubt.search.service.service import SearchService
     from redoubt.state.server import ServerState
 
@@ -21,6 +23,10 @@ def service_of(state: ServerState) -> SearchService:
         from redoubt.search.service.service import SearchService
 
         service = SearchService(state)
+        if state.config.is_cluster_mode:
+            from redoubt.search.sharding.router import ClusterRouter
+
+            service.router = ClusterRouter(service)
         state.search = service
     return cast("SearchService", state.search)
 
@@ -37,3 +43,6 @@ class DormantSearch(SearchHook):
 
     def merge_catalog(self, encoded: bytes) -> str:
         return service_of(self.state).merge_catalog(encoded)
+
+    def serve_peer(self, ctx: Link, message: bytes) -> Reply:
+        return service_of(self.state).serve_peer(ctx, message)

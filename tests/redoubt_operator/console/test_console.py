@@ -13,8 +13,9 @@ from importlib.resources import files
 import aiohttp
 import pytest
 
+from redoubt.reports import metrics
 from redoubt_operator.console import server as server_module
-from redoubt_operator.console.member_details import read_metrics, slow_commands
+from redoubt_operator.console.member_details import FAMILIES, read_metrics, slow_commands
 from redoubt_operator.console.metric_history import POINTS, STEP_S, MetricHistory
 from redoubt_operator.console.server import ConsoleServer
 from redoubt_operator.console.state import ConsoleState
@@ -23,6 +24,7 @@ from redoubt_operator.kube.events import ClusterEvent
 from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import ClusterMeta, HostNode, Observation, Sample
 from redoubt_operator.telemetry.metrics import PodSample
+from tests.redoubt.harness import Harness
 from tests.redoubt_operator.fake_api import FakeApi, run, serve
 from tests.redoubt_operator.fake_server import free_address
 
@@ -114,6 +116,18 @@ redis_connected_clients 4
     assert found["latency"] == {"read": [[0.001, 2]]}
     assert found["commands"] == {"get": {"calls": 3}}
     assert found["clients"] == {"connected": 4}
+
+
+def test_search_indexes_are_read_from_the_metrics_of_a_server() -> None:
+    harness = Harness()
+    client = harness.connect()
+    client.ask("HSET", "a", "name", "anvil")
+    client.ask("FT.CREATE", "products", "SCHEMA", "name", "TEXT")
+    client.ask("FT.SEARCH", "products", "anvil")
+    found = read_metrics("".join(metrics.render(harness.node.state, set(FAMILIES))))
+    assert found["indexes"]["products"].pop("sizeBytes") > 0
+    assert found["indexes"] == {"products": {"documents": 1, "progress": 1}}
+    assert found["searchLatency"][-1][1] == 1
 
 
 def test_slow_commands_are_told_without_what_users_put_into_them() -> None:

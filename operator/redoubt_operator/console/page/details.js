@@ -1,4 +1,4 @@
-// Latencies and slow commands, queried from the members while the details section is open.
+// Latencies, search indexes and slow commands, queried from the members while the details section is open.
 //
 // Members report counters since their start, so the page shows the difference between two responses.
 
@@ -14,11 +14,25 @@ function quantile(buckets, before, share) {
   return all ? counts.find(([, number]) => number >= share * all)[0] : undefined;
 }
 
+function latency(buckets, before) {
+  const ends = [0.5, 0.99].map((share) => quantile(buckets, before, share));
+  return ends[0] == null ? "–" : ends.map(duration).join(" / ");
+}
+
 function latencies(pod, now, before) {
-  return Object.entries(now.latency ?? {}).map(([kind, buckets]) => {
-    const ends = [0.5, 0.99].map((share) => quantile(buckets, before?.latency?.[kind], share));
-    return h("td", { class: "number" }, ends[0] == null ? "–" : ends.map(duration).join(" / "));
-  });
+  return Object.entries(now.latency ?? {}).map(([kind, buckets]) => h("td", { class: "number" }, latency(buckets, before?.latency?.[kind])));
+}
+
+function searchIndexes(pods, before) {
+  const rows = pods.flatMap(([pod, one]) => Object.entries(one.indexes ?? {}).map(([index, { documents, sizeBytes, progress }]) =>
+    h("tr", {}, h("th", { scope: "row" }, pod), h("td", {}, index),
+      [count(documents), bytes(sizeBytes), `${Math.floor(100 * progress)}%`, latency(one.searchLatency ?? [], before?.[pod]?.searchLatency)]
+        .map((text) => h("td", { class: "number" }, text)))));
+  const columns = ["Pod", "Index", "Documents", "Memory", "Backfill", "Queries of the Pod (p50 / p99)"];
+  return rows.length ? [
+    h("h3", {}, "Search indexes"),
+    h("table", {}, h("thead", {}, h("tr", {}, columns.map((name) => h("th", { scope: "col" }, name)))), h("tbody", {}, rows)),
+  ] : [];
 }
 
 function busiest(now, before) {
@@ -44,6 +58,7 @@ export function showDetails(name, now, before) {
           ...latencies(pod, one, before?.[pod]), h("td", {}, busiest(one, before?.[pod])),
           h("td", { class: "number" }, count(one.clients.connected)), h("td", { class: "number" }, count(one.clients.blocked)),
           h("td", { class: "number" }, bytes(one.savedBytes)), ...Object.keys(PARTS).map((part) => h("td", { class: "number" }, bytes(one.memory[part])))])))),
+    ...searchIndexes(pods, before),
     h("h3", {}, "Slow log"),
     slow.length ? h("ol", {}, slow.map(({ pod, at, us, command, arguments: number, pipelined }) =>
       h("li", {}, `${pipelined ? `A pipeline of ${pipelined} commands ending in ${command}` : `${command} with ${number} arguments`} took ${duration(us / 1e6)} on ${pod} at ${clock(at)}`))) : h("p", {}, "No entries."),

@@ -28,6 +28,14 @@ class Router(ABC):
         """Run an operation on all shards, and pass the merged reply to `SearchService.answer`."""
 
     @abstractmethod
+    def check_change(self, ctx: Session) -> None:
+        """Raise CommandError if a change of the catalog certainly cannot reach all shards."""
+
+    @abstractmethod
+    def serve_peer(self, ctx: Session, message: bytes) -> Reply:
+        """Handle the request of another node's router."""
+
+    @abstractmethod
     def publish(self, ctx: Session, records: list[Record], reply: Reply) -> Reply:
         """Send records that this shard has committed to the other shards, and then reply."""
 

@@ -222,6 +222,8 @@ class SearchService(SearchHook):
         if ctx.is_master_link:  # a Redis master, or its AOF, has the commands themselves
             self.indexes.merge(records)
             return reply
+        if self.router is not None:
+            self.router.check_change(ctx)
         self.commit(records)
         self.indexes.update_briefly()
         return reply if self.router is None else self.router.publish(ctx, records, reply)
@@ -283,6 +285,13 @@ class SearchService(SearchHook):
         if tombstones := self.indexes.merge(self.catalog.tombstones_for(database)):
             ctx.rewrite(argv, catalog_ping(encode_records(tombstones)))
         return OK
+
+    def serve_peer(self, ctx: Link, message: bytes) -> Reply:
+        assert isinstance(ctx, Session) and self.router is not None
+        return self.router.serve_peer(ctx, message)
+
+    def building_count(self) -> int:
+        return len(self.indexes.backfills())
 
     def forget(self) -> None:
         self.indexes.replace_catalog([])

@@ -92,6 +92,15 @@ def test_what_does_not_exist_is_refused(request_, message):
     assert handovers(world) == []
 
 
+def test_a_replica_that_is_building_its_indexes_is_refused_with_the_reason():
+    world = running()
+    world.hosts["demo-0-1"].server.indexes_building = 1
+    world.annotate(switchover="0/demo-0-1")
+    world.reconcile()
+    row = world.status["lastSwitchover"]
+    assert (row["result"], row["message"]) == ("Refused", "Pod demo-0-1 is building its search indexes.")
+
+
 def test_a_replica_that_is_not_in_sync_is_refused_with_the_reason():
     world = running({"replicasPerShard": 2})
     world.hosts["demo-0-1"].server.synced = False

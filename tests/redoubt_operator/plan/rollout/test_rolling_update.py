@@ -17,7 +17,7 @@ from redoubt_operator.plan.failover.candidates import LAG_BYTES_MAX
 from redoubt_operator.plan.manifests import pods
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.plan.rollout.rolling_update import MIN_READY_S, NEVER_READY_S, START_S
-from tests.redoubt_operator.views import blockers, kinds, look, rounds
+from tests.redoubt_operator.views import blockers, kinds, look, message, rounds
 from tests.redoubt_operator.world import running
 
 BAD = "redoubt-server:typo"
@@ -272,6 +272,23 @@ def test_lesson_19_a_pod_that_runs_again_after_a_crash_is_not_proven():
     assert kinds(look(world), DeletePod, Handover) == []
     world.now_s += 60
     assert kinds(look(world), DeletePod, Handover) != []
+
+
+def test_the_update_waits_for_search_indexes_however_long_they_take():
+    world = running({"shards": 1})
+    new = begin(world)
+    new.server.indexes_building = 1
+    for _ in range(8):
+        world.reconcile()
+        world.step()
+    for _ in range(2):
+        world.now_s += NEVER_READY_S
+        world.reconcile()
+    assert new.server.role is Role.REPLICA
+    assert "RollHalted" not in blockers(world)
+    assert f"Pod {new.pod.name} is building its search indexes." in message(world, "Reconciling")
+    new.server.indexes_building = 0
+    assert len(kinds(look(world), Handover)) == 1
 
 
 def test_lesson_19_a_pod_that_never_gets_in_sync_halts_the_roll_and_goes_with_the_revert():

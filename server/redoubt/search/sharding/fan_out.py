@@ -1,0 +1,170 @@
+"""Coordinate one query: ask the shards until every slot is covered, then merge their partial results.
+
+Slots that a node declines, and the slots of an unreachable node, are requested again from their owner in the
+current slot map. The client gets the complete result, or an error that names a shard.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from redoubt.clients import blocking
+from redoubt.cluster.model.nodes import ClusterNode
+from redoubt.resp.replies import CommandError, ErrorReply, Reply
+from redoubt.search.operation import Operation, Partial
+from redoubt.search.service.catalog import INDEX
+from redoubt.search.service.jobs import TIMED_OUT, JobWaiter
+from redoubt.search.sharding import wire
+from redoubt.search.sharding.anti_entropy import AntiEntropy
+from redoubt.search.sharding.coverage import Coverage, Receipt, Share
+from redoubt.search.sharding.member import UNAVAILABLE_MS_MAX, Member, Task
+from redoubt.search.sharding.peers import UNREACHABLE
+from redoubt.search.sharding.shard_run import NOT_SERVING, ShardRun
+from redoubt.search.sharding.wire import Done, Outcome, Unavailable
+from redoubt.state.server import Session
+
+# The partial results of all queries that one node coordinates. The Pod's limit is a quarter above maxmemory,
+# and decoded results are larger than encoded ones.
+PARTIAL_BYTES_MAX: Final = 256 << 20
+MAXMEMORY_DIVISOR: Final = 8
+NEVER_MS: Final = 1 << 62
+
+
+class FanOut(Task):
+    """One operation of a blocked client."""
+
+    def __init__(
+        self, member: Member, anti_entropy: AntiEntropy, ctx: Session, operation: Operation, argv: list[bytes]
+    ) -> None:
+        self._member = member
+        self._anti_entropy = anti_entropy
+        self._ctx = ctx
+        self._operation = operation
+        self._argv = argv
+        config = member.state.config
+        self._timeout_ms = config.search_timeout if operation.timeout_ms is None else operation.timeout_ms
+        # The shards apply the timeout. This deadline is for a shard that does not reply at all.
+        allowed_ms = self._timeout_ms + config.search_build_wait + UNAVAILABLE_MS_MAX
+        self._deadline_ms = member.state.now_ms + allowed_ms if self._timeout_ms else NEVER_MS
+        self._bytes_max = min(config.maxmemory // MAXMEMORY_DIVISOR or PARTIAL_BYTES_MAX, PARTIAL_BYTES_MAX)
+        self._size_bytes = 0
+        # The running requests by their slots, each with its node and the function that cancels it.
+        self._running: dict[int, tuple[ClusterNode, Callable[[], None]]] = {}
+
+    def start(self) -> None:
+        """Block the client and send the requests."""
+        self._begin()
+        blocking.block(self._ctx, JobWaiter(self._cancel))
+
+    def wake(self) -> None:
+        member, index = self._member, self._index
+        now_ms = member.state.now_ms
+        owners = member.topology.owners_of(self._coverage.missing)
+        if now_ms >= self._deadline_ms and self._running:
+            names = ", ".join(wire.shard_name(node) for node, _ in self._running.values())
+            self._answer(ErrorReply(b"%s while waiting for %s" % (TIMED_OUT, names.encode())))
+        elif now_ms - self._stalled_ms >= UNAVAILABLE_MS_MAX or any(map(member.is_down, owners)):
+            self._answer(wire.cluster_down(self._obstacle()))
+        elif member.service.catalog.get(index.database, INDEX, index.name) is index:
+            self._request_missing()
+        else:
+            self._cancel()
+            try:
+                self._begin()
+            except CommandError as error:
+                self._answer(ErrorReply(error.text))
+
+    def _begin(self) -> None:
+        """Start with the current definition. Each shard must have that version, which the ACL check saw."""
+        operation = self._operation
+        self._index = self._member.service.open(self._ctx, operation.index_name, operation.is_write).record
+        self._coverage = Coverage()
+        self._partials: list[Partial] = []
+        self._asked: set[ClusterNode] = set()
+        self._declined: tuple[ClusterNode, Unavailable] | None = None
+        self._stalled_ms = NEVER_MS  # since when slots have been missing without any progress
+        self._request_missing()
+
+    def _request_missing(self) -> None:
+        for node, share in self._coverage.assign(self._member.topology).items():
+            self._request(node, replace(share, is_repeat=True) if node in self._asked else share)
+        self._schedule()
+
+    def _request(self, node: ClusterNode, share: Share) -> None:
+        member, index = self._member, self._index
+        self._asked.add(node)
+        on_done = partial(self._received, node, share)
+        if node is member.topology.myself:
+            cancel = ShardRun(member, index, self._operation, member.state.config, share, on_done).cancel
+        else:
+            settings = wire.query_settings(member.state.config)
+            query = wire.Query(
+                index.database, index.name, index.version, self._argv, settings, self._bytes_max
+            )
+            cancel = member.peers.call(node, [wire.QUERY, query, share.to_wire()], on_done).cancel
+        self._running[share.slots] = (node, cancel)
+
+    def _received(self, node: ClusterNode, share: Share, outcome: Outcome) -> None:
+        del self._running[share.slots]
+        if isinstance(outcome, ErrorReply):
+            self._answer(outcome)
+        elif isinstance(outcome, Done):
+            self._accept(node, share, outcome)
+        else:
+            self._coverage.record(share, Receipt(0))
+            self._declined = (node, outcome)
+            if not share.is_repeat:
+                self._asked.discard(node)
+            if outcome == wire.OTHER_DEFINITION:
+                self._anti_entropy.exchange(node)
+            self._schedule()
+
+    def _accept(self, node: ClusterNode, share: Share, done: Done) -> None:
+        member, service = self._member, self._member.service
+        receipt = Receipt.from_wire(done.result[0])
+        self._coverage.record(share, receipt)
+        self._partials.append(done.result[1])
+        self._size_bytes += done.size_bytes
+        member.partial_bytes += done.size_bytes
+        if receipt.slots.bit_count() > len(receipt.open_slots):
+            self._stalled_ms = NEVER_MS
+        if member.partial_bytes > self._bytes_max:
+            self._answer(wire.too_large(self._bytes_max))
+        elif self._coverage.is_complete:
+            member.due_ms.pop(self, None)
+            merge = service.limited(self._operation.merge(self._partials, self._ctx), self._timeout_ms)
+            self._running[0] = (node, service.spawn(merge, self._answer).cancel)
+        else:
+            self._request_missing()
+
+    def _schedule(self) -> None:
+        member = self._member
+        due_ms = self._deadline_ms
+        if self._coverage.missing:
+            self._stalled_ms = min(self._stalled_ms, member.state.now_ms)
+            due_ms = member.retry_ms(self._stalled_ms)
+        member.due_ms[self] = due_ms
+
+    def _obstacle(self) -> str:
+        """Explain the missing slots. An unreachable master comes first, because it can fence the others."""
+        topology = self._member.topology
+        if unowned := self._coverage.missing & topology.unowned():
+            return f"no shard serves {wire.slots_name(unowned)}"
+        suspected = [(node, UNREACHABLE) for node in topology.masters() if node.is_suspected]
+        node, why = suspected[0] if suspected else self._declined or (topology.myself, NOT_SERVING)
+        return f"{wire.shard_name(node)} {why.reason}"
+
+    def _answer(self, reply: Reply) -> None:
+        self._member.service.answer(self._ctx, self._operation, reply)
+
+    def _cancel(self) -> None:
+        """Release everything. This runs whenever the client's wait ends."""
+        running, self._running = self._running, {}
+        for _, cancel in running.values():
+            cancel()
+        self._member.due_ms.pop(self, None)
+        self._member.partial_bytes -= self._size_bytes
+        self._size_bytes = 0

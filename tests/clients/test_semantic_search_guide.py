@@ -1,0 +1,30 @@
+"""The semantic search example prints what the guide says, with the real model on three shards."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+
+import pytest
+
+from testbed.client_libraries import python_with
+from testbed.process_cluster import HOST, ask, cluster
+from tests.test_tidy import ROOT
+
+pytestmark = [pytest.mark.process, pytest.mark.proof]  # The test downloads the model.
+
+
+def test_the_example_runs_as_printed():
+    page = (ROOT / "docs/how-to/semantic-search.md").read_text()
+    blocks = dict(re.findall(r"```(\w+)\n(.*?)```", page, re.DOTALL))
+    python = python_with(*blocks["sh"].removeprefix("pip install").split())
+    with cluster(3) as servers:
+        variables = os.environ | {
+            "REDIS_HOST": HOST,
+            "REDIS_PORT": str(servers[0].port),
+            "REDIS_PASSWORD": "",
+        }
+        printed = subprocess.check_output([python, "-c", blocks["python"]], env=variables, text=True)
+        assert printed == blocks["text"]
+        assert [ask(server, "DBSIZE") for server in servers] == [0, 0, 0]

@@ -1,0 +1,54 @@
+"""A replica that gets the parts of three shards over the wire replies like a single server."""
+
+from __future__ import annotations
+
+import shlex
+from random import Random
+
+import pytest
+
+from redoubt.resp.replies import ErrorReply
+from tests.redoubt.search.server import SearchServer
+from tests.sim.search_model import COLORS, WORDS, Thing
+from tests.sim.searching import CREATE, Searching
+
+ORIGIN = "PARAMS 2 origin " + "\0" * 8
+
+
+@pytest.fixture(scope="module")
+def both():
+    single, stage, random = SearchServer().connect(), Searching(replicas=1), Random(0)
+    for words in (CREATE, ("FT.SYNUPDATE", "things", 1, "anvil", "weight"), ("FT.DICTADD", "extra", "anvel")):
+        assert single.ask(*words) == stage.ask(1, *words)
+    for rank in range(40):
+        thing = Thing(b"thing:%d" % rank, random.choice(COLORS), rank, random.sample(WORDS, 2))
+        single.ask("HSET", thing.key, *thing.fields())
+        stage.on_key("HSET", thing.key, *thing.fields())
+    return single, stage
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "FT.SEARCH things weight SORTBY rank DESC WITHSORTKEYS HIGHLIGHT LIMIT 2 5",
+        "FT.SEARCH things * INKEYS 3 thing:1 thing:2 thing:3 SORTBY rank",
+        f"FT.SEARCH things '@point:[VECTOR_RANGE 50 $origin]' {ORIGIN} SORTBY rank DIALECT 2",
+        f"FT.SEARCH things '*=>[KNN 7 @point $origin]' {ORIGIN} SORTBY rank DESC LIMIT 1 3 DIALECT 2",
+        f"FT.AGGREGATE things '*=>[KNN 7 @point $origin]' GROUPBY 0 REDUCE SUM 1 @rank {ORIGIN} DIALECT 2",
+        "FT.AGGREGATE things * APPLY @rank/3 AS third FILTER @third>4 SORTBY 2 @third DESC LIMIT 3 4",
+        "FT.AGGREGATE things * GROUPBY 1 @color REDUCE AVG 1 @rank REDUCE STDDEV 1 @rank SORTBY 1 @color",
+        "FT.AGGREGATE things * GROUPBY 0 REDUCE QUANTILE 2 @rank 0.5 REDUCE COUNT_DISTINCT 1 @color",
+        "FT.AGGREGATE things * GROUPBY 0 REDUCE FIRST_VALUE 4 @body BY @rank DESC",
+        f"FT.HYBRID things SEARCH '@rank:[3 3]' VSIM @point $origin {ORIGIN}",
+        "FT.TAGVALS things color",
+        "FT.SPELLCHECK things anvol TERMS INCLUDE extra",
+        "FT.SYNDUMP things",
+        "FT.EXPLAIN things 'rocket @rank:[1 2]'",
+    ],
+    ids=lambda line: line.split()[0],
+)
+def test_the_reply_does_not_depend_on_the_shards(both, line):
+    single, stage = both
+    expected = single.run(line)
+    assert not isinstance(expected, ErrorReply)
+    assert stage.client.ask(stage.replicas_of(0)[0], *shlex.split(line)) == expected
