@@ -99,7 +99,7 @@ def _update_shard(
         if never_synced is not None:
             _remove(view, never_synced, draft, uses_eviction=False)
         else:
-            draft.block(_roll_waits(shard, wanted))
+            draft.block(_roll_waits(shard, wanted, now_s))
         return
     replicas = [one for one in ready if is_outdated(view, one)]
     if replicas:
@@ -219,7 +219,8 @@ def _roll_halted(server: Server, reason: str) -> Blocker:
     )
 
 
-def _roll_waits(shard: Shard, wanted: int) -> Blocker:
+def _roll_waits(shard: Shard, wanted: int, now_s: float) -> Blocker:
+    building_s = [now_s - one.pod.created_at_s for one in shard.servers if is_building_indexes(one)]
     ready = caught_up_replicas(shard)
     lacking = (one for one in shard.servers if one is not shard.master and one not in ready)
     why = "".join(f" Pod {one.pod.name} {why_not_caught_up(shard, one)}." for one in lacking)
@@ -228,7 +229,7 @@ def _roll_waits(shard: Shard, wanted: int) -> Blocker:
         f"Shard {shard.index} has {len(ready)} of {wanted - 1} replicas in sync.{why}",
         "The rolling update continues when all members are in sync.",
         shard.index,
-        is_transient=True,
+        is_transient=max(building_s, default=0) < NEVER_READY_S,
     )
 
 

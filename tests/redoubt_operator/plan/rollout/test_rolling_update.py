@@ -17,7 +17,7 @@ from redoubt_operator.plan.failover.candidates import LAG_BYTES_MAX
 from redoubt_operator.plan.manifests import pods
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.plan.rollout.rolling_update import MIN_READY_S, NEVER_READY_S, START_S
-from tests.redoubt_operator.views import blockers, kinds, look, message, rounds
+from tests.redoubt_operator.views import blockers, kinds, look, rounds
 from tests.redoubt_operator.world import running
 
 BAD = "redoubt-server:typo"
@@ -285,8 +285,8 @@ def test_the_update_waits_for_search_indexes_however_long_they_take():
         world.now_s += NEVER_READY_S
         world.reconcile()
     assert new.server.role is Role.REPLICA
-    assert "RollHalted" not in blockers(world)
-    assert f"Pod {new.pod.name} is building its search indexes." in message(world, "Reconciling")
+    assert list(blockers(world)) == ["RollWaits"]
+    assert f"Pod {new.pod.name} is building its search indexes." in blockers(world)["RollWaits"]
     new.server.indexes_building = 0
     assert len(kinds(look(world), Handover)) == 1
 
