@@ -101,6 +101,7 @@ nav:
           - reference/operator-metrics.md
       - Server:
           - reference/commands.md
+          - reference/search-commands.md
           - reference/configuration.md
           - reference/metrics.md
           - reference/diagnostics.md

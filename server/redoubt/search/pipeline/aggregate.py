@@ -3,7 +3,8 @@
 Each shard runs the plan's first stage and sends the state of its collector. With KNN, no step can run before
 the nearest neighbors of all shards are known, so each shard sends its neighbors as rows.
 
-A partial result is `[index name, KNN count, data]`.
+A partial result is `[index name, KNN count, data]`. If there is only one shard, the result does not travel,
+and its data is the collector itself.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError, Reply
 from redoubt.search.operation import Operation, Partial, ShardView
 from redoubt.search.pipeline.arguments import Arguments
-from redoubt.search.pipeline.collectors import Table, collector_for, run_stages
+from redoubt.search.pipeline.collectors import Collector, Table, collector_for, run_stages
 from redoubt.search.pipeline.cursors import CursorOptions, Cursors
 from redoubt.search.pipeline.expressions.parser import MATCHED_TERMS
 from redoubt.search.pipeline.loading import SCORE, RowLoader, Source
@@ -69,17 +70,18 @@ class Aggregate(Operation):
     def on_shard(self, view: ShardView) -> Work[Partial]:
         matches = yield from self.request.match(view, self.parameters, view.allowed)
         loader = yield from self._loader(view, matches)
-        if matches.knn_count is None:
-            data = yield from self._run_first_stage(loader, matches.ids, view.now_ms)
-        else:
+        if matches.knn_count is not None:
             neighbors = self.request.neighbors(view, self.parameters, matches)
-            data = yield from _export_neighbors(loader, neighbors)
-        return [view.name, matches.knn_count, data]
+            return [view.name, matches.knn_count, (yield from _export_neighbors(loader, neighbors))]
+        collector = yield from self._run_first_stage(loader, matches.ids, view.now_ms)
+        return [view.name, None, collector if view.is_only_shard else (yield from collector.export())]
 
     def merge(self, partials: list[Partial], ctx: Session) -> Work[Reply]:
         stages, seed, cursor = self.request.plan.stages, ctx.state.now_ms, self.request.cursor
-        name, knn_count, _ = partials[0]
-        if knn_count is None:
+        name, knn_count, data = partials[0]
+        if isinstance(data, Collector):
+            table, stages = (yield from data.finish()), stages[1:]
+        elif knn_count is None:
             collector, stages = collector_for(stages[0], seed), stages[1:]
             for partial in partials:
                 yield from collector.absorb(partial[-1])
@@ -104,23 +106,20 @@ class Aggregate(Operation):
             sources[MATCHED_TERMS] = matches.matched_terms
         return RowLoader(self.request.plan, view, self.request.dialect_on(view), sources, shown=sources)
 
-    def _run_first_stage(self, loader: RowLoader, ids: BitMap, seed: int) -> Work[list[Any]]:
+    def _run_first_stage(self, loader: RowLoader, ids: BitMap, seed: int) -> Work[Collector]:
         stage = self.request.plan.stages[0]
-        collector, units, has_filter = (
-            collector_for(stage, seed),
-            loader.units + stage.units(),
-            stage.has_filter(),
-        )
+        collector = collector_for(stage, seed)
+        units, has_filter = loader.units + stage.units(), stage.has_filter()
         for done, document_id in enumerate(ids):
             if not has_filter and collector.is_full():
                 collector.row_count += len(ids) - done
                 break
-            row = loader.load(document_id)
-            if row is not None and stage.passes(row.fields):
+            row = loader.load(document_id, collector.meter)
+            if row is not None and stage.passes(row.fields, collector.meter):
                 yield from collector.add(row)
             if collector.meter.is_due(units):
                 yield
-        return (yield from collector.export())
+        return collector
 
 
 def read_cursor(ctx: Session, cursors: Cursors, name: bytes, argv: list[bytes]) -> Work[Reply]:
@@ -140,7 +139,7 @@ def read_cursor(ctx: Session, cursors: Cursors, name: bytes, argv: list[bytes]) 
 def _export_neighbors(loader: RowLoader, neighbors: dict[int, float]) -> Work[list[Any]]:
     exported, meter = [], Meter()
     for document_id, distance in neighbors.items():
-        if (row := loader.load(document_id)) is not None:
+        if (row := loader.load(document_id, meter)) is not None:
             meter.hold(row.size_bytes())
             exported.append([[*sort_key(distance), document_id, row.key], row.export()])
         if meter.is_due(loader.units):

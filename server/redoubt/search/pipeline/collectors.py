@@ -32,7 +32,7 @@ def run_stages(stages: list[Stage], table: Table, seed: int) -> Work[Table]:
     for stage in stages:
         collector, units = collector_for(stage, seed), stage.units()
         for position, row in enumerate(table.rows):
-            if stage.passes(row.fields):
+            if stage.passes(row.fields, collector.meter):
                 yield from collector.add(Row(position, row.key, row.fields))
             if collector.meter.is_due(units):
                 yield
@@ -146,9 +146,14 @@ class _Grouper(Collector):
     def export(self) -> Work[list[Any]]:
         exported = []
         for group in self._groups.values():
-            states = [list(accumulator.export()) for accumulator in group.accumulators]
+            states: list[list[Any]] = [[] for _ in group.accumulators]
+            for accumulator, items in zip(group.accumulators, states, strict=True):
+                for item in accumulator.export():
+                    items.append(item)
+                    if self.meter.is_due(1):
+                        yield
             exported.append([group.values, list(group.first_row), states])
-            if self.meter.is_due(2 + sum(map(len, states))):
+            if self.meter.is_due(2):
                 yield
         return exported
 

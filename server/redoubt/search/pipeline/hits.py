@@ -13,6 +13,7 @@ from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError, FlatMap, MapReply, SimpleString
 from redoubt.search.documents import Document
 from redoubt.search.operation import ShardView
+from redoubt.search.pipeline.meter import UNITS_PER_STEP, Meter
 from redoubt.search.pipeline.ranking import Scores, sort_value
 from redoubt.search.pipeline.replies import CONTENT, NO_VALUES
 from redoubt.search.pipeline.search_request import Highlight, SearchRequest, Summary
@@ -59,19 +60,24 @@ class HitReader:
                 field = definition.field(source)
                 self._paths.append((name, source if field is None else field.path))
         self.needs_document = request.returned is None or bool(self._paths)
+        self.units = 3 + len(self._paths) * (10 if definition.is_json else 1)
+        if b"EXPLAINSCORE" in request.flags:
+            self.units = UNITS_PER_STEP
         self._summarized = self._excerpt_names(request.summary)
         self._highlighted = self._excerpt_names(request.highlight)
         self.has_excerpts = bool(self._summarized or self._highlighted)
 
-    def content(self, document_id: int, document: Document | None) -> list[bytes]:
+    def content(self, document_id: int, document: Document | None, meter: Meter) -> list[bytes]:
         """Return alternating names and values."""
         fields = {}
         for name, distances in self._distances:
             if document_id in distances:
                 fields[name] = format_number(distances[document_id])
         if document is not None:
+            meter.begin_row()
             for name, path in self._paths:
                 if (value := document.get(path, self._dialect)) is not None:
+                    meter.add_to_row(len(value))
                     fields[name] = value
             if self._request.returned is None:
                 fields = fields | document.all_fields(self._dialect) | fields
@@ -91,7 +97,7 @@ class HitReader:
                 content[position] = yield from excerpts.highlight(self._matches, text, tags)
         yield
 
-    def optional_parts(self, document_id: int, key: bytes, scores: Scores | None) -> list[Any]:
+    def optional_parts(self, document_id: int, scores: Scores | None) -> list[Any]:
         """Return the parts between the key and the content."""
         parts: list[Any] = []
         flags = self._request.flags
@@ -100,8 +106,7 @@ class HitReader:
             is_explained = b"EXPLAINSCORE" in flags
             parts.append([score, self._matches.explain_score(document_id)] if is_explained else score)
         if b"WITHPAYLOADS" in flags:
-            path, document = self._definition.payload_field, self._view.document(key)
-            parts.append(document.get(path) if document and path else None)
+            parts.append(self._view.index.payloads.get(document_id))
         if b"WITHSORTKEYS" in flags:
             value = self._sort_value(document_id)
             text = b"#%.17g" % value if isinstance(value, float) else b"$" + text_of(value)

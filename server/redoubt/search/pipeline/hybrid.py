@@ -96,9 +96,8 @@ class Hybrid(Operation):
         if field is None or field.vector is None:
             raise CommandError(b"Expected a VECTOR field for VSIM, got `%b`" % request.vector_field)
         if request.vector_filter is not None:
-            matches = yield from match(
-                index, parse(request.vector_filter, 2), MatchOptions(self.parameters), allowed
-            )
+            options = request.options_on(view, self.parameters)
+            matches = yield from match(index, parse(request.vector_filter, 2), options, allowed)
             if matches.knn_count is not None:
                 raise CommandError(b"Vector expressions are not allowed in FT.HYBRID VSIM FILTER")
             allowed = matches.ids
@@ -162,7 +161,7 @@ class Hybrid(Operation):
 def _candidates(loader: RowLoader, ranked: Ranking, score_of: Callable[[int], float]) -> Work[list[Any]]:
     candidates, meter = [], Meter()
     for order, document_id in ranked:
-        if (row := loader.load(document_id)) is not None:
+        if (row := loader.load(document_id, meter)) is not None:
             meter.hold(row.size_bytes())
             candidates.append([[*order, row.key], score_of(document_id), row.export()])
         if meter.is_due(loader.units):

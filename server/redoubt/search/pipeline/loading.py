@@ -12,8 +12,9 @@ from typing import Final, TypeAlias
 from redoubt.resp.replies import CommandError
 from redoubt.search.documents import MULTI_VALUE_DIALECT, Document
 from redoubt.search.operation import ShardView
+from redoubt.search.pipeline.meter import Meter
 from redoubt.search.pipeline.plan import Plan
-from redoubt.search.pipeline.values import Fields, Row, Value, number_of
+from redoubt.search.pipeline.values import Fields, Row, Value, number_of, size_of
 from redoubt.search.schema import Definition, FieldType
 
 # Computes a property from a document's ID, without the document.
@@ -69,25 +70,28 @@ class RowLoader:
         self._needs_document = read_count > 0
         self.units = len(self._columns) + read_count * (10 if view.index.definition.is_json else 2)
 
-    def load(self, document_id: int) -> Row | None:
+    def load(self, document_id: int, meter: Meter) -> Row | None:
         """Return the row of a document, or None if the document was deleted during a pause."""
         view, document = self._view, None
         key = view.index.key_of(document_id)
         if key is None or (self._needs_document and (document := view.document(key)) is None):
             return None
         fields: Fields = {}
+        meter.begin_row()
         for name, source in self._columns:
             if isinstance(source, bytes):
                 assert document is not None
                 # A step works on the first value of a JSONPath in every dialect.
                 dialect = MULTI_VALUE_DIALECT - 1 if name in self._inputs else self._dialect
                 value = read_property(view.index.definition, document, source, dialect)
+                meter.add_to_row(size_of(value))
             else:
                 value = source(document_id)
             if value is not None:
                 fields[name] = value
         if self._loads_all and document is not None:
             fields = {**fields, **document.all_fields(self._dialect), **fields}
+            meter.add_to_row(sum(map(size_of, fields.values())))
         return Row(document_id, key, fields)
 
     def _implicit(self, name: bytes, plan: Plan) -> Source | bytes:

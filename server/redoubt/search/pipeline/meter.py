@@ -14,18 +14,19 @@ from redoubt.resp.replies import CommandError
 RESULT_BYTES_MAX: Final = 256 * 1024 * 1024
 # A unit of work takes about a microsecond.
 UNITS_PER_STEP: Final = 200
-BYTES_PER_UNIT: Final = 128
+BYTES_PER_UNIT: Final = 256
+_TOO_LARGE: Final = b"The query's results exceed %d bytes. Load fewer fields, or narrow the query."
 
 
 class Meter:
     """The work since the last pause, and the memory of the results so far."""
 
-    __slots__ = ("held_bytes", "held_bytes_max", "units")
+    __slots__ = ("_row_bytes", "held_bytes", "units")
 
-    def __init__(self, held_bytes_max: int = RESULT_BYTES_MAX) -> None:
+    def __init__(self) -> None:
         self.units = 0
         self.held_bytes = 0
-        self.held_bytes_max = held_bytes_max
+        self._row_bytes = 0
 
     def is_due(self, units: int) -> bool:
         """Count work, and return whether the caller must yield."""
@@ -39,11 +40,19 @@ class Meter:
         """Count memory that the query keeps, and the work of producing it."""
         self.units += size_bytes // BYTES_PER_UNIT
         self.held_bytes += size_bytes
-        if self.held_bytes > self.held_bytes_max:
-            raise CommandError(
-                b"The query's results exceed %d bytes. Load fewer fields, or narrow the query."
-                % self.held_bytes_max
-            )
+        if self.held_bytes > RESULT_BYTES_MAX:
+            raise CommandError(_TOO_LARGE % RESULT_BYTES_MAX)
+
+    def begin_row(self) -> None:
+        """Forget the memory of the previous row. Whatever is kept of that row was counted by `hold`."""
+        self._row_bytes = 0
+
+    def add_to_row(self, size_bytes: int) -> None:
+        """Count a value of the current row. A query can repeat a large field many times in one row."""
+        self.units += size_bytes // BYTES_PER_UNIT
+        self._row_bytes += size_bytes
+        if self._row_bytes > RESULT_BYTES_MAX:
+            raise CommandError(_TOO_LARGE % RESULT_BYTES_MAX)
 
     def release(self, size_bytes: int) -> None:
         """Count memory that the query no longer keeps."""

@@ -18,8 +18,9 @@ from typing import Final, NamedTuple
 from redoubt.resp.replies import CommandError
 from redoubt.search.pipeline.arguments import FIELDS_MAX, INTEGER_MAX, Arguments
 from redoubt.search.pipeline.expressions.parser import MATCHED_TERMS, Expression, parse_expression
+from redoubt.search.pipeline.meter import Meter
 from redoubt.search.pipeline.reducers import Reducer, parse_reducer
-from redoubt.search.pipeline.values import Fields
+from redoubt.search.pipeline.values import Fields, size_of
 
 # The steps for one row cannot pause.
 STEPS_MAX: Final = 128
@@ -71,11 +72,13 @@ class Stage:
         """Return whether the steps can drop a row."""
         return any(step.name is None for step in self.steps)
 
-    def passes(self, fields: Fields) -> bool:
+    def passes(self, fields: Fields, meter: Meter) -> bool:
         """Run the steps on a row, and return whether every filter accepts the row."""
+        meter.begin_row()
         for expression, name in self.steps:
             value = expression.evaluate(fields)
             if name is not None:
+                meter.add_to_row(size_of(value))
                 fields[name] = value
             elif not value:
                 return False

@@ -85,10 +85,19 @@ class Request:
         """Return the request's dialect, or else the server's default."""
         return self.dialect or view.config.search_default_dialect
 
+    def options_on(self, view: ShardView, parameters: Parameters) -> MatchOptions:
+        """Combine the request's options with the server's limits."""
+        return MatchOptions(
+            parameters,
+            prefix_length_min=view.config.search_min_prefix,
+            expansions_max=view.config.search_max_prefix_expansions,
+            **self.match_options,
+        )
+
     def match(self, view: ShardView, parameters: Parameters, allowed: BitMap | None) -> Work[Matches]:
         """Find the allowed documents that match the query."""
         query = parse(self.text, self.dialect_on(view))
-        return match(view.index, query, MatchOptions(parameters, **self.match_options), allowed)
+        return match(view.index, query, self.options_on(view, parameters), allowed)
 
     def neighbors(self, view: ShardView, parameters: Parameters, matches: Matches) -> dict[int, float]:
         """Return the distances of the query's KNN clause. Without the clause, the result is empty."""
@@ -98,7 +107,7 @@ class Request:
     def explain(self, view: ShardView, parameters: Parameters) -> bytes:
         """Describe how the query was parsed."""
         query = parse(self.text, self.dialect_on(view))
-        return explain(view.index, query, MatchOptions(parameters, **self.match_options))
+        return explain(view.index, query, self.options_on(view, parameters))
 
 
 def escaped(name: bytes) -> bytes:

@@ -133,12 +133,12 @@ class Search(Operation):
         for order, document_id in page:
             if (key := view.index.key_of(document_id)) is None:
                 continue
-            parts = [key, *reader.optional_parts(document_id, key, scores)] if request.flags else [key]
+            parts = [key, *reader.optional_parts(document_id, scores)] if request.flags else [key]
             if request.has_content:
                 document = None
                 if reader.needs_document and (document := view.document(key)) is None:
                     continue
-                parts.append(content := reader.content(document_id, document))
+                parts.append(content := reader.content(document_id, document, meter))
                 if reader.has_excerpts:
                     yield from reader.add_excerpts(content)
                 meter.hold(sum(map(len, content), OBJECT_BYTES * len(content)))
@@ -147,6 +147,6 @@ class Search(Operation):
             else:
                 knn_key = [*sort_key(neighbors[document_id]), document_id, key] if neighbors else None
                 hits.append([[*order, key], knn_key, parts])
-            if meter.is_due(4):
+            if meter.is_due(reader.units):
                 yield
         return hits

@@ -23,6 +23,7 @@ FORMATTED_BYTES_MAX: Final = 1024 * 1024
 # These limits keep one call short. Redis has the same limit for `split`.
 LAYOUT_BYTES_MAX: Final = 1024
 SPLIT_PARTS_MAX: Final = 1024
+OVERLAP_BYTES_MAX: Final = 256 * 1024
 
 
 class Function(NamedTuple):
@@ -106,6 +107,8 @@ def _contains(value: Value, part: Value) -> float:
     count = start = 0
     while start := text.find(wanted, start) + 1:
         count += 1
+        if count * len(wanted) > OVERLAP_BYTES_MAX:
+            raise CommandError(b"The occurrences in function 'contains' exceed %d bytes" % OVERLAP_BYTES_MAX)
     return float(count)
 
 

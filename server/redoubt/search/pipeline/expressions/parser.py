@@ -24,7 +24,7 @@ MATCHED_TERMS: Final = b"__matched_terms"
 MATCHED_TERMS_MAX: Final = 100
 # Parsing and one evaluation cannot pause, and both recurse.
 EXPRESSION_BYTES_MAX: Final = 16 * 1024
-DEPTH_MAX: Final = 64
+DEPTH_MAX: Final = 50
 
 _LEVELS: Final = (
     (b"||",),
