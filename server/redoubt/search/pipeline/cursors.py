@@ -122,6 +122,12 @@ class Cursors:
         """Delete a cursor."""
         self.size_bytes -= sum(self._cursors.pop(cursor.id).sizes)
 
+    def close_all(self, database: int, name: bytes) -> None:
+        """Delete the cursors of a dropped index."""
+        for cursor in list(self._cursors.values()):
+            if cursor.index == (database, name):
+                self.close(cursor)
+
     def expire(self, state: ServerState) -> None:
         """Delete the cursors that were idle for too long."""
         for cursor in list(self._cursors.values()):

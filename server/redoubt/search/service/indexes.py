@@ -19,6 +19,7 @@ from redoubt.data.keyspace.memory import used_memory
 from redoubt.data.keyspace.slot_tables import keys_in_slot
 from redoubt.data.vectors import libraries
 from redoubt.resp.replies import CommandError
+from redoubt.search.pipeline.cursors import Cursors
 from redoubt.search.schema import parse_definition
 from redoubt.search.service.catalog import INDEX, SYNONYMS, Catalog, Record
 
@@ -49,6 +50,7 @@ class Indexes(KeyListener):
         self.state = state
         self.scheduler = scheduler
         self.catalog = Catalog()
+        self.cursors = Cursors()
         self.by_database: defaultdict[int, dict[bytes, LiveIndex]] = defaultdict(dict)
         self.other_bytes = 0  # search memory outside the indexes and the catalog
         self._unbuilt: dict[tuple[int, bytes], None] = {}  # the indexes that the next tick creates
@@ -106,6 +108,8 @@ class Indexes(KeyListener):
 
     def _redefine(self, database: int, name: bytes, live: LiveIndex | None) -> None:
         record = self.catalog.get(database, INDEX, name)
+        if record is None:
+            self.cursors.close_all(database, name)
         if live is not None:
             if record is not None and record.words == live.record.words:
                 live.record = record

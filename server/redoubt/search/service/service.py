@@ -22,7 +22,6 @@ from redoubt.persist.replay.markers import catalog_ping
 from redoubt.resp.replies import NO_REPLY, OK, CommandError, ErrorReply, Reply
 from redoubt.search.languages import shown
 from redoubt.search.operation import Operation, Partial, ShardView
-from redoubt.search.pipeline.cursors import Cursors
 from redoubt.search.service.catalog import Catalog, Record, decode_records, encode_records
 from redoubt.search.service.indexes import Indexes, occupied_slots
 from redoubt.search.service.jobs import TIMED_OUT, Job, JobWaiter, Scheduler, guarded
@@ -70,7 +69,7 @@ class SearchService(SearchHook):
         self.scheduler = Scheduler(state)
         self.indexes = Indexes(state, self.scheduler)
         self.counters = Counters()
-        self.cursors = Cursors()
+        self.cursors = self.indexes.cursors
         self.router: Router | None = None
         self._informed_replicas: set[int] = set()
 
