@@ -71,8 +71,7 @@ class Aggregate(Operation):
         matches = yield from self.request.match(view, self.parameters, view.allowed)
         loader = yield from self._loader(view, matches)
         if matches.knn_count is not None:
-            neighbors = self.request.neighbors(view, self.parameters, matches)
-            return [view.name, matches.knn_count, (yield from _export_neighbors(loader, neighbors))]
+            return [view.name, matches.knn_count, (yield from _export_neighbors(loader, matches.neighbors))]
         collector = yield from self._run_first_stage(loader, matches.ids, view.now_ms)
         return [view.name, None, collector if view.is_only_shard else (yield from collector.export())]
 

@@ -6,7 +6,6 @@ request asks for them. RESP2 sends the parts as they are, and RESP3 labels them.
 
 from __future__ import annotations
 
-from itertools import chain
 from typing import Any, Final
 
 from redoubt.data.work import Work
@@ -17,7 +16,7 @@ from redoubt.search.pipeline.meter import UNITS_PER_STEP, Meter
 from redoubt.search.pipeline.ranking import Scores, sort_value
 from redoubt.search.pipeline.replies import CONTENT, NO_VALUES
 from redoubt.search.pipeline.search_request import Highlight, SearchRequest, Summary
-from redoubt.search.pipeline.values import Value, format_number, text_of
+from redoubt.search.pipeline.values import OBJECT_BYTES, Value, format_number, text_of
 from redoubt.search.query import Matches, excerpts
 from redoubt.search.schema import FieldType
 
@@ -27,6 +26,29 @@ _OPTIONAL_PARTS: Final = {
     b"WITHPAYLOADS": SimpleString(b"payload"),
     b"WITHSORTKEYS": SimpleString(b"sortkey"),
 }
+
+
+def read_hits(
+    request: SearchRequest, view: ShardView, matches: Matches, scores: Scores | None, ids: list[int]
+) -> Work[dict[int, list[Any]]]:
+    """Return the hits by ID, in the given order. A document that was deleted during a pause is left out."""
+    key_of = view.index.key_of
+    if not (request.has_content or request.flags) and len(ids) <= UNITS_PER_STEP:
+        return {document_id: [key] for document_id in ids if (key := key_of(document_id)) is not None}
+    reader, meter, hits = _HitReader(request, view, matches), Meter(), {}
+    for document_id in ids:
+        key, document = key_of(document_id), None
+        if key is None or (reader.needs_document and (document := view.document(key)) is None):
+            continue
+        hit = [key, *reader.optional_parts(document_id, scores)] if request.flags else [key]
+        if request.has_content:
+            hit.append(content := reader.content(document_id, document, meter))
+            if reader.has_excerpts:
+                yield from reader.add_excerpts(content, meter)
+        hits[document_id] = hit
+        if meter.is_due(reader.units):
+            yield
+    return hits
 
 
 def labeled(request: SearchRequest, parts: list[Any]) -> MapReply:
@@ -40,7 +62,7 @@ def labeled(request: SearchRequest, parts: list[Any]) -> MapReply:
     return MapReply([*pairs, NO_VALUES])
 
 
-class HitReader:
+class _HitReader:
     """Reads the hits of one request on one shard."""
 
     def __init__(self, request: SearchRequest, view: ShardView, matches: Matches) -> None:
@@ -59,7 +81,7 @@ class HitReader:
             else:
                 field = definition.field(source)
                 self._paths.append((name, source if field is None else field.path))
-        self.needs_document = request.returned is None or bool(self._paths)
+        self.needs_document = request.has_content and (request.returned is None or bool(self._paths))
         self.units = 3 + len(self._paths) * (10 if definition.is_json else 1)
         if b"EXPLAINSCORE" in request.flags:
             self.units = UNITS_PER_STEP
@@ -74,16 +96,19 @@ class HitReader:
             if document_id in distances:
                 fields[name] = format_number(distances[document_id])
         if document is not None:
-            meter.begin_row()
             for name, path in self._paths:
                 if (value := document.get(path, self._dialect)) is not None:
-                    meter.add_to_row(len(value))
+                    meter.hold(OBJECT_BYTES + len(value))
                     fields[name] = value
             if self._request.returned is None:
                 fields = fields | document.all_fields(self._dialect) | fields
-        return list(chain(*fields.items()))
+                meter.hold(sum(map(len, fields.values()), 2 * OBJECT_BYTES * len(fields)))
+        content: list[bytes] = []
+        for pair in fields.items():
+            content += pair
+        return content
 
-    def add_excerpts(self, content: list[bytes]) -> Work[None]:
+    def add_excerpts(self, content: list[bytes], meter: Meter) -> Work[None]:
         """Apply SUMMARIZE and HIGHLIGHT to the content."""
         summary, highlight = self._request.summary, self._request.highlight
         for position in range(1, len(content), 2):
@@ -95,6 +120,7 @@ class HitReader:
                 )
             elif tags:
                 content[position] = yield from excerpts.highlight(self._matches, text, tags)
+            meter.hold(max(0, len(content[position]) - len(text)))
         yield
 
     def optional_parts(self, document_id: int, scores: Scores | None) -> list[Any]:

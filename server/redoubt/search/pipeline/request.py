@@ -99,11 +99,6 @@ class Request:
         query = parse(self.text, self.dialect_on(view))
         return match(view.index, query, self.options_on(view, parameters), allowed)
 
-    def neighbors(self, view: ShardView, parameters: Parameters, matches: Matches) -> dict[int, float]:
-        """Return the distances of the query's KNN clause. Without the clause, the result is empty."""
-        name = parse(self.text, self.dialect_on(view)).knn_name(parameters)
-        return {} if name is None else matches.distances[name]
-
     def explain(self, view: ShardView, parameters: Parameters) -> bytes:
         """Describe how the query was parsed."""
         query = parse(self.text, self.dialect_on(view))

@@ -3,7 +3,8 @@
 Each shard sends its number of matches, and its hits up to the end of the requested page. With KNN, a shard
 sends all of its nearest neighbors, because only the merge can tell which are the nearest of all shards.
 
-A hit is `[sort key, KNN key, parts]`. `hits` describes the parts.
+A partial result is `[total, entries, KNN count]`, where an entry is `[sort key, KNN key, hit]`. If there is
+only one shard, that shard selects the page itself and returns `[total, hits]`.
 """
 
 from __future__ import annotations
@@ -16,20 +17,19 @@ from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError, Reply
 from redoubt.search.operation import Operation, Partial, ShardView
 from redoubt.search.pipeline import ranking
-from redoubt.search.pipeline.hits import HitReader, labeled
+from redoubt.search.pipeline.hits import labeled, read_hits
 from redoubt.search.pipeline.meter import Meter
-from redoubt.search.pipeline.ordering import smallest, sort_key
+from redoubt.search.pipeline.ordering import ENTRIES_PER_STEP, smallest, sort_key
 from redoubt.search.pipeline.ranking import Ranking, Scores
 from redoubt.search.pipeline.replies import results_reply
 from redoubt.search.pipeline.request import RequestCache
 from redoubt.search.pipeline.search_request import SearchRequest
-from redoubt.search.pipeline.values import OBJECT_BYTES
 from redoubt.search.query import Matches, MatchOptions, match, parse
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
 
-_SORT_KEY, _KNN_KEY, _PARTS = range(3)
+_SORT_KEY, _KNN_KEY, _HIT = range(3)
 _REQUESTS: Final = RequestCache(SearchRequest)
 
 
@@ -50,35 +50,51 @@ class Search(Operation):
         if request.keys is not None or request.filters:
             allowed = yield from self._restrict(view)
         matches = yield from request.match(view, self.parameters, allowed)
-        neighbors = request.neighbors(view, self.parameters, matches)
-        scores = None
-        if request.needs_scores:
-            scores = Scores(matches.ids, (yield from matches.scores()))
-        count = request.offset + request.count
-        sends_all_neighbors = bool(neighbors and count) and not view.is_only_shard
-        ranked = yield from self._rank(
-            view, matches, scores, neighbors, len(matches.ids) if sends_all_neighbors else count
-        )
-        page = ranked[request.offset :] if view.is_only_shard else ranked
-        hits = yield from self._read(view, matches, scores, neighbors, page)
-        return [len(matches.ids) - len(page) + len(hits), matches.knn_count, int(view.is_only_shard), hits]
+        scores = Scores(matches.ids, (yield from matches.scores())) if request.needs_scores else None
+        total, end = len(matches.ids), request.offset + request.count
+        if not view.is_only_shard:
+            return (
+                yield from self._export(view, matches, scores, total if matches.knn_count and end else end)
+            )
+        if matches.knn_name and request.is_ordered_by(matches.knn_name):
+            total, page = len(matches.neighbors), list(matches.neighbors)[request.offset : end]
+        else:
+            ranked = yield from self._rank(view, matches, scores, end)
+            page = [document_id for _, document_id in ranked[request.offset :]]
+        hits = yield from read_hits(request, view, matches, scores, page)
+        return [total - len(page) + len(hits), list(hits.values())]
 
     def merge(self, partials: list[Partial], ctx: Session) -> Work[Reply]:
-        request = self.request
-        total, knn_count, is_final, hits = partials[0]
-        if not is_final:
-            total = sum([partial[0] for partial in partials])
-            hits = [hit for partial in partials for hit in partial[-1]]
-            if knn_count is not None:
-                total = min(total, knn_count)
-                hits = yield from smallest(hits, knn_count, _KNN_KEY)
-            hits = (yield from smallest(hits, request.offset + request.count, _SORT_KEY))[request.offset :]
-        results, meter = [], Meter()
-        for hit in hits:
-            results += hit[_PARTS] if ctx.resp == 2 else [labeled(request, hit[_PARTS])]
+        total, hits = partials[0] if len(partials[0]) == 2 else (yield from self._page_of(partials))
+        results: list[Any] = []
+        for start in range(0, len(hits), ENTRIES_PER_STEP):
+            if start:
+                yield
+            for hit in hits[start : start + ENTRIES_PER_STEP]:
+                results += hit if ctx.resp == 2 else [labeled(self.request, hit)]
+        return results_reply(total, results, ctx.resp)
+
+    def _export(self, view: ShardView, matches: Matches, scores: Scores | None, count: int) -> Work[Partial]:
+        ranked = yield from self._rank(view, matches, scores, count)
+        hits = yield from read_hits(self.request, view, matches, scores, [found for _, found in ranked])
+        entries, meter = [], Meter()
+        for order, found in ranked:
+            if hit := hits.get(found):
+                knn_key = [*sort_key(matches.neighbors[found]), found, hit[0]] if matches.neighbors else None
+                entries.append([[*order, hit[0]], knn_key, hit])
             if meter.is_due(1):
                 yield
-        return results_reply(total, results, ctx.resp)
+        return [len(matches.ids) - len(ranked) + len(hits), entries, matches.knn_count]
+
+    def _page_of(self, partials: list[Partial]) -> Work[Partial]:
+        request, knn_count = self.request, partials[0][2]
+        total = sum([partial[0] for partial in partials])
+        entries = [entry for partial in partials for entry in partial[1]]
+        if knn_count is not None:
+            total = min(total, knn_count)
+            entries = yield from smallest(entries, knn_count, _KNN_KEY)
+        entries = yield from smallest(entries, request.offset + request.count, _SORT_KEY)
+        return [total, [entry[_HIT] for entry in entries[request.offset :]]]
 
     def _restrict(self, view: ShardView) -> Work[BitMap | None]:
         """Apply INKEYS, FILTER and GEOFILTER."""
@@ -96,15 +112,8 @@ class Search(Operation):
             yield
         return allowed
 
-    def _rank(
-        self,
-        view: ShardView,
-        matches: Matches,
-        scores: Scores | None,
-        neighbors: dict[int, float],
-        count: int,
-    ) -> Work[Ranking]:
-        name, is_descending = self.request.sort_by, self.request.is_descending
+    def _rank(self, view: ShardView, matches: Matches, scores: Scores | None, count: int) -> Work[Ranking]:
+        name, is_descending, neighbors = self.request.sort_by, self.request.is_descending, matches.neighbors
         ids = matches.ids if count else BitMap()
         if name is None:
             if scores is None or self.request.is_plain_knn:
@@ -118,35 +127,3 @@ class Search(Operation):
         if field is None:
             raise CommandError(b"Property `%b` not loaded nor in schema" % name)
         return ranking.by_field(view, ids, field, is_descending, count)
-
-    def _read(
-        self,
-        view: ShardView,
-        matches: Matches,
-        scores: Scores | None,
-        neighbors: dict[int, float],
-        page: Ranking,
-    ) -> Work[list[list[Any]]]:
-        """Read the hits. A document that was deleted during a pause is left out."""
-        request = self.request
-        reader, meter, hits = HitReader(request, view, matches), Meter(), []
-        for order, document_id in page:
-            if (key := view.index.key_of(document_id)) is None:
-                continue
-            parts = [key, *reader.optional_parts(document_id, scores)] if request.flags else [key]
-            if request.has_content:
-                document = None
-                if reader.needs_document and (document := view.document(key)) is None:
-                    continue
-                parts.append(content := reader.content(document_id, document, meter))
-                if reader.has_excerpts:
-                    yield from reader.add_excerpts(content)
-                meter.hold(sum(map(len, content), OBJECT_BYTES * len(content)))
-            if view.is_only_shard:
-                hits.append([None, None, parts])
-            else:
-                knn_key = [*sort_key(neighbors[document_id]), document_id, key] if neighbors else None
-                hits.append([[*order, key], knn_key, parts])
-            if meter.is_due(reader.units):
-                yield
-        return hits

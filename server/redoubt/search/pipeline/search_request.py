@@ -51,13 +51,14 @@ class SearchRequest(Request):
         self.filters: list[bytes] = []  # FILTER and GEOFILTER, in the query syntax.
         self.summary: Summary | None = None
         self.highlight: Highlight | None = None
+        self.has_content = True
         self.flags: set[bytes] = set()
         arguments = Arguments(argv, 3)
         while arguments:
             self._read_option(arguments.keyword(), arguments)
         if b"EXPLAINSCORE" in self.flags and b"WITHSCORES" not in self.flags:
             raise CommandError(b"EXPLAINSCORE must be accompanied with WITHSCORES")
-        self.has_content = b"NOCONTENT" not in self.flags and self.returned != []
+        self.has_content &= self.returned != []
         self.is_plain_knn = _PLAIN_KNN.match(self.text) is not None
         is_ranked_by_score = self.sort_by is None and not self.is_plain_knn
         self.needs_scores = self.count > 0 and (is_ranked_by_score or b"WITHSCORES" in self.flags)
@@ -65,9 +66,17 @@ class SearchRequest(Request):
             named = [name for part in (self.summary, self.highlight) if part for name in part.fields]
             self.returned = [(name, name) for name in named] or None
 
+    def is_ordered_by(self, knn_name: bytes) -> bool:
+        """Return whether the nearest neighbor comes first, so that the result of KNN needs no sorting."""
+        return (
+            self.is_plain_knn if self.sort_by is None else self.sort_by == knn_name and not self.is_descending
+        )
+
     def _read_option(self, option: bytes, arguments: Arguments) -> None:
         match option:
-            case b"NOCONTENT" | b"WITHSCORES" | b"EXPLAINSCORE" | b"WITHPAYLOADS" | b"WITHSORTKEYS":
+            case b"NOCONTENT":
+                self.has_content = False
+            case b"WITHSCORES" | b"EXPLAINSCORE" | b"WITHPAYLOADS" | b"WITHSORTKEYS":
                 self.flags.add(option)
             case b"LIMIT":
                 self.offset, self.count = arguments.page()

@@ -38,6 +38,8 @@ class Matches:
         self.ids = BitMap()
         self.distances: dict[bytes, dict[int, float]] = {}
         self.knn_count: int | None = None
+        self.knn_name: bytes | None = None
+        self.neighbors: dict[int, float] = {}  # The distances of KNN, nearest first.
         self._options = options
         self._scorer = scorer_named(options.scorer)
         self._best_score: float | None = None
@@ -100,7 +102,7 @@ def match(index: Index, query: Query, options: MatchOptions, allowed: BitMap | N
         distances = matches.distances[knn.name] = yield from knn.search(allowed)
         yield from index.settle()
         matches.ids = BitMap(distances) & index.ids
-        matches.knn_count = knn.count
+        matches.knn_count, matches.knn_name, matches.neighbors = knn.count, knn.name, distances
     for clause in planner.vector_ranges:
         assert clause.alias is not None
         matches.distances[clause.alias] = clause.distances

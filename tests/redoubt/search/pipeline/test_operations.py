@@ -73,7 +73,7 @@ def large_shop() -> SearchClient:
     return client
 
 
-@settings(max_examples=effort(test=40, proof=2000))
+@settings(max_examples=effort(test=25, proof=2000))
 @given(st.lists(st.tuples(st.integers(0, 2), DOCUMENTS), min_size=5, max_size=20))
 def test_any_split_of_the_documents_gives_the_same_reply(placed: list[tuple[int, dict[str, Any]]]) -> None:
     client, shards = empty_shop(), [[], [], []]

@@ -1,0 +1,24 @@
+"""The examples in the manual's page on searching give the replies that the page shows."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from testbed.processes import ROOT
+from tests.redoubt.search.pipeline.shop import plain
+from tests.redoubt.search.server import SearchClient
+
+
+def leaves(reply: Any) -> list[str]:
+    return [leaf for item in reply for leaf in leaves(item)] if isinstance(reply, list) else [str(reply)]
+
+
+def test_the_examples_give_the_shown_replies(client: SearchClient) -> None:
+    page = (ROOT / "docs/reference/search-commands.md").read_text(encoding="utf-8")
+    examples = re.findall(r"(?m)^> (.*\n)((?:[ \d].*\n)*)", page)
+    assert len(examples) == 7
+    for command, output in examples:
+        shown = [line.rpartition(") ")[2].strip('"') for line in output.splitlines()]
+        client.send(command.encode())
+        assert leaves(plain(client.wait()))[: len(shown)] == shown
