@@ -25,7 +25,7 @@ class Router(ABC):
 
     @abstractmethod
     def run(self, ctx: Session, operation: Operation, argv: list[bytes]) -> Reply:
-        """Run an operation on all shards, and pass the merged reply to `SearchService.answer`."""
+        """Check the ACL, run an operation on all shards, and pass the reply to `SearchService.answer`."""
 
     @abstractmethod
     def check_change(self, ctx: Session) -> None:

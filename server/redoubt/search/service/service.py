@@ -94,9 +94,9 @@ class SearchService(SearchHook):
 
     def run(self, ctx: Session, operation: Operation, argv: list[bytes]) -> Reply:
         """Run an operation on all shards for a client."""
-        live = self.open(ctx, operation.index_name, operation.is_write)
         if self.router is not None and not self.router.is_local(ctx):
             return self.router.run(ctx, operation, argv)
+        live = self.open(ctx, operation.index_name, operation.is_write)
         reply = self._start(ctx, self._run_alone(ctx, live, operation), partial(self.answer, ctx, operation))
         return reply if reply is NO_REPLY else operation.conclude(ctx, reply)
 

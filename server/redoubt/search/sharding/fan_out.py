@@ -16,10 +16,11 @@ from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.resp.replies import CommandError, ErrorReply, Reply
 from redoubt.search.operation import Operation, Partial
 from redoubt.search.service.catalog import INDEX
-from redoubt.search.service.jobs import TIMED_OUT, JobWaiter
+from redoubt.search.service.jobs import TIMED_OUT, Job, JobWaiter
 from redoubt.search.sharding import wire
 from redoubt.search.sharding.anti_entropy import AntiEntropy
 from redoubt.search.sharding.coverage import Coverage, Receipt, Share
+from redoubt.search.sharding.lookup import Lookup
 from redoubt.search.sharding.member import UNAVAILABLE_MS_MAX, Member, Task
 from redoubt.search.sharding.peers import UNREACHABLE
 from redoubt.search.sharding.shard_run import NOT_SERVING, ShardRun
@@ -31,6 +32,7 @@ from redoubt.state.server import Session
 PARTIAL_BYTES_MAX: Final = 256 << 20
 MAXMEMORY_DIVISOR: Final = 8
 NEVER_MS: Final = 1 << 62
+NO_DEFINITION_YET: Final = ErrorReply(b"CLUSTERDOWN This node has not received the index definition yet")
 
 
 class FanOut(Task):
@@ -53,10 +55,15 @@ class FanOut(Task):
         self._size_bytes = 0
         # The running requests by their slots, each with its node and the function that cancels it.
         self._running: dict[int, tuple[ClusterNode, Callable[[], None]]] = {}
+        self._local_step: Lookup | Job[Reply] | None = None  # before the requests, or after them
 
     def start(self) -> None:
         """Block the client and send the requests."""
-        self._begin()
+        index = (self._ctx.database, self._operation.index_name)
+        if self._member.service.catalog.resolve(*index) is None:
+            self._local_step = Lookup(self._member, self._anti_entropy, index, self._looked_up)
+        else:
+            self._begin()
         blocking.block(self._ctx, JobWaiter(self._cancel))
 
     def wake(self) -> None:
@@ -71,11 +78,20 @@ class FanOut(Task):
         elif member.service.catalog.get(index.database, INDEX, index.name) is index:
             self._request_missing()
         else:
-            self._cancel()
-            try:
-                self._begin()
-            except CommandError as error:
-                self._answer(ErrorReply(error.text))
+            self._restart()
+
+    def _looked_up(self, is_behind: bool) -> None:
+        if is_behind:
+            self._answer(NO_DEFINITION_YET)
+        else:
+            self._restart()
+
+    def _restart(self) -> None:
+        self._cancel()
+        try:
+            self._begin()
+        except CommandError as error:
+            self._answer(ErrorReply(error.text))
 
     def _begin(self) -> None:
         """Start with the current definition. Each shard must have that version, which the ACL check saw."""
@@ -112,7 +128,7 @@ class FanOut(Task):
         if isinstance(outcome, ErrorReply):
             self._answer(outcome)
         elif isinstance(outcome, Done):
-            self._accept(node, share, outcome)
+            self._accept(share, outcome)
         else:
             self._coverage.record(share, Receipt(0))
             self._declined = (node, outcome)
@@ -122,7 +138,7 @@ class FanOut(Task):
                 self._anti_entropy.exchange(node)
             self._schedule()
 
-    def _accept(self, node: ClusterNode, share: Share, done: Done) -> None:
+    def _accept(self, share: Share, done: Done) -> None:
         member, service = self._member, self._member.service
         receipt = Receipt.from_wire(done.result[0])
         self._coverage.record(share, receipt)
@@ -136,7 +152,7 @@ class FanOut(Task):
         elif self._coverage.is_complete:
             member.due_ms.pop(self, None)
             merge = service.limited(self._operation.merge(self._partials, self._ctx), self._timeout_ms)
-            self._running[0] = (node, service.spawn(merge, self._answer).cancel)
+            self._local_step = service.spawn(merge, self._answer)
         else:
             self._request_missing()
 
@@ -162,6 +178,9 @@ class FanOut(Task):
 
     def _cancel(self) -> None:
         """Release everything. This runs whenever the client's wait ends."""
+        step, self._local_step = self._local_step, None
+        if step is not None:
+            step.cancel()
         running, self._running = self._running, {}
         for _, cancel in running.values():
             cancel()

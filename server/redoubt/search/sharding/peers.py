@@ -105,7 +105,8 @@ class Pool:
             self.waiting.popitem()[0].on_done(OVERLOADED)
         for connection in list(self.connections):
             call = connection.call
-            if now_ms - connection.used_ms > IDLE_MS_MAX if call is None else call.node.is_suspected:
+            is_unused = call is None and now_ms - connection.used_ms > IDLE_MS_MAX
+            if is_unused or (call is not None and call.node.is_suspected):
                 connection.close(UNREACHABLE)
 
 

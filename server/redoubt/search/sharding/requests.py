@@ -65,6 +65,8 @@ class Requests:
                 return self._query(ctx, Query.from_wire(query), Share.from_wire(share))
             case wire.CATALOG, [bytes(encoded), digest]:
                 return self._anti_entropy.answer(encoded, digest)
+            case wire.LOOKUP, [int(database), bytes(name)]:
+                return Done(self._member.service.catalog.resolve(database, name) is not None)
             case wire.FLUSHED, []:
                 return Done(self._flushes.answer())
         raise ValueError("unknown kind or arguments")

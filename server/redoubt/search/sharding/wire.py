@@ -25,6 +25,7 @@ VERSION: Final = 1
 
 QUERY: Final = "query"
 CATALOG: Final = "catalog"
+LOOKUP: Final = "lookup"
 FLUSHED: Final = "flushed"
 
 DONE: Final = 0

@@ -36,11 +36,21 @@ def test_a_new_shard_and_a_shard_that_restarts_empty_get_the_definitions():
     assert stage.index_counts() == [1] * 5
 
 
-def test_a_query_repairs_a_shard_without_the_definition():
+def test_a_lagging_replica_does_not_deny_that_an_index_exists():
+    stage = Searching(shards=1, replicas=1)
+    stage.world.delays_ms[frozenset(stage.members[0])] = 100
+    stage.fill(0)
+    replica = stage.members[0][1]
+    assert stage.client.ask(replica, "FT.SEARCH", "things", "*") == [0]
+    assert b"no such index" in stage.client.ask(replica, "FT.SEARCH", "others", "*").text.lower()
+
+
+@pytest.mark.parametrize("coordinator", [0, 1])
+def test_a_query_repairs_a_shard_without_the_definition(coordinator):
     stage = Searching()
     keys = stage.fill(10)
     stage.cluster(stage.head_of(1)).state.search.forget()
-    assert stage.found(0) == keys
+    assert stage.found(coordinator) == keys
 
 
 def test_a_shard_that_loads_an_old_snapshot_does_not_bring_back_a_dropped_index():

@@ -12,6 +12,7 @@ from redoubt.resp.replies import OK, ErrorReply
 from redoubt.search.service import jobs
 from redoubt.search.sharding import fan_out
 from redoubt.search.sharding.broadcast import Broadcast
+from redoubt.search.sharding.lookup import Lookup
 from redoubt.search.sharding.peers import CONNECTIONS_PER_PEER_MAX, Call, Connection
 from redoubt.search.sharding.router import NOT_ATOMIC
 from redoubt.search.sharding.shard_run import ShardRun
@@ -202,7 +203,7 @@ def test_results_beyond_the_memory_limit_fail_and_release_their_memory(monkeypat
 
 def test_finished_and_abandoned_queries_are_freed_without_the_garbage_collector():
     def alive():
-        kinds = (fan_out.FanOut, ShardRun, Broadcast, Call, Connection)
+        kinds = (fan_out.FanOut, Lookup, ShardRun, Broadcast, Call, Connection)
         return [one for one in gc.get_objects() if type(one) in kinds]
 
     stage = Searching(shards=2)
@@ -217,6 +218,7 @@ def test_finished_and_abandoned_queries_are_freed_without_the_garbage_collector(
         stage.world.run(50)
         stage.world.thaw(stage.members[1][0])
         assert stage.ask(0, "FT.DROPINDEX", "things") == OK
+        assert isinstance(stage.found(0), ErrorReply)
         stage.world.run(31_000)
         assert [one for one in alive() if one not in before] == []
     finally:
