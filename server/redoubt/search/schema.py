@@ -23,6 +23,8 @@ FIELDS_MAX: Final = 1024
 TEXT_FIELDS_MAX: Final = 128
 # Weighted document lengths must stay exact in a double.
 WEIGHT_MAX: Final = 1_000_000
+# Double Metaphone has one set of rules for all of these languages.
+_PHONETIC_MATCHERS: Final = (b"dm:en", b"dm:fr", b"dm:pt", b"dm:es")
 _INDEX_FLAGS: Final = (b"NOFREQS", b"NOFIELDS", b"NOOFFSETS", b"NOHL", b"MAXTEXTFIELDS")
 
 
@@ -62,6 +64,7 @@ class Field:
     flags: frozenset[bytes] = frozenset()
     weight: float = 1.0
     separator: bytes = b""
+    is_phonetic: bool = False
     vector: VectorSchema | None = None
 
     @property
@@ -131,8 +134,11 @@ class Definition:
 
     def altered(self, argv: Sequence[bytes]) -> Definition:
         """Return a definition with further fields. `argv` is the part of FT.ALTER after SCHEMA ADD."""
-        _parse_fields(Arguments(list(argv), 0), self.is_json)
-        return parse_definition([*self.words, *argv])
+        added = _parse_fields(Arguments(list(argv), 0), self.is_json)
+        definition = parse_definition([*self.words, *argv])
+        if definition.fields != self.fields + added:
+            raise CommandError(b"Field `%b` has the name of an option" % shown(argv[0]))
+        return definition
 
 
 def parse_definition(argv: Sequence[bytes]) -> Definition:
@@ -216,8 +222,8 @@ def _parse_field(arguments: Arguments, is_json: bool) -> Field:
         field = replace(field, vector=parse_vector_schema(arguments))
     elif field.type is FieldType.TAG and not is_json:
         field = replace(field, separator=b",")
-    elif field.type is FieldType.GEOSHAPE:
-        raise CommandError(b"GEOSHAPE fields are not supported")
+    elif field.type is FieldType.GEOSHAPE and not arguments.skip(b"FLAT"):
+        raise CommandError(b"GEOSHAPE SPHERICAL, which is the default, is not supported. Specify FLAT")
     while (extended := _with_field_option(field, arguments)) is not None:
         field = extended
     if field.is_sortable and (is_json or field.type is FieldType.NUMERIC or b"CASESENSITIVE" in field.flags):
@@ -242,7 +248,9 @@ def _with_field_option(field: Field, arguments: Arguments) -> Field | None:
     if arguments.skip(b"WEIGHT"):
         return replace(field, weight=_number_up_to(arguments, b"WEIGHT", WEIGHT_MAX))
     if arguments.skip(b"PHONETIC"):
-        raise CommandError(b"PHONETIC is not supported")
+        if _value(arguments, b"PHONETIC") not in _PHONETIC_MATCHERS:
+            raise CommandError(b"Bad arguments for PHONETIC: expected " + b", ".join(_PHONETIC_MATCHERS))
+        return replace(field, is_phonetic=True)
     return None
 
 

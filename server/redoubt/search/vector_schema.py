@@ -18,7 +18,7 @@ FLAT: Final = b"FLAT"
 HNSW: Final = b"HNSW"
 VAMANA: Final = b"SVS-VAMANA"
 _MANDATORY: Final = (b"TYPE", b"DIM", b"DISTANCE_METRIC")
-# INITIAL_CAP and BLOCK_SIZE are allocation hints, which Redis 8 has deprecated and does not use either.
+# INITIAL_CAP and BLOCK_SIZE are allocation hints. A store grows in small steps and needs neither.
 _OPTIONAL: Final = {
     FLAT: (b"INITIAL_CAP", b"BLOCK_SIZE"),
     HNSW: (b"INITIAL_CAP", b"BLOCK_SIZE", b"M", b"EF_CONSTRUCTION", b"EF_RUNTIME", b"EPSILON"),

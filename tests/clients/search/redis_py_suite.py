@@ -16,5 +16,6 @@ ARGUMENTS: Final = (
 SUITE: Final = Suite(
     packages=TEST_PACKAGES,
     source=REDIS_PY,
-    runs=tuple(Run(STANDALONE, (f"--protocol={protocol}", *ARGUMENTS)) for protocol in (2,)),
+    runs=tuple(Run(STANDALONE, (f"--protocol={protocol}", *ARGUMENTS)) for protocol in (2, 3)),
+    counts_skipped_tests=False,
 )

@@ -1,4 +1,4 @@
-"""Commands on words: FT.TAGVALS, FT.SPELLCHECK, custom dictionaries and synonyms.
+"""FT.TAGVALS, FT.SPELLCHECK, FT.GET, FT.MGET, custom dictionaries and synonyms.
 
 Dictionaries and synonyms are catalog records, so they reach every shard. A query expands its synonyms when it
 runs. A new synonym therefore needs no scan, and also applies to existing documents.
@@ -32,8 +32,7 @@ if TYPE_CHECKING:
     summary="Return the distinct values of a TAG field.",
 )
 def ft_tagvals(ctx: Session, argv: list[bytes]) -> Reply:
-    service = service_of(ctx.state)
-    return service.run(ctx, operations.build(argv, service), argv)
+    return _run(ctx, argv)
 
 
 @command(
@@ -46,8 +45,7 @@ def ft_tagvals(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Suggest corrections for the terms of a query.",
 )
 def ft_spellcheck(ctx: Session, argv: list[bytes]) -> Reply:
-    service = service_of(ctx.state)
-    return service.run(ctx, operations.build(argv, service), argv)
+    return _run(ctx, argv)
 
 
 @command(
@@ -132,6 +130,44 @@ def ft_syndump(ctx: Session, argv: list[bytes]) -> Reply:
     for term, groups in service.open(ctx, argv[1]).index.synonyms.items():
         entries += [term, list(groups)]
     return FlatMap(entries)
+
+
+@command(
+    "FT.GET",
+    "index document",
+    group=SEARCH,
+    flags=READONLY,
+    since="8.0.0",
+    complexity="O(N) for N fields",
+    summary="Return the fields of an indexed document.",
+)
+def ft_get(ctx: Session, argv: list[bytes]) -> Reply:
+    return _run(ctx, argv)
+
+
+@command(
+    "FT.MGET",
+    "index document [document ...]",
+    group=SEARCH,
+    flags=READONLY,
+    since="8.0.0",
+    complexity="O(N) for N fields",
+    summary="Return the fields of several indexed documents.",
+)
+def ft_mget(ctx: Session, argv: list[bytes]) -> Reply:
+    return _run(ctx, argv)
+
+
+def _run(ctx: Session, argv: list[bytes]) -> Reply:
+    service = service_of(ctx.state)
+    return service.run(ctx, operations.build(argv, service), argv)
+
+
+@operations.register(b"FT.GET", b"FT.MGET")
+def _contents(argv: list[bytes], service: SearchService) -> Operation:
+    from redoubt.search.vocabulary.contents import Contents
+
+    return Contents(argv)
 
 
 @operations.register(b"FT.TAGVALS")

@@ -26,6 +26,7 @@ from redoubt.search.index.field_index import FieldIndex
 from redoubt.search.index.key_table import KeyTable
 from redoubt.search.index.numeric_index import GeoIndex, NumericIndex
 from redoubt.search.index.postings import Floats, gathered
+from redoubt.search.index.shape_index import ShapeIndex
 from redoubt.search.index.statistics import statistics_of
 from redoubt.search.index.tag_index import TagIndex
 from redoubt.search.index.text_index import Corpus, TextIndex
@@ -66,8 +67,8 @@ class Index:
         self.fields = {field.name: self._index_for(field) for field in definition.fields}
         self.failures = Failures()
         self.field_failures = {name: Failures() for name in self.fields}
-        # The groups of each term. The service assigns this from its catalog.
-        self.synonyms: dict[bytes, tuple[bytes, ...]] = {}
+        self._synonym_groups: dict[bytes, list[bytes]] = {}
+        self._synonyms: dict[bytes, tuple[bytes, ...]] = {}
         self.payloads: Column[bytes] = Column()
         self._scores = array("d")
         self._table = KeyTable()
@@ -131,6 +132,23 @@ class Index:
     def ids_in_slots(self, slots: Iterable[int]) -> BitMap:
         return self._table.ids_in_slots(slots)
 
+    @property
+    def synonyms(self) -> dict[bytes, tuple[bytes, ...]]:
+        """The groups of each term. The service assigns them from its catalog."""
+        return self._synonyms
+
+    @synonyms.setter
+    def synonyms(self, groups_by_term: dict[bytes, tuple[bytes, ...]]) -> None:
+        self._synonyms, self._synonym_groups = groups_by_term, {}
+
+    def synonyms_of(self, word: bytes) -> dict[bytes, list[bytes]]:
+        """Return the terms of each group that has a word."""
+        if not self._synonym_groups:
+            for term, groups in self._synonyms.items():
+                for group in groups:
+                    self._synonym_groups.setdefault(group, []).append(term)
+        return {group: self._synonym_groups[group] for group in self._synonyms.get(word, ())}
+
     def has_sort_values(self, field: Field) -> bool:
         """Return whether `sort_value` knows a field. Other fields must be read from the documents."""
         return field.type is FieldType.NUMERIC or (field.is_sortable and field.type is not FieldType.GEO)
@@ -180,6 +198,8 @@ class Index:
                 return TagIndex(field, is_json)
             case FieldType.NUMERIC:
                 return NumericIndex(field, is_json)
+            case FieldType.GEOSHAPE:
+                return ShapeIndex(field, is_json)
             case FieldType.GEO:
                 return GeoIndex(field, is_json)
         return VectorIndex(field, is_json)

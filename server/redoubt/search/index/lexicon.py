@@ -13,17 +13,20 @@ from __future__ import annotations
 from array import array
 from dataclasses import dataclass
 from typing import Final
+from unicodedata import normalize
 
 from redoubt.data.storage.sorted_terms import SortedTerms
 from redoubt.data.work import Work
 from redoubt.search.index.columns import Column
+from redoubt.search.index.optional_libraries import library
 from redoubt.search.index.postings import POSTING_BYTES, Postings, added, contains, removed
-from redoubt.search.index.tokenizer import stem_of
-from redoubt.search.languages import LANGUAGES
+from redoubt.search.index.tokenizer import STEMMED_BYTES_MAX, stem_of
+from redoubt.search.languages import LANGUAGES, characters
 from redoubt.search.schema import Field
 
-# Redis's default for MINSTEMLEN.
+# Redis's defaults for MINSTEMLEN and MIN_PHONETIC_TERM_LEN.
 STEMMED_BYTES_MIN: Final = 4
+PHONETIC_BYTES_MIN: Final = 3
 SUFFIX_BYTES: Final = 3
 # An entry, its number, and the header of a typical posting list.
 _ENTRY_BYTES: Final = 160
@@ -48,7 +51,7 @@ class Entry:
 
 
 class Lexicon:
-    """The entries by word, by stem and by number."""
+    """The entries by word, by alias (a stem or a sound) and by number."""
 
     def __init__(self, fields: list[Field]) -> None:
         self.fields = fields
@@ -58,16 +61,25 @@ class Lexicon:
         self.by_number: Column[Entry] = Column(lambda _: _ENTRY_BYTES)
         self.word_count = 0
         self.record_count = 0
-        self._stems: SortedTerms[Entry] = SortedTerms()
+        self._aliases: SortedTerms[Entry] = SortedTerms()
+        self._metaphone = library("doublemetaphone") if any(each.is_phonetic for each in fields) else None
         self._free_numbers = array("I")
 
     def entries_of(self, word: bytes) -> list[Entry]:
         """Return the entries of a word in all fields and languages."""
         return _lookup(self.words, word)
 
-    def entries_with_stem(self, stem: bytes) -> list[Entry]:
-        """Return the entries of the other words that have this stem."""
-        return _lookup(self._stems, stem)
+    def entries_with_alias(self, alias: bytes) -> list[Entry]:
+        """Return the entries of the other words that have this stem or this sound."""
+        return _lookup(self._aliases, alias)
+
+    def sound_of(self, word: bytes) -> bytes:
+        """Return the Double Metaphone code of a word after a "<", or nothing."""
+        if self._metaphone is None or not PHONETIC_BYTES_MIN <= len(word) <= STEMMED_BYTES_MAX:
+            return b""
+        letters = normalize("NFKD", characters(word)).encode("ascii", "ignore").decode()
+        code: str = self._metaphone.doublemetaphone(letters)[0]
+        return b"<" + code.encode() if code else b""
 
     def first_word_from(self, start: bytes) -> bytes | None:
         """Return the word of the lowest key that is not below `start`."""
@@ -99,12 +111,12 @@ class Lexicon:
             self._delete(entry)
 
     def size_bytes(self) -> int:
-        entries = self.words.size_bytes + self._stems.size_bytes + self.by_number.size_bytes
+        entries = self.words.size_bytes + self._aliases.size_bytes + self.by_number.size_bytes
         return entries + self.record_count * POSTING_BYTES
 
     def free(self) -> Work[None]:
         """Release the memory in steps."""
-        while self.words.free_block() or self._stems.free_block():
+        while self.words.free_block() or self._aliases.free_block():
             yield
         yield from self.by_number.free()
 
@@ -113,8 +125,8 @@ class Lexicon:
         self.word_count += self.first_word_from(entry.word) != entry.word
         self.words.put(key, entry)
         self.by_number.put(entry.number, entry)
-        if stem_key := self._stem_key(entry):
-            self._stems.put(stem_key, entry)
+        for alias in self._aliases_of(entry):
+            self._aliases.put(alias, entry)
         return entry
 
     def _delete(self, entry: Entry) -> None:
@@ -122,15 +134,15 @@ class Lexicon:
         self.word_count -= self.first_word_from(entry.word) != entry.word
         self.by_number.put(entry.number, None)
         self._free_numbers.append(entry.number)
-        if stem_key := self._stem_key(entry):
-            self._stems.remove(stem_key)
+        for alias in self._aliases_of(entry):
+            self._aliases.remove(alias)
 
-    def _stem_key(self, entry: Entry) -> bytes | None:
-        word = entry.word
-        if len(word) < STEMMED_BYTES_MIN or b"NOSTEM" in self.fields[entry.field_number].flags:
-            return None
-        stem = stem_of(word, LANGUAGES[entry.key[-1]])
-        return None if stem == word else b"%b\0%x" % (stem, entry.number)
+    def _aliases_of(self, entry: Entry) -> list[bytes]:
+        word, field = entry.word, self.fields[entry.field_number]
+        aliases = [self.sound_of(word)] if field.is_phonetic else []
+        if len(word) >= STEMMED_BYTES_MIN and b"NOSTEM" not in field.flags:
+            aliases.append(stem_of(word, LANGUAGES[entry.key[-1]]))
+        return [b"%b\0%x" % (alias, entry.number) for alias in aliases if alias and alias != word]
 
 
 def key_suffix(field_number: int, language: bytes) -> bytes:

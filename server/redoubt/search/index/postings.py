@@ -7,7 +7,7 @@ list is therefore None, one id, a short array or a bitmap. A change returns the 
 from __future__ import annotations
 
 from array import array
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from typing import Final, TypeAlias
 
@@ -50,7 +50,9 @@ def contains(postings: Postings, document_id: int) -> bool:
     """Return whether an id is in the set."""
     if postings is None or isinstance(postings, int):
         return postings == document_id
-    return document_id in postings
+    if isinstance(postings, BitMap):
+        return document_id in postings
+    return postings[bisect_right(postings, document_id) - 1] == document_id
 
 
 def as_bitmap(postings: Postings) -> BitMap:
@@ -74,5 +76,8 @@ def blocks(ids: BitMap, size: int) -> Iterator[BitMap]:
 
 
 def gathered(column: array[float], ids: BitMap) -> Floats:
-    """Return a copy of some rows of an array of doubles."""
-    return np.frombuffer(column, np.float64).take(as_array(ids))
+    """Return a copy of some rows of an array of doubles.
+
+    A document that is still being added has no row yet and gets any value. A query checks it again later.
+    """
+    return np.frombuffer(column, np.float64).take(as_array(ids), mode="clip")

@@ -101,10 +101,11 @@ class TextIndex(FieldIndex):
             is_empty_word = not text and b"INDEXEMPTY" in self.field.flags
             for batch in [[b""]] if is_empty_word else word_batches(text, corpus.language):
                 words = [word for word in batch if word not in stop_words]
-                numbers = {
-                    word: add(word + suffix, document_id, frequency, not sequence)
-                    for word, frequency in Counter(words).items()
-                }
+                numbers = {}
+                for word, frequency in Counter(words).items():
+                    numbers[word] = add(word + suffix, document_id, frequency, not sequence)
+                    if not len(numbers) % VALUES_PER_STEP:
+                        yield
                 sequence.extend(map(numbers.__getitem__, words))
                 self._count_words(document_id, len(words))
                 if (work := work + len(batch) + 1) > VALUES_PER_STEP:

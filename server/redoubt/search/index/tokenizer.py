@@ -18,12 +18,15 @@ from redoubt.search.languages import CHINESE, lowered
 
 # A longer word is data, such as Base64, and has no stem.
 STEMMED_BYTES_MAX: Final = 256
-_SHORT_TEXT_BYTES: Final = 640
+_PART_BYTES: Final = 8192
+_TOKENS_PER_STEP: Final = 400
 # A word never contains a zero byte, which ends the word in the keys of the lexicon.
 _WORD: Final = re.compile(rb"(?:[\w\x80-\xff]+|\\[^\0])++")
 _CHINESE_WORD: Final = re.compile(
     rb"(?!\xe3\x80)[\xe3-\xe9][\x80-\xbf]{2}|(?:\w+|\\[^\0]|[\xc2-\xe1\xea-\xed\xf0-\xf4][\x80-\xbf]+)++"
 )
+_SPACE: Final = re.compile(rb"(?<!\\)\s")
+_LOWER_CASE_OR_SPACE: Final = re.sub(rb"\W", b" ", bytes(range(256))).lower()
 _ESCAPE: Final = re.compile(rb"\\(.)", re.DOTALL)
 
 
@@ -38,12 +41,17 @@ def normalized(token: bytes) -> bytes:
 
 
 def word_batches(text: bytes, language: bytes) -> Iterator[list[bytes]]:
-    """Yield the normalized words in parts that each take one step to index."""
-    if len(text) <= _SHORT_TEXT_BYTES and text.isascii() and b"\\" not in text:
-        yield _WORD.findall(text.lower())
-        return
-    for batch in batches(tokens(text, language)):
-        yield [normalized(token[0]) for token in batch]
+    """Yield the normalized words in parts that each take one step to find."""
+    first = 0
+    while first < len(text):
+        space = _SPACE.search(text, first + _PART_BYTES, first + 2 * _PART_BYTES)
+        part = text[first : space.end() if space else len(text)]
+        first += len(part)
+        if len(part) <= 2 * _PART_BYTES and part.isascii() and b"\\" not in part:
+            yield part.translate(_LOWER_CASE_OR_SPACE).split()
+        else:
+            for batch in batches(tokens(part, language), _TOKENS_PER_STEP):
+                yield [normalized(token[0]) for token in batch]
 
 
 def stem_of(word: bytes, language: bytes) -> bytes:

@@ -15,8 +15,12 @@ from typing import Final
 from pyroaring import BitMap
 
 from redoubt.data.work import Work
+from redoubt.resp.replies import CommandError
 
 CLAUSES_PER_STEP: Final = 16
+# Thousands of broad terms would otherwise keep gigabytes of bitmaps.
+KEPT_BYTES_MAX: Final = 256 << 20
+_BITMAP_BYTES: Final = 512
 
 
 class Cost(IntEnum):
@@ -28,11 +32,19 @@ class Cost(IntEnum):
     PER_DOCUMENT = 3
 
 
+class Allowance:
+    """The memory that the clauses of one query may still keep."""
+
+    def __init__(self) -> None:
+        self.left_bytes = KEPT_BYTES_MAX
+
+
 class Clause(ABC):
     """A condition that is bound to an index, for one run of a query."""
 
     cost = Cost.LOOKUP
     weight = 1.0
+    allowance: Allowance | None = None
     children: Sequence[Clause] = ()
     # Replaced, but never changed in place.
     matched = BitMap()
@@ -41,7 +53,23 @@ class Clause(ABC):
         """Return the candidates that match, for reading, and update `matched` for these candidates."""
         found = yield from self.select(within)
         self.matched = (self.matched - within) | found if self.matched else found
+        self.account_for(found)
         return found
+
+    def share(self, allowance: Allowance) -> None:
+        """Let this clause and its descendants draw on one allowance."""
+        self.allowance = allowance
+        for child in self.children:
+            child.share(allowance)
+
+    def account_for(self, kept: BitMap) -> None:
+        """Count a result toward the query's memory, or raise CommandError."""
+        if self.allowance is not None:
+            self.allowance.left_bytes -= _BITMAP_BYTES + (min(2 * len(kept), kept.max() // 8) if kept else 0)
+            if self.allowance.left_bytes < 0:
+                raise CommandError(
+                    b"The query needs more than %d bytes to match. Use fewer terms" % KEPT_BYTES_MAX
+                )
 
     @abstractmethod
     def select(self, within: BitMap) -> Work[BitMap]:
@@ -53,7 +81,7 @@ class Clause(ABC):
 
     def lines(self) -> list[bytes]:
         """Return the lines for FT.EXPLAIN."""
-        lines = [self.label()]
+        lines = self.label().split(b"\n")
         if self.children:
             lines = enclosed(lines[0], [line for child in self.children for line in child.lines()])
         if attributes := self.attributes():

@@ -78,12 +78,14 @@ class _Words:
         """Return the byte range of a run and of whole words around it, between `low` and `high`."""
         first, last = run[0], run[-1]
         reach = max(length - (last - first + 1 - len(run)), 0) // 2 * WORD_BYTES
-        low, high = max(low, self.starts[first] - reach), min(high, self.ends[last] + reach)
+        low, high = max(low, self.starts[first] - reach), min(high, self.ends[last] + reach + 1)
         while first and self.starts[first - 1] >= low:
             first -= 1
-        while last + 1 < len(self.ends) and self.ends[last + 1] <= high:
+        while last + 1 < len(self.ends) and self.ends[last + 1] < high:
             last += 1
-        return self.starts[first], self.ends[last]
+        # As in Redis, a word of context needs a separator behind it, and a final hit keeps its space.
+        past = self.ends[last]
+        return self.starts[first], past + (last == run[-1] and self.text.startswith(b" ", past))
 
     def marked(self, first: int, past: int, hits: list[int], tags: Tags) -> Work[bytes]:
         parts = []

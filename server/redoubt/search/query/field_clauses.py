@@ -1,4 +1,4 @@
-"""The clauses for TAG, NUMERIC and GEO fields.
+"""The clauses for TAG, NUMERIC, GEO and GEOSHAPE fields.
 
 Each constructor validates its operands, so FT.EXPLAIN reports the same errors as a search.
 """
@@ -15,10 +15,11 @@ from redoubt.data.algorithms.geohash import Shape
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError
 from redoubt.search.index.numeric_index import GeoIndex, NumericIndex, checked_point
-from redoubt.search.index.postings import as_bitmap
+from redoubt.search.index.postings import as_bitmap, contains
+from redoubt.search.index.shape_index import ShapeIndex
 from redoubt.search.index.tag_index import TagIndex
 from redoubt.search.languages import shown
-from redoubt.search.query.clauses import Clause, Cost
+from redoubt.search.query.clauses import CLAUSES_PER_STEP, Clause, Cost, enclosed
 from redoubt.search.query.patterns import Pattern
 from redoubt.search.query.syntax import Bound, Circle, Operand, Parameter, Parameters, Range, value_of
 
@@ -27,29 +28,34 @@ _METERS: Final = {b"m": 1.0, b"km": 1000.0, b"mi": 1609.34, b"ft": 0.3048}
 _RADIUS_M_MAX: Final = 21_000_000
 
 
-class Tag(Clause):
-    """One tag, or the tags that match a pattern. `document_count` ignores the candidates."""
+class AnyTag(Clause):
+    """The documents that have one of some tags, or a tag that matches one of some patterns."""
 
-    def __init__(self, field: TagIndex, tag: bytes | Pattern) -> None:
+    def __init__(self, field: TagIndex, tags: list[bytes], patterns: list[Pattern]) -> None:
         self._field = field
-        self._tag = tag
-        self.cost = Cost.LOOKUP if isinstance(tag, bytes) else Cost.SCAN
-        self.document_count = 0
+        self._tags = tags
+        self._patterns = patterns
 
     def select(self, within: BitMap) -> Work[BitMap]:
-        if isinstance(self._tag, bytes):
-            found = as_bitmap(self._field.tags.get(self._tag))
-        else:
-            found = BitMap()
-            for block in self._tag.scan(self._field.tags):
-                for postings in block:
-                    found |= as_bitmap(postings)
+        found = BitMap()
+        for count, tag in enumerate(self._tags, 1):
+            found |= as_bitmap(self._field.tags.get(tag)) & within
+            if not count % CLAUSES_PER_STEP:
                 yield
-        self.document_count = len(found)
-        return found & within
+        for pattern in self._patterns:
+            for block in pattern.scan(self._field.tags):
+                for postings in block:
+                    found |= as_bitmap(postings) & within
+                yield
+        return found
+
+    def tags_of(self, document_id: int) -> list[bytes]:
+        """Return the literal tags of the query that a document has."""
+        return [tag for tag in self._tags if contains(self._field.tags.get(tag), document_id)]
 
     def label(self) -> bytes:
-        return self._tag or b'""' if isinstance(self._tag, bytes) else self._tag.label
+        lines = [tag or b'""' for tag in self._tags] + [pattern.label for pattern in self._patterns]
+        return b"\n".join(enclosed(b"TAG:@%b " % self._field.field.name, lines))
 
 
 class NumericRange(Clause):
@@ -99,6 +105,24 @@ class GeoRadius(Clause):
 
     def label(self) -> bytes:
         return b"GEO %b:{%f,%f --> %f %b}" % (self._field.field.name, *self._center, self._radius, self._unit)
+
+
+class ShapeRelation(Clause):
+    """The documents whose shapes have a relation to a given shape."""
+
+    cost = Cost.PER_DOCUMENT
+
+    def __init__(self, field: ShapeIndex, relation: bytes, text: bytes) -> None:
+        self._field = field
+        self._relation = relation
+        self._text = text
+        self._shape = field.shape_of(text)
+
+    def select(self, within: BitMap) -> Work[BitMap]:
+        return self._field.related(self._relation, self._shape, within)
+
+    def label(self) -> bytes:
+        return b"GEOSHAPE{%b %b}" % (self._relation, self._text)
 
 
 def number_of(operand: Operand, parameters: Parameters, ignored_prefix: bytes = b"") -> float:

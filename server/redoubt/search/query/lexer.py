@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from redoubt.resp.replies import CommandError
 from redoubt.search.languages import shown
 
-# Parsing cannot pause. These limits bound it to about 100 ms, and leave room for a list of 16,000 tags.
+# Parsing cannot pause. These limits bound its time, and leave room for a list of 16,000 tags.
 QUERY_BYTES_MAX: Final = 1 << 20
 TOKENS_MAX: Final = 1 << 15
 END: Final = "end"
@@ -64,12 +64,12 @@ class Tokens:
         if len(text) > QUERY_BYTES_MAX:
             raise CommandError(b"The query is longer than %d bytes" % QUERY_BYTES_MAX)
         self._tokens: list[Token] = []
-        for found in (_DIALECT_1_TOKEN if dialect == 1 else _TOKEN).finditer(text):
+        for count, found in enumerate((_DIALECT_1_TOKEN if dialect == 1 else _TOKEN).finditer(text)):
             if (kind := str(found.lastgroup)) != "ignored":
                 kind = found[0].decode() if kind == "operator" else kind
                 self._tokens.append(Token(kind, found[0], found.start()))
-                if len(self._tokens) > TOKENS_MAX:
-                    raise CommandError(b"The query has more than %d terms and operators" % TOKENS_MAX)
+            if count >= TOKENS_MAX:
+                raise CommandError(b"The query has more than %d terms, operators and spaces" % TOKENS_MAX)
         self._tokens += [Token(END, b"", len(text))] * 2
         self._at = 0
         self.kind = self._tokens[0].kind

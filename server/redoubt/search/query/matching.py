@@ -16,7 +16,7 @@ from redoubt.data.work import Work, finish
 from redoubt.search.index.index import Index
 from redoubt.search.index.postings import Floats, blocks
 from redoubt.search.query.clauses import Clause, Negation, Wildcard, enclosed
-from redoubt.search.query.field_clauses import Tag
+from redoubt.search.query.field_clauses import AnyTag
 from redoubt.search.query.options import MatchOptions
 from redoubt.search.query.planner import Planner
 from redoubt.search.query.scoring import NORMALIZED, Scorer, scorer_named
@@ -65,8 +65,8 @@ class Matches:
         for leaf in self.root.leaves():
             if isinstance(leaf, Words):
                 terms += [text for text, each in leaf.expansions.items() if document_id in each.matched]
-            elif isinstance(leaf, Tag) and document_id in leaf.matched:
-                terms.append(leaf.label())
+            elif isinstance(leaf, AnyTag):
+                terms += leaf.tags_of(document_id)
         return terms
 
     def explain_score(self, document_id: int) -> list[Any]:
@@ -77,7 +77,11 @@ class Matches:
 
     def _plain_scores(self, ids: BitMap) -> Work[Floats]:
         scores = np.zeros(len(ids))
-        if self.knn_count is not None and isinstance(self.root, Wildcard):
+        if (
+            self.knn_count is not None
+            and isinstance(self.root, Wildcard)
+            and self._options.scorer == b"BM25STD"
+        ):
             return scores
         first = 0
         for block in blocks(ids, _SCORES_PER_BLOCK):

@@ -182,6 +182,8 @@ class _Parser:
         if tokens.skip_keyword(b"VECTOR_RANGE"):
             self._require_dialect_2(b"VECTOR_RANGE")
             return syntax.Similarity(field, self._number(), self._parameter(), {})
+        if tokens.peek().text.upper() in (b"WITHIN", b"CONTAINS", b"INTERSECTS", b"DISJOINT"):
+            return syntax.Spatial(field, tokens.take("word").text.upper(), self._parameter())
         first = self._bound()
         if tokens.kind == "]" and not first.is_exclusive:
             self._require_dialect_2(b"a range of one number")

@@ -16,6 +16,7 @@ from redoubt.resp.replies import CommandError
 from redoubt.search.index.field_index import FieldIndex
 from redoubt.search.index.index import Index
 from redoubt.search.index.numeric_index import GeoIndex, NumericIndex
+from redoubt.search.index.shape_index import ShapeIndex
 from redoubt.search.index.tag_index import TagIndex
 from redoubt.search.index.text_index import TextIndex
 from redoubt.search.index.tokenizer import normalized, stem_of, tokens
@@ -23,7 +24,7 @@ from redoubt.search.index.vector_index import VectorIndex
 from redoubt.search.languages import CHINESE, LANGUAGES, lowered, shown
 from redoubt.search.query import clauses, syntax
 from redoubt.search.query.clauses import CLAUSES_PER_STEP, Clause, nothing
-from redoubt.search.query.field_clauses import GeoRadius, NumericRange, Tag
+from redoubt.search.query.field_clauses import AnyTag, GeoRadius, NumericRange, ShapeRelation
 from redoubt.search.query.lexer import unescaped
 from redoubt.search.query.options import MatchOptions
 from redoubt.search.query.patterns import Pattern
@@ -35,10 +36,11 @@ from redoubt.search.schema import WEIGHT_MAX
 
 F = TypeVar("F", bound=FieldIndex)
 # A phrase is one token of the query, and is planned without a pause.
-PHRASE_WORDS_MAX: Final = 1024
+PHRASE_WORDS_MAX: Final = 4096
 _NO_EMPTY: Final = b"Use `INDEXEMPTY` in field creation in order to index and query for empty strings"
 _TYPE_NAMES: Final = {
     TagIndex: b"TAG", NumericIndex: b"NUMERIC", GeoIndex: b"GEO", TextIndex: b"TEXT", VectorIndex: b"VECTOR",
+    ShapeIndex: b"GEOSHAPE",
 }  # fmt: skip
 _BOOLEANS: Final = {b"true": True, b"1": True, b"false": False, b"0": False}
 
@@ -53,6 +55,7 @@ class Planner:
         self._parameters = options.parameters
         self._slop = -1 if options.slop is None else options.slop
         self._node_count = 0
+        self._phrase_words = 0
         self.vector_ranges: list[VectorRange] = []
         self.language = (options.language or index.definition.language).lower()
         if self.language not in LANGUAGES:
@@ -65,7 +68,9 @@ class Planner:
         lexicon, names = self._index.corpus.lexicon, self._options.infields
         fields = [at for at, field in enumerate(lexicon.fields) if not names or field.name in names]
         scope = Scope(lexicon, frozenset(fields), self._options.expansions_max)
-        return (yield from self._clause(self._query.root, scope)) or nothing()
+        root = (yield from self._clause(self._query.root, scope)) or nothing()
+        root.share(clauses.Allowance())
+        return root
 
     def knn(self) -> Knn | None:
         """Return the KNN part of the query. Call `root` first."""
@@ -109,8 +114,7 @@ class Planner:
                 fields = {field.number for name in node.fields if (field := self._field(name, TextIndex))}
                 return (yield from self._clause(node.child, replace(scope, fields=scope.fields & fields)))
             case syntax.Attributed():
-                child = yield from self._clause(node.child, scope)
-                return child and self._attributed(child, node.attributes, scope)
+                return (yield from self._attributed(node, scope))
         return clauses.Wildcard()
 
     def _intersection(self, children: list[Clause], scope: Scope, slop: int, is_ordered: bool) -> Clause:
@@ -119,8 +123,9 @@ class Planner:
             return clauses.Intersection(children, label)
         return Proximity(children, label, self._index.corpus, slop, is_ordered)
 
-    def _attributed(self, clause: Clause, attributes: syntax.Attributes, scope: Scope) -> Clause:
-        weight, slop, is_ordered = clause.weight, self._slop, self._options.inorder
+    def _attributed(self, node: syntax.Attributed, scope: Scope) -> Work[Clause | None]:
+        attributes = node.attributes
+        weight, slop, is_ordered = 1.0, self._slop, self._options.inorder
         for name, operand in attributes.items():
             value = value_of(operand, self._parameters)
             error = b"Invalid value (%b) for `%b`" % (shown(value), shown(name))
@@ -135,8 +140,13 @@ class Planner:
                 raise CommandError(error)
             elif name == b"inorder":
                 is_ordered = is_on
-            elif is_on:
-                raise CommandError(b"$phonetic is not supported")
+            elif is_on and not scope.has_phonetic_field():
+                raise CommandError(b"field does not support phonetics")
+            else:
+                scope = replace(scope, is_phonetic=is_on)
+        if (clause := (yield from self._clause(node.child, scope))) is None:
+            return None
+        weight = weight if b"weight" in attributes else clause.weight
         if type(clause) in (clauses.Intersection, Proximity) and attributes.keys() & {b"slop", b"inorder"}:
             clause = self._intersection(list(clause.children), scope, slop, is_ordered)
         clause.weight = weight
@@ -160,12 +170,13 @@ class Planner:
             return None
         if self._options.verbatim:
             return Word(scope, word)
-        return Word(scope, word, stem_of(word, self.language), self._synonym_groups(word))
+        return Word(scope, word, stem_of(word, self.language), self._index.synonyms_of(word))
 
     def _phrase(self, text: bytes, scope: Scope) -> Clause | None:
         words = [normalized(token[0]) for token in islice(tokens(text, self.language), PHRASE_WORDS_MAX + 1)]
-        if len(words) > PHRASE_WORDS_MAX:
-            raise CommandError(b"A phrase has more than %d words" % PHRASE_WORDS_MAX)
+        self._phrase_words += len(words)
+        if self._phrase_words > PHRASE_WORDS_MAX:
+            raise CommandError(b"The phrases of the query have more than %d words" % PHRASE_WORDS_MAX)
         children = [Word(scope, word) for word in words if not self._is_stop_word(word)]
         if len(children) < 2:
             return children[0] if children else None
@@ -174,30 +185,23 @@ class Planner:
     def _is_stop_word(self, word: bytes) -> bool:
         return word in self._index.corpus.stop_words and not self._options.no_stop_words
 
-    def _synonym_groups(self, word: bytes) -> dict[bytes, list[bytes]]:
-        synonyms = self._index.synonyms
-        return {
-            group: [other for other, groups in synonyms.items() if group in groups]
-            for group in synonyms.get(word, ())
-        }
-
     # Other fields.
 
     def _tags(self, node: syntax.Tags) -> Work[Clause]:
         if (field := self._field(node.field, TagIndex)) is None:
             return nothing()
-        children = []
-        for terms in node.alternatives:
+        tags, patterns = [], []
+        for count, terms in enumerate(node.alternatives, 1):
             text = field.normalized(b" ".join([value_of(term.text, self._parameters) for term in terms]))
             if terms[0].form not in (Form.PLAIN, Form.QUOTED):
-                children.append(Tag(field, Pattern(terms[0].form, text, self._options.prefix_length_min)))
+                patterns.append(Pattern(terms[0].form, text, self._options.prefix_length_min))
             elif text or b"INDEXEMPTY" in field.field.flags:
-                children.append(Tag(field, unescaped(text)))
+                tags.append(unescaped(text))
             else:
                 raise CommandError(_NO_EMPTY)
-            if not len(children) % CLAUSES_PER_STEP:
+            if not count % CLAUSES_PER_STEP:
                 yield
-        return clauses.Union(children, b"TAG:@%b " % field.field.name)
+        return AnyTag(field, tags, patterns)
 
     def _predicate(self, node: syntax.Predicate) -> Clause:
         match node:
@@ -211,6 +215,8 @@ class Planner:
                     self._check_distance_name(clause.alias)
                     self.vector_ranges.append(clause)
                 return clause
+            case syntax.Spatial() if shapes := self._field(node.field, ShapeIndex):
+                return ShapeRelation(shapes, node.relation, value_of(node.shape, self._parameters))
             case syntax.IsMissing():
                 return self._missing(node.field)
         return nothing()

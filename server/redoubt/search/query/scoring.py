@@ -1,7 +1,7 @@
 """The relevance scores of Redis 8, computed for a block of documents at a time.
 
-A score adds up the terms that a document matched, with the weights of their clauses. A tag is a term that
-occurs once. As in Redis, the statistics are those of the local shard.
+A score adds up the terms that a document matched, with the weights of their clauses. As in Redis, a tag
+adds nothing, and the statistics are those of the local shard.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from redoubt.search.index.index import Index
 from redoubt.search.index.postings import Floats, as_array, as_bitmap, gathered
 from redoubt.search.languages import shown
 from redoubt.search.query.clauses import Clause, Negation, Union, Wildcard
-from redoubt.search.query.field_clauses import Tag
+from redoubt.search.query.field_clauses import AnyTag
 from redoubt.search.query.options import MatchOptions
 from redoubt.search.query.proximity import Locator, spread_of
 from redoubt.search.query.text_clauses import Expansion, Words
@@ -59,9 +59,7 @@ class Scorer:
 
     def total(self, clause: Clause, ids: BitMap) -> Work[Floats]:
         """Return the weighted scores of a clause for documents that match the clause."""
-        if isinstance(clause, Tag):
-            scores = self.term(ids, np.ones(len(ids)), clause.document_count)
-        elif isinstance(clause, Negation):
+        if isinstance(clause, AnyTag | Negation):
             scores = np.zeros(len(ids))
         elif isinstance(clause, Words) or clause.children:
             scores = yield from self._combined(clause, ids)

@@ -168,6 +168,14 @@ class Circle(Predicate):
 
 
 @dataclass(frozen=True, slots=True)
+class Spatial(Predicate):
+    """`@field:[WITHIN $shape]`, or another relation."""
+
+    relation: bytes
+    shape: Parameter
+
+
+@dataclass(frozen=True, slots=True)
 class Similarity(Predicate):
     """`@field:[VECTOR_RANGE limit $vector]` or `[KNN limit @field $vector]`."""
 

@@ -29,6 +29,10 @@ class Scope:
     lexicon: Lexicon
     fields: frozenset[int]
     expansions_max: int
+    is_phonetic: bool = True
+
+    def has_phonetic_field(self) -> bool:
+        return any(self.lexicon.fields[number].is_phonetic for number in self.fields)
 
     def label(self) -> bytes:
         if len(self.fields) == len(self.lexicon.fields):
@@ -69,6 +73,7 @@ class Words(Clause):
                 found |= expansion.matched
                 if expansion.text in earlier:
                     expansion.matched |= earlier[expansion.text].matched - within
+                self.account_for(expansion.matched)
                 self.expansions[expansion.text] = expansion
                 self.numbers.update([entry.number for entry in expansion.searched])
                 self._check_expansions(len(self.expansions))
@@ -88,7 +93,7 @@ class Words(Clause):
 
 
 class Word(Words):
-    """A word, with its stem and with the words of its synonym groups."""
+    """A word with its stem, its sound and its synonyms. Without a stem, the word is searched verbatim."""
 
     def __init__(
         self, scope: Scope, word: bytes, stem: bytes = b"", groups: dict[bytes, list[bytes]] | None = None
@@ -99,6 +104,8 @@ class Word(Words):
         self._stemmed = frozenset([each for each in scope.fields if b"NOSTEM" not in fields[each].flags])
         self._stem = stem if self._stemmed else b""
         self._groups = groups or {}
+        is_phonetic = stem and scope.is_phonetic and scope.has_phonetic_field()
+        self._sound = scope.lexicon.sound_of(word) if is_phonetic else b""
 
     def expand(self) -> Work[Iterable[Expansion]]:
         yield from ()
@@ -110,17 +117,18 @@ class Word(Words):
         others = [scope + variant.text + b"(expanded)" for variant in self._variants()[1:]]
         return b"\n".join(enclosed(scope + b"UNION ", [word, *others])) if others else word
 
-    def lines(self) -> list[bytes]:
-        return super().lines()[0].split(b"\n")
-
     def _variants(self) -> list[Expansion]:
         lexicon, stem = self.scope.lexicon, self._stem
         variants = [self._expansion_of(self.word)]
         for group, words in self._groups.items():
             entries = [entry for word in words for entry in lexicon.entries_of(word)]
             variants.append(Expansion(b"~" + group, entries, self.scope.fields))
+        if self._sound:
+            variants.append(
+                Expansion(self._sound, lexicon.entries_with_alias(self._sound), self.scope.fields)
+            )
         if stem:
-            variants.append(Expansion(b"+" + stem, lexicon.entries_with_stem(stem), self._stemmed))
+            variants.append(Expansion(b"+" + stem, lexicon.entries_with_alias(stem), self._stemmed))
             if stem != self.word:
                 variants.append(Expansion(stem, lexicon.entries_of(stem), self._stemmed))
         return variants

@@ -1,1 +1,1 @@
-"""The commands that read words instead of documents: tag values, spelling and completions."""
+"""The lookups that need no query pipeline: tag values, spelling, completions and documents by key."""
