@@ -46,6 +46,7 @@ from redoubt.interfaces import (
     WriteFile,
 )
 from redoubt.node import TICK_MS, Node
+from testbed.simulator.page_cache import PageCache
 
 CLIENT_PORT = 6379
 BUS_PORT = 16379
@@ -93,6 +94,7 @@ class Host:
         self.address = address
         self.config = config
         self.disk: dict[str, bytes] = {}
+        self.page_cache = PageCache()
         # Temporary files, which do not outlive the process.
         self.drafts: dict[str, bytes] = {}
         self.node: Node | None = None
@@ -237,6 +239,8 @@ class World:
         deferred, host.deferred = host.deferred, []
         for event in deferred:
             self.after(0, event)
+        if deferred:  # Bytes in the kernel's buffer precede those that are about to arrive.
+            self._events[self.now_ms].rotate(len(deferred))
         self._schedule_tick(host)
 
     def cut(self, first: str, second: str) -> None:
@@ -386,6 +390,7 @@ class World:
                         self._close(end)
 
     def _fulfil(self, host: Host, node: Node, effect: Effect) -> None:
+        host.page_cache.note(effect, host.disk)
         if isinstance(effect, Dial):
             self._dial(host, effect)
         elif isinstance(effect, SaveFile):

@@ -90,6 +90,14 @@ class Stage:
     def host(self, address: str) -> Host:
         return self.world.hosts[address]
 
+    def fail_power(self, addresses: list[str]) -> None:
+        """Kill the processes at the same instant, and lose their unsynced disk writes."""
+        for address in addresses:
+            host = self.host(address)
+            if host.node is not None:
+                self.world.kill(address)
+            host.page_cache.lose(host.disk, self.world.random)
+
     def is_running(self, address: str) -> bool:
         host = self.world.hosts.get(address)
         return host is not None and host.node is not None

@@ -3,12 +3,14 @@
 A schedule mixes partitions, freezes, crashes, lost hosts, new replicas, switchovers and slot migrations with
 an administrator who orders random promotions. One member may lose its data, or all may crash under
 `synchronous-fsync`. The shard must then recover without the override, and the history must be linearizable.
+With --power-failures, every schedule fsyncs, and crashes also lose the unsynced disk writes.
 """
 
 from __future__ import annotations
 
 import argparse
 import logging
+from collections.abc import Callable
 from random import Random
 
 from redoubt.cluster.slots import key_slot
@@ -27,12 +29,14 @@ REPAIRS_MAX = 100
 class Schedule:
     """One seed. The faults hit shard 0, and shard 1 once it is the target of a slot migration."""
 
+    MODES: tuple[dict[str, str], ...] = ({}, {}, FSYNC, DEGRADE)
+
     def __init__(self, seed: int, is_synchronous: bool = True, has_promotion_rule: bool = True) -> None:
         self.random = draw = Random(seed)
         count = 3 if draw.random() < 0.15 else 1
         replicas, needed = draw.choice([(1, 1), (2, 1), (2, 1), (2, 2), (3, 1), (3, 2)][: 6 // count])
         self.config = {"synchronous_replicas": str(needed if is_synchronous else 0)}
-        self.config |= draw.choice([{}, {}, FSYNC, DEGRADE])
+        self.config |= draw.choice(self.MODES)
         self.config |= draw.choice([{}, {}, {"await_role": "no"}])
         # A simulated dial into a partition fails only after repl-timeout.
         self.config |= {"repl_timeout": "3", "repl_ping_replica_period": "1"}
@@ -54,9 +58,7 @@ class Schedule:
         """Raise NotLinearizable for a wrong history, and AssertionError if the cluster does not recover."""
         clients = [Recorder(self.world, self.any_master, KEY, self.history, share) for share in (0, 0.5, 1)]
         self.world.run(200)
-        faults = [self.cut, self.isolate, self.freeze, self.crash, self.lose_host, self.add_replica]
-        faults += [self.promote, self.promote, self.fail_over, self.heal]
-        faults += [self.migrate] * 4 if self.shards.shards > 1 else []
+        faults = self.faults()
         for _ in range(FAULTS):
             self.shard = self.random.randrange(2) if self.is_migrating else 0
             fault, address = self.random.choice(faults), self.random.choice(self.shards.members[self.shard])
@@ -88,6 +90,11 @@ class Schedule:
         raise AssertionError("no master accepts writes")
 
     # Faults.
+
+    def faults(self) -> list[Callable[[str], None]]:
+        faults = [self.cut, self.isolate, self.freeze, self.crash, self.lose_host, self.add_replica]
+        faults += [self.promote, self.promote, self.fail_over, self.heal]
+        return [*faults, *[self.migrate] * (4 if self.shards.shards > 1 else 0)]
 
     def cut(self, address: str) -> None:
         self.world.cut(
@@ -202,15 +209,41 @@ class Schedule:
             shards.attach(address, master)
 
 
+class PowerSchedule(Schedule):
+    """A schedule under `synchronous-fsync`, in which one host or all hosts lose power."""
+
+    MODES = (FSYNC,)
+
+    def faults(self) -> list[Callable[[str], None]]:
+        return [*super().faults(), self.crash, self.rewrite_aof]
+
+    def crash(self, address: str) -> None:
+        self.fail_power(self.shards.addresses())
+
+    def lose_host(self, address: str) -> None:
+        self.fail_power([address])
+
+    def fail_power(self, addresses: list[str]) -> None:
+        self.shards.fail_power(addresses)
+        self.world.drop_unsent()
+        for address in addresses:
+            if self.random.random() < 0.8:
+                self.world.start(address)
+
+    def rewrite_aof(self, address: str) -> None:
+        self.shards.client.ask(address, "BGREWRITEAOF", limit_ms=10)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description="Check random fault schedules for linearizability.")
     parser.add_argument("--seeds", type=int, default=100, help="Number of seeds.")
     parser.add_argument("--first", type=int, default=0, help="First seed.")
+    parser.add_argument("--power-failures", action="store_true", help="Lose unsynced disk writes.")
     options = parser.parse_args()
     logging.disable()
     failures = replies = 0
     for seed in range(options.first, options.first + options.seeds):
-        schedule = Schedule(seed)
+        schedule = PowerSchedule(seed) if options.power_failures else Schedule(seed)
         try:
             schedule.run()
         except (NotLinearizable, AssertionError) as error:

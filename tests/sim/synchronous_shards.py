@@ -63,6 +63,10 @@ class SynchronousShards(Shards):
         return address
 
     def attach(self, address: str, master: str) -> None:
+        if self.cluster(address).topology.find(self.node_id(master)) is None:
+            self.must(
+                address, "CLUSTER", "MEET", master, CLIENT_PORT
+            )  # a crash interrupted the first handshake
         if self.is_managed:
             self.client.ask(
                 address, "REDOUBT", "ROLE", "REPLICA", ANY_EPOCH, self.lease, self.node_id(master)

@@ -56,6 +56,8 @@ class ConfigFile(FileJob):
         self._has_lazy_changes = False
         self._written_ms = self._state.now_ms
         chunks = [nodes_conf.render(self._bus.topology)]
+        # A power failure can empty a file that was replaced without an fsync, and promises must survive.
+        self._is_urgent = self._is_urgent or self._bus.topology.synchronous.is_used()
         pending = self._pending
         if pending is not None and any(effect is pending for effect in self._state.effects):
             pending.chunks = chunks
@@ -76,7 +78,7 @@ class ConfigFile(FileJob):
         if error:
             log.critical("Cannot write the cluster configuration to %s: %s. Exiting.", self.path, error)
             self._bus.drop_unsent()
-            if self._bus.topology.synchronous.numbers():
+            if self._bus.topology.synchronous.is_used():
                 self._drop_confirmations()
             self._state.effects.append(Exit(1))
 

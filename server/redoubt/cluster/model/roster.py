@@ -67,9 +67,12 @@ class SynchronousRecord:
         # As a voter: the lowest roster number that a candidate needs, by shard ID.
         self.floors: dict[str, int] = {}
 
+    def is_used(self) -> bool:
+        return self.roster is not None or bool(self.floors)
+
     def numbers(self) -> list[int]:
         """Encode the record. A node that has never taken part has no numbers."""
-        if self.roster is None and not self.floors:
+        if not self.is_used():
             return []
         words = [NONE if self.roster is None else self.roster.text, str(self.promised)]
         words += [str(self.saved_term), str(self.saved_offset), self.saved_replid]
