@@ -20,7 +20,8 @@ from typing import Final
 from redoubt.cluster.bus.config_file import ConfigFile
 from redoubt.cluster.bus.transport import Bus
 from redoubt.cluster.failover.roles import Roles
-from redoubt.cluster.model.nodes import FAILED, PFAIL, ClusterNode
+from redoubt.cluster.model.nodes import FAILED, PFAIL, ClusterNode, new_id
+from redoubt.cluster.model.slot_grants import SlotGrant
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.slot_sweeper import SlotSweeper
 from redoubt.cluster.wire import messages
@@ -159,6 +160,9 @@ class SlotClaims:
             self.file.mark_lazily()
             return
         self.file.mark()
+        if topology.synchronous.roster is not None and claimant.shard_id == myself.shard_id != "":
+            self._follow_successor(claimant, mine_before)
+            return
         may_move = self.state.config.cluster_allow_replica_migration or lost_by_my_shard == claimant.slots
         successor = claimant if may_move else self._shard_successor()
         if not mine_before.slots and successor is not None:
@@ -166,6 +170,19 @@ class SlotClaims:
             self.roles.become_replica(successor)
         elif lost_by_me:
             self.sweeper.add(lost_by_me)
+
+    def _follow_successor(self, successor: ClusterNode, former: ClusterNode) -> None:
+        """Follow the new master of a synchronous shard, even if its claim omits some slots.
+
+        The successor claims freshly imported slots only after a commit, for which it needs this node. A
+        taking keeps those slots in the shard if this node is promoted first.
+        """
+        omitted = former.slots & ~self.topology.granted()
+        if omitted:
+            name = new_id(self.state.random)
+            taking = SlotGrant(name, former.node_id, successor.node_id, former.config_epoch, omitted)
+            self.topology.takings[name] = taking
+        self.roles.become_replica(successor)
 
     def _shard_successor(self) -> ClusterNode | None:
         """Return the master that now serves this shard. Its slots may differ from the former master's."""

@@ -65,6 +65,9 @@ class Migrations(Coordinator):
         self._taken_ms: dict[str, int] = {}
         # The offset of this node's promotion until the inherited takings are claimed, or -1.
         self._promoted_offset = -1
+        # This synchronous master has restarted, and inherits its own migrations once it has proven a term.
+        self._awaits_term = False
+        self._claim_epoch = 0  # the epoch that such a master has reserved for its takings
         # Metrics.
         self.keys_received = 0
         self.bytes_received = 0
@@ -75,6 +78,7 @@ class Migrations(Coordinator):
     def boot(self, now_ms: int) -> None:
         """Resume the open grants from nodes.conf."""
         if self.topology.myself.is_master:
+            self._awaits_term = self.topology.synchronous.roster is not None
             for grant in self.topology.grants.values():
                 self._list_open_grant(grant, now_ms)
 
@@ -170,8 +174,17 @@ class Migrations(Coordinator):
             if has_arrived and self.state.config.synchronous_replicas and self.state.replication.link_is_up:
                 # The target's claim may be late, and a promotion without a vote would take the slots back.
                 self.topology.set_owners(grant.mask & self.topology.owned_by_shard(), None)
+            if has_arrived:
+                self._reduce_takings(grant.mask)
             self.context.file.mark()
         self._finish_job(name, job_state.SUCCESS if has_arrived else job_state.FAILED, "", now_ms)
+
+    def _reduce_takings(self, exported: int) -> None:
+        """Give up any right to slots that this shard has passed on."""
+        for taking in list(self.topology.takings.values()):
+            taking.mask &= ~exported
+            if not taking.mask:
+                del self.topology.takings[taking.name]
 
     # As the target.
 
@@ -287,6 +300,9 @@ class Migrations(Coordinator):
 
     def tick(self, now_ms: int) -> None:
         """Run one time slice of every migration and of the cleanup."""
+        quorum = self.state.replication.quorum
+        if self._awaits_term and quorum is not None and quorum.term():
+            self._resume_after_restart(now_ms)
         if self._promoted_offset >= 0 and self._claim_if_committed():
             self.context.gossip.announce(now_ms)
         self._begin_next(now_ms)
@@ -315,6 +331,7 @@ class Migrations(Coordinator):
 
     def role_changed(self, now_ms: int) -> None:
         """Handle a promotion, a demotion or a change of master."""
+        self._awaits_term, self._claim_epoch = False, 0
         if self.topology.myself.is_master:
             self._promoted(now_ms)
             return
@@ -334,12 +351,28 @@ class Migrations(Coordinator):
 
     def _promoted(self, now_ms: int) -> None:
         """Abort the former master's imports, claim its takings and resolve its open grants."""
-        for arriving in list(self.imports.values()):
-            arriving.fail("A failover occurred during slot import", now_ms)
+        self._abort_inherited_imports(now_ms)
         for grant in self.topology.grants.values():
             self._list_open_grant(grant, now_ms)
         self._promoted_offset = self.state.replication.offset
         self._claim_if_committed()
+        self._forget_finished()
+
+    def _resume_after_restart(self, now_ms: int) -> None:
+        """Finish the imports that the loaded files describe. No election has raised this master's epoch."""
+        self._awaits_term = False
+        self._abort_inherited_imports(now_ms)
+        self._forget_takings(now_ms)
+        topology = self.topology
+        epochs = [one.epoch for one in topology.takings.values() if one.mask & ~topology.myself.slots]
+        if epochs:
+            self._claim_epoch = self.context.reserve_epoch(max(epochs))
+            self._promoted_offset = self.state.replication.offset
+
+    def _abort_inherited_imports(self, now_ms: int) -> None:
+        for arriving in list(self.imports.values()):
+            if arriving.job.state == job_state.FOLLOWING:
+                arriving.fail("A failover occurred during slot import", now_ms)
         self._forget_finished()
 
     def _claim_if_committed(self) -> bool:
@@ -347,7 +380,9 @@ class Migrations(Coordinator):
         if not self.state.replication.synchronous.is_committed(self._promoted_offset):
             return False
         self._promoted_offset = -1
-        inherited = list(self.topology.takings.values())
+        if self._claim_epoch > self.topology.myself.config_epoch:
+            self.context.claims.take_epoch(self._claim_epoch)
+        inherited = [one for one in self.topology.takings.values() if one.name not in self.imports]
         for grant in inherited:
             self._claim(grant)
         self.sweeper.add_foreign()
@@ -356,9 +391,8 @@ class Migrations(Coordinator):
     def _claim(self, grant: SlotGrant) -> None:
         """Claim the slots that were granted to this shard, unless the source has reclaimed them."""
         mine = 0
-        for slot in slots_of(grant.mask):
-            owner = self.topology.owners[slot]
-            if owner is None or (owner is not self.topology.myself and owner.config_epoch <= grant.epoch):
+        for slot in slots_of(grant.mask & ~self.topology.granted() & ~self.topology.myself.slots):
+            if not self._has_newer_owner(slot, grant):
                 mine |= 1 << slot
         if mine:
             self.topology.set_owners(mine, self.topology.myself)
@@ -508,10 +542,15 @@ class Migrations(Coordinator):
 
     def _is_overtaken(self, grant: SlotGrant) -> bool:
         """Return whether other shards have since taken all slots of the grant."""
-        head = self.topology.my_master()
-        owners = [self.topology.owners[slot] for slot in slots_of(grant.mask)]
-        return all(
-            owner is not None and owner is not head and owner.config_epoch > grant.epoch for owner in owners
+        return all(self._has_newer_owner(slot, grant) for slot in slots_of(grant.mask))
+
+    def _has_newer_owner(self, slot: int, grant: SlotGrant) -> bool:
+        """Return whether a claim voids a taking. The late claim of this shard's former master does not."""
+        owner, head = self.topology.owners[slot], self.topology.my_master()
+        if owner is None or owner is head or owner.config_epoch <= grant.epoch:
+            return False
+        return head is None or not (
+            owner.shard_id == head.shard_id and owner.config_epoch < head.config_epoch
         )
 
 

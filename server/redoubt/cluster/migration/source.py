@@ -7,7 +7,7 @@
 
 The target cannot exhaust the source's memory or CPU. The source produces a snapshot slice only while the send
 window has room, and fails the migration if changes pile up. The pause affects only writes to the migrating
-slots, for at most `cluster-slot-migration-max-write-pause-ms`.
+slots, for at most `cluster-slot-migration-max-write-pause-ms`. A synchronous shard extends each retry.
 
 GRANTED is the point of no return. Before GRANT is sent, every synced replica has acknowledged the grant and
 nodes.conf holds it durably. `outcome.py` takes over from there.
@@ -21,7 +21,7 @@ from typing import Final
 from redoubt.cluster.migration import job as job_state
 from redoubt.cluster.migration.context import Coordinator, MigrationContext
 from redoubt.cluster.migration.job import MigrationJob, range_words
-from redoubt.cluster.migration.outcome import Outcome
+from redoubt.cluster.migration.outcome import GRANT_MS_MAX, Outcome
 from redoubt.cluster.migration.stream import PARTS, SlotStream
 from redoubt.cluster.model.ports import replication_port
 from redoubt.cluster.model.slot_grants import SlotGrant
@@ -50,6 +50,8 @@ STREAM_EVERY_MS: Final = 5
 PAUSES_MAX: Final = 30
 PAUSE_AGAIN_MS: Final = 50
 PAUSE_AGAIN_MS_MAX: Final = 1_000
+# The limit of an extended pause. It must stay below the target's GRANT_MS_MAX.
+EXTENDED_PAUSE_MS_MAX: Final = 1_000
 
 
 class Export(LinkOwner):
@@ -218,6 +220,8 @@ class Export(LinkOwner):
 
     def tick(self, now_ms: int) -> None:
         """Check for errors, send the next slice, and advance towards the grant."""
+        if self.job.state == job_state.GRANTED and now_ms - self.job.acked_ms >= GRANT_MS_MAX:
+            self._drop_link()  # a lost host never closes the link, and `Outcome` asks only without one
         if not self.is_active or self.job.state == job_state.GRANTED:
             return
         objection = self._objection(now_ms)
@@ -313,12 +317,19 @@ class Export(LinkOwner):
             return
         self.pauses += 1
         self.paused_ms = now_ms
-        self._deadline_ms = now_ms + self.state.config.cluster_slot_migration_max_write_pause_ms
+        self._deadline_ms = now_ms + self._pause_ms()
         self.context.routing.hold(self.job.mask, HELD_WRITES)
         self.job.enter(job_state.PAUSED, now_ms)
         if self.stream is not None:
             self._send_batches(self.stream)
         self._send(b"PAUSED", b"%d" % self.pauses)
+
+    def _pause_ms(self) -> int:
+        """Return the length of this pause. Synchronous shards must commit twice, however slow that is."""
+        pause_ms = self.state.config.cluster_slot_migration_max_write_pause_ms
+        if not self.state.replication.synchronous.is_on:
+            return pause_ms
+        return max(pause_ms, min(pause_ms * self.pauses, EXTENDED_PAUSE_MS_MAX))
 
     def _may_switch(self, now_ms: int) -> bool:
         """Return whether this node is a confirmed master with no manual failover in progress."""

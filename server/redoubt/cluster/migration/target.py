@@ -339,6 +339,9 @@ class Import:
 
     def drop(self, message: str, now_ms: int, how: str = job_state.FAILED) -> None:
         """Drop the imported keys. Their memory is freed incrementally."""
+        # A crash can leave the taking in nodes.conf although its COMMIT never reached the AOF.
+        if self.topology.takings.pop(self.job.name, None) is not None:
+            self.context.file.mark()
         self.staging.discard()
         self.context.dropped.extend(self.staging.hidden.values())
         self.job.finish(how, message, now_ms)

@@ -181,7 +181,8 @@ ROWS: Final[list[Directive]] = [
         "cluster-slot-migration-max-write-pause-ms",
         Integer(1, 10000),
         "Maximum milliseconds that a slot migration pauses writes to transfer ownership. After this time, "
-        "writes resume and the transfer is retried later.",
+        "writes resume and the transfer is retried later. With `synchronous-replicas`, each retry adds "
+        "this time to the pause, up to one second.",
     ),
     Directive(
         "cluster-slot-migration-log-max-len",

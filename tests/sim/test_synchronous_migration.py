@@ -1,0 +1,81 @@
+"""Faults at the moment when a slot changes its owner between synchronous shards."""
+
+from __future__ import annotations
+
+import pytest
+
+from redoubt.cluster.slots import key_slot
+from tests.sim.synchronous_schedules import KEY
+from tests.sim.synchronous_shards import FSYNC, SynchronousShards
+
+SLOT = key_slot(KEY)
+LIMIT_MS = 15_000
+
+
+class Migration(SynchronousShards):
+    """Shard 0 has begun to migrate the slot of an acknowledged key to shard 1."""
+
+    def __init__(self, replicas: int = 1, **config: str) -> None:
+        super().__init__(0, 3, replicas, **config)
+        self.source, self.target = self.master_of(0), self.master_of(1)
+        self.must(self.source, "SET", KEY.decode(), "kept")
+        self.must(
+            self.source,
+            "CLUSTER",
+            "MIGRATESLOTS",
+            "SLOTSRANGE",
+            SLOT,
+            SLOT,
+            "NODE",
+            self.node_id(self.target),
+        )
+
+    def run_until_taking(self, address: str) -> None:
+        self.world.run_until(lambda: bool(self.cluster(address).topology.takings), LIMIT_MS)
+
+    def assert_served_by(self, shard: int) -> None:
+        end_ms = self.world.now_ms + LIMIT_MS
+        while (reply := self.client.ask(self.master_of(shard), "GET", KEY)) != b"kept":
+            assert self.world.now_ms < end_ms, reply
+            self.world.run(200)
+        self.wait_healthy()
+
+
+def test_a_migration_completes_although_a_commit_takes_longer_than_the_write_pause() -> None:
+    shards = Migration(**FSYNC)
+    shards.world.delays_ms = {frozenset(members): 60 for members in shards.members}
+    shards.assert_served_by(1)
+
+
+def test_the_source_takes_the_slot_back_if_the_grant_goes_to_a_lost_host() -> None:
+    shards = Migration(replicas=2)
+    shards.world.run_until(lambda: bool(shards.cluster(shards.source).topology.grants), LIMIT_MS)
+    shards.lose_host(1, shards.target)
+    shards.assert_served_by(0)
+
+
+def test_a_replica_that_missed_its_masters_claim_inherits_the_slot() -> None:
+    shards = Migration()
+    [replica] = shards.replicas_of(1)
+    shards.world.run_until(
+        lambda: bool(shards.cluster(shards.target).topology.myself.slots >> SLOT & 1), LIMIT_MS
+    )
+    shards.isolate(replica)
+    shards.promote(replica)
+    shards.world.heal()
+    shards.assert_served_by(1)
+    assert shards.master_of(1) == replica
+
+
+@pytest.mark.parametrize("has_commit", [True, False])
+def test_after_a_power_failure_the_targets_aof_decides_the_outcome(has_commit: bool) -> None:
+    shards = Migration(**FSYNC, await_role="no")
+    shards.run_until_taking(shards.target)
+    shards.fail_power(shards.addresses())
+    if not has_commit:  # nodes.conf is written before the AOF
+        disk = shards.host(shards.target).disk
+        [path] = [path for path in disk if b"COMMIT" in disk[path]]
+        disk[path] = disk[path].partition(b"COMMIT")[0]
+    for address in shards.addresses():
+        shards.world.start(address)
+    shards.assert_served_by(1 if has_commit else 0)
