@@ -1,6 +1,7 @@
 """Run the chaos campaign: inject random faults under load, and check the client history.
 
-    python -m bench.chaos [--minutes 60] [--seed N] [--first-round N] [--synchronous] [--visualizations DIR]
+    python -m bench.chaos [--minutes 60] [--seed N] [--first-round N] [--synchronous] [--pause SECONDS]
+                          [--visualizations DIR]
 
 Each line shows a round's actions and the time that the cluster took to settle. The first violation ends the
 run with exit code 1, and the last lines show how to repeat the run. `campaigns/chaos.py` defines the
@@ -23,6 +24,7 @@ from typing import Final
 from bench.support.platforms import archive_store, platform
 from bench.support.report import add_renamed
 from campaigns.chaos import Chaos
+from campaigns.workloads.registers import PAUSE_S
 from devcluster.deployment import Deployment
 
 STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGHUP)  # SIGINT already raises KeyboardInterrupt.
@@ -42,6 +44,9 @@ def main() -> int:
         "--synchronous",
         action="store_true",
         help="Use synchronous replication, and check every acknowledged write without WAIT.",
+    )
+    parser.add_argument(
+        "--pause", type=float, default=PAUSE_S, help="Seconds between two operations of each client."
     )
     renamed = parser.add_argument(
         "--visualizations",
@@ -63,7 +68,12 @@ def main() -> int:
         deployment.delete()
         store = archive_store(resources, installed)
         chaos = Chaos(
-            deployment, Random(options.seed), store, options.pictures, is_synchronous=options.synchronous
+            deployment,
+            Random(options.seed),
+            store,
+            options.pictures,
+            options.pause,
+            is_synchronous=options.synchronous,
         )
         try:
             chaos.run(options.minutes * 60, lambda line: print(line, flush=True), options.first_round)

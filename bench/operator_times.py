@@ -50,6 +50,7 @@ SECTIONS: Final = {
     "back": FAILOVER,
     "alone": FAILOVER,
     "graceful": FAILOVER,
+    "synchronous": FAILOVER,
     "rolls": ROLLING_UPDATES,
     "drains": ROLLING_UPDATES,
     "memory": PROCESS_MEMORY,
@@ -121,6 +122,29 @@ class Measurements:
         self.undisturbed(deployment, 3)
         gaps = [self.kill(deployment, f"kill-{n}") for n in range(rounds)]
         self.report.times("Master killed", gaps)
+        deployment.delete()
+
+    def synchronous(self, rounds: int, kills: int) -> None:
+        """Switch synchronous replication off and on under writes, and then kill masters."""
+        deployment = Deployment(self.platform, "synchronous")
+
+        def switch(mode: str) -> None:
+            deployment.apply(**THREE_SHARDS | {"replicasPerShard": 2, "durability": {"mode": mode}})
+            deployment.wait_settled()
+            deployment.wait_ready()
+
+        switch("Synchronous")
+        gaps = []
+        for number in range(rounds):
+            with clients(deployment, f"switch-{number}") as working:
+                switch("Asynchronous")
+                time.sleep(WARMUP_S)
+                switch("Synchronous")
+            gaps.append(working.gap_s)
+            self.count_failures(f"switch-{number}", working)
+        self.report.times("Synchronous replication switched off and on", gaps)
+        gaps = [self.kill(deployment, f"synchronous-{number}") for number in range(kills)]
+        self.report.times("Master killed, synchronous replication", gaps)
         deployment.delete()
 
     def plain_clients(self, rounds: int) -> None:
@@ -368,6 +392,7 @@ def measure(platform: Platform, report: Report, options: argparse.Namespace) -> 
         "back": measurements.back_in_sync,
         "alone": lambda: measurements.kills_alone(options.alone),
         "graceful": lambda: measurements.graceful_deletes(options.rounds),
+        "synchronous": lambda: measurements.synchronous(options.rounds, options.kills),
         "rolls": lambda: measurements.rolls(options.rounds),
         "drains": lambda: measurements.drains(options.rounds),
         "memory": measurements.memory,
