@@ -163,6 +163,18 @@ def test_migration_arrows_avoid_the_text_in_the_ring(broken: Broken) -> None:
     assert broken.page.evaluate(OVERLAPS) == [False] * 16
 
 
+def test_each_shard_shows_its_durability(broken: Broken, shared: Deployment) -> None:
+    page = broken.page
+    column = page.get_by_role("columnheader", name="Durability")
+    expect(column).to_have_count(0)
+    patch = ("patch", "rdc", shared.name, "--type=merge", "-p")
+    shared.platform.kubectl(*patch, '{"spec": {"durability": {"mode": "Synchronous"}}}')
+    expect(page.get_by_role("cell", name="Synchronous", exact=True)).to_have_count(3)
+    expect(page.locator(".answers")).to_contain_text("Every write is confirmed by 1 replica.")
+    shared.platform.kubectl(*patch, '{"spec": {"durability": null}}')
+    expect(column).to_have_count(0)
+
+
 def test_order_needs_the_rights_of_who_gives_it(broken: Broken, shared: Deployment) -> None:
     kubectl = shared.platform.kubectl
     for person in ("looker", "keeper"):

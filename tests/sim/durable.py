@@ -36,6 +36,18 @@ class Durable(Managed):
         self.operator.meta = replace(self.operator.meta, generation=self.operator.meta.generation + 1)
         self.kubernetes.changes += 1
 
+    def recreate(self, *, grace_ms: int, **fields: Any) -> None:
+        """Delete the resource with its Pods and its status, and create it again on the retained volumes."""
+        kubernetes = self.kubernetes
+        self.operator.stop()
+        for name in list(kubernetes.pods):
+            kubernetes.delete(name, grace_ms)
+        self.wait(lambda: not kubernetes.pods)
+        kubernetes.status, kubernetes.objects = {}, {}
+        self.lead()
+        self.edit(**fields)
+        self.world.run_until(lambda: bool(kubernetes.status), LIMIT_MS)
+
     def override(self, request: str) -> str:
         """Set the annotation, and return the final result."""
         self.operator.meta = replace(self.operator.meta, annotations={ANNOTATION_ACCEPT_DATA_LOSS: request})

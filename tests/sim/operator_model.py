@@ -152,6 +152,7 @@ class OperatorModel:
                 questions = [connection.ask(["REDOUBT", "STATUS"]), connection.ask(["CLUSTER", "NODES"])]
                 if self.spec.durability.is_synchronous:
                     questions.append(connection.ask(["CONFIG", "GET", "synchronous-*", "append*"]))
+                    questions.append(connection.ask(["CLUSTER", "GETSLOTMIGRATIONS"]))
             asked.append((pod, questions))
         end_ms = self.world.now_ms + LOOK_DEADLINE_MS
         while self.world.now_ms < end_ms and not self._has_all(asked):
@@ -191,11 +192,12 @@ class OperatorModel:
         config = dict(directives.live_directives(self.spec))
         if len(questions) < 2 or not all(question.has_reply for question in questions):
             return Member(pod.uid, unknown, unknown, unknown, unknown)
-        status, nodes, *configs = (question.reply for question in questions)
-        for reply in configs:
-            config |= members.directives_of(reply)
+        status, nodes, *extras = (question.reply for question in questions)
+        if extras:
+            config |= members.directives_of(extras[0])
+        migrations = members.slot_migrations(extras[1]) if extras and isinstance(extras[1], list) else unknown
         known = unknown if isinstance(nodes, ErrorReply) else members.known_nodes(nodes)  # while it loads
-        return Member(pod.uid, members.status_of(status), known, config, unknown)
+        return Member(pod.uid, members.status_of(status), known, config, unknown, migrations)
 
     # Links.
 

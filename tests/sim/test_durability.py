@@ -11,7 +11,8 @@ from redoubt_operator.model.actions import AcceptDataLoss, Forget
 from redoubt_operator.plan.manifests.pods import revision
 from tests.effort import effort
 from tests.marks import SLOW_MODULE
-from tests.sim.durable import SYNCHRONOUS, Durable
+from tests.sim.durable import LIMIT_MS, SYNCHRONOUS, Durable
+from tests.sim.kubernetes import GRACE_MS
 from tests.sim.shards import fields_of
 
 pytestmark = SLOW_MODULE
@@ -126,8 +127,9 @@ def test_a_shard_restarts_empty_only_after_the_override(seed: int, shards: int, 
     assert stage.loss_is_told(0)
 
 
-def test_with_fsync_all_pods_can_die_at_once(seed: int, shards: int) -> None:
+def test_with_fsync_all_pods_can_lose_power_at_once(seed: int, shards: int) -> None:
     stage = Durable(seed, shards, 2, **FSYNC)
+    stage.fail_power(stage.addresses())
     for name in list(stage.kubernetes.pods):
         stage.kubernetes.delete(name, grace_ms=0)
     assert_recovers_everything(stage)
@@ -148,6 +150,48 @@ def test_a_hibernated_cluster_wakes_without_an_override(seed: int, shards: int, 
     stage.wait(lambda: stage.kubernetes.status["phase"] == "Hibernated")
     stage.edit(hibernate=False)
     assert_recovers_everything(stage)
+
+
+@pytest.mark.parametrize(("spec", "grace_ms"), [(RDB, GRACE_MS), (FSYNC, 0)], ids=["saved", "fsynced"])
+def test_a_recreated_resource_resumes_on_complete_volumes(
+    seed: int, shards: int, spec: dict[str, Any], grace_ms: int
+) -> None:
+    stage = Durable(seed, shards, 2, **spec)
+    stage.recreate(grace_ms=grace_ms)
+    assert_recovers_everything(stage)
+
+
+def test_volumes_from_after_the_end_of_the_mode_need_no_proof(seed: int, shards: int) -> None:
+    stage = Durable(seed, shards, 2, **FSYNC)
+    stage.edit(durability={})
+    stage.wait(lambda: directive(stage, "synchronous-replicas") == {"0"})
+    stage.recreate(grace_ms=0, durability=SYNCHRONOUS)
+    assert_recovers_everything(stage)
+
+
+@pytest.mark.parametrize("is_recreated", [True, False], ids=["recreated", "hibernated"])
+def test_a_stopped_cluster_does_not_resume_on_an_outdated_volume(
+    seed: int, shards: int, is_recreated: bool
+) -> None:
+    stage = Durable(seed, shards, 2, **FSYNC)
+    *holders, lagging = [stage.kubernetes.pods[name] for name in stage.names()]
+    outdated = dict(lagging.disk)
+    stage.write(0)
+    if is_recreated:
+        stage.recreate(grace_ms=0)
+    else:
+        stage.edit(hibernate=True)
+        stage.wait(lambda: stage.kubernetes.status["phase"] == "Hibernated")
+        stage.edit(hibernate=False)
+    for one in (*holders, lagging):
+        one.disk.clear()
+    lagging.disk.update(outdated)
+    stage.wait(lambda: stage.evidence("PromotionUnproven"))
+    stage.world.run(2_000)
+    assert stage.master_of(0) == ""
+    assert stage.override("0") == "Done"
+    stage.wait(stage.is_settled)
+    assert (len(stage.lost()), stage.loss_is_told(0)) == (1, True)
 
 
 @pytest.mark.parametrize(("replicas", "spec"), [(1, RDB), (2, {})])
@@ -191,3 +235,24 @@ def test_a_missing_replica_is_reported(
     assert stage.write_at(stage.master_of(0), 0) == (state == "Degraded")
     stage.kubernetes.release(replica)
     assert_recovers_everything(stage)
+
+
+@pytest.mark.parametrize("kills_master", [False, True])
+def test_removing_a_shard_keeps_its_writes(seed: int, shards: int, kills_master: bool) -> None:
+    stage = Durable(
+        seed, shards + 1, 2 if seed % 4 > 1 else 1, durability=SYNCHRONOUS if seed < 6 else DEGRADE
+    )
+    for _ in range(5):
+        stage.write(shards)
+    master = stage.pod_of_master(shards)
+    assert master is not None
+    stage.edit(shards=shards)
+    if kills_master:
+        stage.world.run_until(stage.cluster(master.address).migrations.is_source_switching, LIMIT_MS)
+        stage.world.run(seed * 2)
+        stage.kubernetes.kill(master.pod.name)
+    stage.wait(lambda: not stage.pods_of(shards), writes=not kills_master)
+    stage.shards, stage.members = shards, stage.members[:shards]
+    stage.wait(stage.is_settled)
+    for key, value in stage.acknowledged.items():
+        assert value in [stage.client.ask(stage.master_of(one), "GET", key) for one in range(shards)]

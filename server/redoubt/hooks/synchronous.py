@@ -106,6 +106,10 @@ class QuorumHook:
         """Return the arguments to append to REPLCONF ACK."""
         raise AssertionError
 
+    def is_suspended(self) -> bool:
+        """Return whether this node has restarted with a roster, and has not rejoined its shard yet."""
+        raise AssertionError
+
     def is_member(self) -> bool:
         """Return whether this replica is in the roster and confirms its master's writes."""
         raise AssertionError

@@ -92,7 +92,9 @@ class Synchronous(SynchronousHook):
     def status(self) -> list[tuple[str, str | int]]:
         wanted, quorum = self.state.config.synchronous_replicas, self.replication.quorum
         if not wanted:
-            return []
+            return (
+                [("synchronous-state", "suspended")] if quorum is not None and quorum.is_suspended() else []
+            )
         blocker = self._write_blocker if self.is_on or quorum is None else quorum.blocker()
         fields: list[tuple[str, str | int]] = [
             ("synchronous-state", self.state_name()),

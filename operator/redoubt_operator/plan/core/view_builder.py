@@ -5,6 +5,7 @@ its node ID, its restart count and the slots of its shard.
 """
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from redoubt_operator.model.durability import DurabilityState
@@ -188,7 +189,7 @@ def _shard(
     statuses = [server.status for server in servers if server.status is not None]
     epochs += [status.config_epoch for status in statuses if status.slots or status.slots_at_boot]
     mounted = {server.pod.claim for server in servers if server.state is not ServerState.LOST}
-    return Shard(
+    shard = Shard(
         index=index,
         servers=tuple(servers),
         claims=mine,
@@ -219,6 +220,19 @@ def _shard(
             claim for claim in mine if slots and claim.name not in mounted and not claim.is_terminating
         ),
     )
+    if spec.durability.is_synchronous and _has_synchronous_volumes(shard):
+        return replace(shard, is_synchronous=True)
+    return shard
+
+
+def _has_synchronous_volumes(shard: Shard) -> bool:
+    """Return whether the members stopped as a synchronous shard, which a recreated resource cannot know.
+
+    The last master decides if its volume exists, because a replica can keep a roster after the mode ends.
+    """
+    statuses = [one.status for one in shard.servers if one.status is not None]
+    witnesses = [one for one in statuses if one.slots or one.slots_at_boot] or statuses
+    return shard.is_complete and any(one.synchronous_state == "suspended" for one in witnesses)
 
 
 def _has_been_synchronous(servers: list[Server], row: Mapping[str, Any]) -> bool:

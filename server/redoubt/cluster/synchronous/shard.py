@@ -283,6 +283,10 @@ class SynchronousShard(QuorumHook):
         is_current = self.member.data_term == self.member.record.promised
         return is_current and self.topology.myself.node_id in self._members()
 
+    def is_suspended(self) -> bool:
+        is_starting = self.state.gates & GATE_AWAITING != 0 or not self.state.replication.is_synced
+        return is_starting and self.member.record.roster is not None
+
     # The dataset.
 
     def dataset_loaded(self, replid: str, offset: int) -> None:
