@@ -37,7 +37,7 @@ def main() -> None:
     parser.add_argument("--replicas", type=int, choices=[1, 2], default=1, help="Replicas of each master.")
     parser.add_argument("--rounds", type=int, default=9, help="Number of rounds. The median counts.")
     parser.add_argument("--seconds", type=float, default=1.0, help="Duration of one mode in one round.")
-    report.run(parser, "Synchronous replication", measure)
+    report.run(parser, "Throughput with synchronous replication", measure)
 
 
 def measure(options: argparse.Namespace) -> str:
@@ -56,7 +56,8 @@ def measure(options: argparse.Namespace) -> str:
             rates = [f"{statistics.median(column):,.0f}" for column in zip(*rounds, strict=True)]
             ratios = [f"{statistics.median(one[1] / one[other] for one in rounds):.2f}" for other in (0, 2)]
             lines.append(report.row_of([str(depth), *rates, *ratios]))
-    return "\n".join([*lines, "", report.describe_run(f"{CLIENTS} clients")])
+    source = f"{report.MEASURED_WITH} {report.describe_run(options.build, report.machine())}."
+    return "\n".join([*lines, "", source])
 
 
 def start_shard(stack: ExitStack, command: list[str], replicas: int, directives: dict[str, str]) -> Server:
