@@ -24,6 +24,7 @@ from bench import (
     persistence,
     server,
     slot_moves,
+    vectors,
 )
 from bench.support.report import (
     BACKGROUND_TASKS,
@@ -53,6 +54,7 @@ WRITTEN_WHOLE = [
     *commands.TITLES.values(),
     applications.SECTION,
     bloom.TITLE,
+    vectors.TITLE,
     json_documents.TITLE,
     compression.TITLE,
     hit_rates.TITLE,

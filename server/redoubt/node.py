@@ -142,7 +142,7 @@ from redoubt.search.commands import (  # noqa: F401
     queries,
     settings,
     suggestions,
-    vector_sets,  # noqa: F401
+    vector_sets,
     vocabulary,
 )
 from redoubt.search.loader import DormantSearch

@@ -153,7 +153,7 @@ def test_each_server_loads_and_searches_the_payload_of_the_other(both, count, be
     for server in both:
         server.ask("FLUSHALL")
         for name, blob in enumerate(blobs):
-            assert server.ask("VADD", "own", *before, "FP32", blob, name, *after) == 1
+            assert server.ask("VADD", "own", *before, "FP32", blob, name, *after).value
         server.ask("VSETATTR", "own", 1, '{"a":1}')
     until(lambda: b"search_pending_vectors:0\r\n" in ours.ask("INFO", "search").text)
     for server in both:
@@ -174,5 +174,5 @@ def test_each_server_loads_and_searches_the_payload_of_the_other(both, count, be
             hits += sum(score.value >= lowest - 1e-6 for _, score in target.ask(*query, "EF", 40).pairs)
         assert hits >= 190
         for name in range(1, 100):
-            assert target.ask("VREM", "copy", name) == 1
-            assert target.ask("VADD", "copy", *before, "FP32", blobs[name], name, *after) == 1
+            assert target.ask("VREM", "copy", name).value
+            assert target.ask("VADD", "copy", *before, "FP32", blobs[name], name, *after).value

@@ -87,6 +87,7 @@ nav:
       - concepts/json.md
       - concepts/arrays.md
       - concepts/bloom-filters.md
+      - concepts/vector-sets.md
       - concepts/scripting.md
   - Reference:
       - Kubernetes:

@@ -62,8 +62,8 @@ NO_FIELD_TTLS: Final = (
     b"remove the TTLs with HPERSIST. If all Redis replicas run 7.4 or newer, set rdb-format redis-7.4"
 )
 NO_MODULES: Final = (
-    b"ERR The dataset has JSON documents or Bloom filters, which this replica may be unable to load. Upgrade "
-    b"a Redoubt replica. If the replica has the modules, set replicas-have-modules yes on the master"
+    b"ERR The dataset has JSON documents or other module values, which this replica may be unable to load. "
+    b"Upgrade a Redoubt replica. If the replica has the modules, set replicas-have-modules yes on the master"
 )
 # The replication ID in the PSYNC of a replica that has nothing to continue.
 UNKNOWN_REPLID: Final = b"?"

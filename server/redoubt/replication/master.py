@@ -336,7 +336,7 @@ class Master:
         self.module_key = sync.snapshot.module_key()
         for peer in list(sync.peers):
             log.warning(
-                "Ending the full sync of replica %s, which may lack the JSON or Bloom module", peer.name()
+                "Ending the full sync of replica %s, which may lack a required module", peer.name()
             )
             self.state.close(peer.session)
             self.lose(peer.session)

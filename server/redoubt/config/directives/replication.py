@@ -30,8 +30,8 @@ ROWS: Final[list[Directive]] = [
     Directive(
         "replicas-have-modules",
         YesNo(),
-        "Declare that all Redis and Valkey replicas have the JSON and Bloom modules. Otherwise the server "
-        "refuses to send these types to such a replica. Redoubt replicas need no setting.",
+        "Declare that all Redis and Valkey replicas have the JSON, Bloom and vector set modules. Otherwise "
+        "the server refuses to send these types to such a replica. Redoubt replicas need no setting.",
     ),
     Directive("replica-read-only", YesNo(), "Reject client writes on a replica.", alias="slave-read-only"),
     Directive(
