@@ -114,8 +114,8 @@ def neighbors(members: Members, member_id: int) -> Work[list[dict[bytes, float]]
     vector = members.vector(member_id)
     layers = yield from graph_links(members, member_id)
     if layers is None:
-        nearest, _ = yield from members.store.nearest(vector, 2 * members.shape.m + 1)
-        layers = [[other for other in nearest if other != member_id]]
+        nearest, _ = yield from members.store.nearest(vector, members.shape.m + 1)
+        layers = [[other for other in nearest if other != member_id][: members.shape.m]]
     scored = []
     for layer in reversed(layers):
         ids, distances = finish(members.store.nearest(vector, len(layer), BitMap(layer), EXACT))
