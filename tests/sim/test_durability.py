@@ -237,21 +237,27 @@ def test_a_missing_replica_is_reported(
     assert_recovers_everything(stage)
 
 
-@pytest.mark.parametrize("kills_master", [False, True])
-def test_removing_a_shard_keeps_its_writes(seed: int, shards: int, kills_master: bool) -> None:
-    stage = Durable(
-        seed, shards + 1, 2 if seed % 4 > 1 else 1, durability=SYNCHRONOUS if seed < 6 else DEGRADE
-    )
+@pytest.mark.parametrize("kill_ms", [None, *effort(test=[4, 8, 9], proof=range(16))])
+@pytest.mark.parametrize(
+    ("shards", "replicas"), effort(test=[(1, 1)], proof=[(1, 1), (1, 2), (3, 1), (3, 2)])
+)
+def test_removing_a_shard_keeps_its_writes(shards: int, replicas: int, kill_ms: int | None) -> None:
+    """`kill_ms` is the time from the write pause of the last migration to a crash of its source."""
+    stage = Durable(4, shards + 1, replicas)
     for _ in range(5):
         stage.write(shards)
     master = stage.pod_of_master(shards)
     assert master is not None
     stage.edit(shards=shards)
-    if kills_master:
-        stage.world.run_until(stage.cluster(master.address).migrations.is_source_switching, LIMIT_MS)
-        stage.world.run(seed * 2)
+    if kill_ms is not None:
+        source = stage.cluster(master.address)
+        exports, myself = source.migrations.exports.values(), source.topology.myself
+        stage.world.run_until(
+            lambda: any(one.is_switching and one.job.mask == myself.slots for one in exports), LIMIT_MS
+        )
+        stage.world.run(kill_ms)
         stage.kubernetes.kill(master.pod.name)
-    stage.wait(lambda: not stage.pods_of(shards), writes=not kills_master)
+    stage.wait(lambda: not stage.pods_of(shards), writes=kill_ms is None)
     stage.shards, stage.members = shards, stage.members[:shards]
     stage.wait(stage.is_settled)
     for key, value in stage.acknowledged.items():

@@ -32,7 +32,7 @@ from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.core.view_builder import build_view
 from redoubt_operator.plan.durability.blockers import report_blocked_master
 from redoubt_operator.plan.durability.override import handle_override_request, resume_without_proof
-from redoubt_operator.plan.durability.proven_failover import fail_over_with_proof
+from redoubt_operator.plan.durability.proven_failover import fail_over_with_proof, proven_exporter
 from redoubt_operator.plan.durability.settings import reconcile_durability
 from redoubt_operator.plan.failover.fencing import fence_old_leaders
 from redoubt_operator.plan.failover.first_master import assign_first_master
@@ -181,8 +181,11 @@ def _repair_shard(
     elif shard.master is not None:
         report_blocked_master(view, shard, draft, now_s)
         record_data_loss(shard, draft)
-        assign_replicas(view, shard, draft)
+        assign_replicas(view, shard, shard.master, draft)
         reconcile_voters(spec, view, shard, draft)
+    elif shard.is_synchronous and (exporter := proven_exporter(shard)):
+        draft.requeue(WAITING_S)
+        assign_replicas(view, shard, exporter, draft)
     elif shard.was_formed and shard.is_synchronous:
         meet_within_shard(shard, draft)
         fail_over_with_proof(view, shard, draft, now_s)

@@ -13,7 +13,16 @@ from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 
 PROMOTION_UNPROVEN: Final = "PromotionUnproven"
 OVERRIDE_COMMAND: Final = "ACCEPT-DATA-LOSS"  # A server's blocker names this command if it lacks a proof.
+NO_TERM: Final = "not proven its term"  # In the blocker of a master that has not attempted the proof yet.
 PROOF_TIMEOUT_S: Final = 15.0  # Running members have met and answered each other by then.
+
+
+def has_proof(master: Server) -> bool:
+    """Return whether a master has shown that it has every acknowledged write. It may still lack replicas."""
+    status = master.status
+    if status is None or status.synchronous_successor:
+        return False
+    return not any(text in status.synchronous_blocker for text in (OVERRIDE_COMMAND, NO_TERM))
 
 
 def report_blocked_master(view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> None:

@@ -12,7 +12,7 @@ from typing import Final
 from redoubt_operator.model.actions import AssignMaster
 from redoubt_operator.plan.core.draft import WAITING_S, Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
-from redoubt_operator.plan.durability.blockers import promotion_unproven, report_refusal
+from redoubt_operator.plan.durability.blockers import has_proof, promotion_unproven, report_refusal
 from redoubt_operator.plan.failover.promotion import (
     best_replica,
     fail_over,
@@ -29,7 +29,11 @@ def fail_over_with_proof(view: ClusterView, shard: Shard, draft: Draft, now_s: f
     draft.requeue(WAITING_S)
     replica = best_replica(shard)
     candidate = replica or newest_copy(shard)
-    if replica is None and not shard.is_complete:
+    if exporters := _exporters(shard):
+        report_refusal(view, shard, exporters[0], draft, now_s)
+        if successor := _successor(shard, exporters[0], now_s):
+            _promote_successor(view, shard, successor, draft, now_s)
+    elif replica is None and not shard.is_complete:
         fail_over(view, shard, draft, now_s)  # Only reports the missing copies.
     elif candidate is None or candidate.is_idle_master:
         evidence = f"No member or volume of shard {shard.index} has a current copy of its data."
@@ -41,6 +45,18 @@ def fail_over_with_proof(view: ClusterView, shard: Shard, draft: Draft, now_s: f
             fail_over(view, shard, draft, now_s)
         else:
             _promote_successor(view, shard, successor, draft, now_s)
+
+
+def proven_exporter(shard: Shard) -> Server | None:
+    """Return the member that has replaced a master which was granting the shard's last slots.
+
+    That member claims no slots, so no other member follows it. It needs replicas to settle the migration.
+    """
+    return next(filter(has_proof, _exporters(shard)), None)
+
+
+def _exporters(shard: Shard) -> list[Server]:
+    return [one for one in shard.staying if one.is_idle_master and one.status and one.status.exports]
 
 
 def _demands_proof(server: Server) -> bool:

@@ -28,10 +28,9 @@ JOIN_TIMEOUT_S: Final = 15.0  # Joining takes a few reconciles, even on a busy n
 LAG_CHECK_S: Final = 5.0  # Interval between checks of the replication lag.
 
 
-def assign_replicas(view: ClusterView, shard: Shard, draft: Draft) -> None:
-    """Make members without a role, or with another master, replicas of the serving master."""
-    master = shard.master
-    assert master is not None and master.status is not None
+def assign_replicas(view: ClusterView, shard: Shard, master: Server, draft: Draft) -> None:
+    """Make members without a role, or with another master, replicas of this master."""
+    assert master.status is not None
     for server in shard.staying:
         status = server.status
         if status is None or server is master or status.loading:

@@ -60,7 +60,7 @@ def _why_not_empty(view: ClusterView, shard: Shard) -> str:
         unseen = (*view.unseen, *(why for one in view.shards for why in one.missing_copies))
         return sentences(*unseen)
     for server in shard.servers:
-        if why := _why_not_drained(server):
+        if why := _why_not_drained(view, server):
             return why
     ids = frozenset(server.node_id for server in shard.servers)
     served = 0
@@ -75,7 +75,7 @@ def _why_not_empty(view: ClusterView, shard: Shard) -> str:
     return "" if served == SLOTS else f"The other shards serve {served} of {SLOTS} slots."
 
 
-def _why_not_drained(server: Server) -> str:
+def _why_not_drained(view: ClusterView, server: Server) -> str:
     status, name = server.status, server.pod.name
     if status is None:
         return f"Pod {name} is unreachable."
@@ -84,10 +84,16 @@ def _why_not_drained(server: Server) -> str:
     booted = status.slots_at_boot if status.phase is not Phase.ASSIGNED else 0
     if status.slots or booted or (mine is not None and (mine.slots or mine.open_slots)):
         return f"Pod {name} reports that it still owns slots."
-    if status.exports or status.imports:
+    # Without a role, a server cannot close the record of a migration that the target has completed.
+    if (status.exports and status.phase is Phase.ASSIGNED) or status.imports:
         return f"Pod {name} is still migrating slots."
     is_owner = status.phase is Phase.ASSIGNED and status.role is Role.MASTER
-    if status.keys and (is_owner or status.link_up):
+    # A master that restarts during its last migration follows the target, and so do its replicas.
+    copies_other_shard = any(
+        one.is_serving_master and one.shard != server.shard and one.node_id == status.master_id
+        for one in view.servers
+    )
+    if status.keys and (is_owner or (status.link_up and not copies_other_shard)):
         return f"Pod {name} still has {counted(status.keys, 'key')}."
     return ""
 
@@ -97,7 +103,7 @@ def _remove(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft) ->
     staying = [server for one in view.shards if one is not shard for server in one.servers]
     ids = sorted({server.node_id for server in shard.servers if server.node_id})
     if not any(one.pod.is_terminating for one in shard.servers):
-        holding = [one for one in shard.servers if one.status is not None and _why_not_drained(one)]
+        holding = [one for one in shard.servers if one.status is not None and _why_not_drained(view, one)]
         unreachable = [one for one in staying if one.state is not ServerState.REACHABLE]
         if holding or unreachable:
             draft.block(_removal_waits(view, shard, holding, unreachable))
@@ -120,7 +126,7 @@ def _remove(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft) ->
 def _removal_waits(
     view: ClusterView, shard: Shard, holding: Sequence[Server], unreachable: Sequence[Server]
 ) -> Blocker:
-    reasons = [_why_not_drained(one) for one in holding]
+    reasons = [_why_not_drained(view, one) for one in holding]
     reasons += [
         f"Pod {one.pod.name} is unreachable and cannot receive CLUSTER FORGET." for one in unreachable
     ]
