@@ -70,7 +70,7 @@ class ShapeIndex(FieldIndex):
             column[document_id : document_id + 1] = array("d", [edge])
 
     def related(self, relation: bytes, other: Any, within: BitMap) -> Work[BitMap]:
-        """Return the candidates whose shapes are WITHIN, CONTAINS, INTERSECTS or DISJOINT to another shape."""
+        """Return the candidates whose shapes have a relation, such as WITHIN, to another shape."""
         if relation == b"DISJOINT":
             return (within & self._ids) - (yield from self.related(b"INTERSECTS", other, within))
         holds = getattr(self._shapely, relation.decode().lower())

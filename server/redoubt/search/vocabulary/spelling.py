@@ -82,7 +82,7 @@ class SpellCheck(Operation):
                 ranked = sorted(counts.items(), key=lambda pair: (-pair[1], pair[0]))
                 corrections[term] = [(word, Double(count / total)) for word, count in ranked]
             yield
-        return _reply(corrections, ctx.is_resp3)
+        return _reply(corrections, ctx.resp == 3)
 
     def _counts_near(self, term: Word, ids: BitMap) -> Work[Partial]:
         if len(term.word) > TARGET_BYTES_MAX:
