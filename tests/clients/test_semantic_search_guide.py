@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import subprocess
 
 import pytest
@@ -18,7 +19,7 @@ pytestmark = [pytest.mark.process, pytest.mark.proof]  # The test downloads the 
 def test_the_example_runs_as_printed():
     page = (ROOT / "docs/how-to/semantic-search.md").read_text()
     blocks = dict(re.findall(r"```(\w+)\n(.*?)```", page, re.DOTALL))
-    python = python_with(*blocks["sh"].removeprefix("pip install").split())
+    python = python_with(*shlex.split(blocks["sh"].removeprefix("pip install")))
     with cluster(3) as servers:
         variables = os.environ | {
             "REDIS_HOST": HOST,
