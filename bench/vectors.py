@@ -28,7 +28,7 @@ TITLE: Final = "Vectors"
 QUERIES: Final = 500
 NEIGHBORS: Final = 10
 RECALL_MIN: Final = 0.95
-EFS: Final = (*range(10, 100, 5), *range(100, 1001, 50))
+EFS: Final = (*range(10, 100, 2), *range(100, 1001, 50))
 ROUNDS: Final = 7
 # The servers insert in turns, so that a change in the machine's speed affects all of them.
 TURN_VECTORS: Final = 2500

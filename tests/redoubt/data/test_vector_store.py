@@ -175,6 +175,11 @@ def test_a_vector_is_stored_once_and_a_rebuild_returns_the_memory_of_removed_vec
     assert 300 * 1024 < bed.store.size_bytes() < 300 * 1024 * 1.2
 
 
+def test_faiss_keeps_working_after_many_codecs_are_freed():
+    for dimensions in range(1, 300):
+        assert Bed(2, ElementType.FLOAT16, dimensions=dimensions).recall(EXACT) == 1
+
+
 def test_a_dropped_store_is_freed_without_the_garbage_collector():
     bed = Bed(1100)
     gc.disable()

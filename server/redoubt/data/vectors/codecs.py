@@ -44,11 +44,6 @@ def codec_for(options: VectorOptions) -> Codec:
     return ScalarCodec(options) if options.element_type in _QUANTIZERS else Codec(options)
 
 
-def release_at_exit(owner: object) -> None:
-    """Drop an object's attributes in time. SWIG prints a warning for each object that outlives faiss."""
-    weakref.finalize(owner, vars(owner).clear)
-
-
 def normalized(vector: Vector) -> tuple[Vector, float]:
     """Return the vector scaled to length 1, and its original length. A zero vector stays zero."""
     wide = vector.astype(np.float64)  # squares can overflow float32
@@ -120,9 +115,9 @@ class ScalarCodec(Codec):
         self.code_bytes = self.quantizer.code_size
         self.is_euclidean = options.metric is not Metric.IP
         self.scanner = self.quantizer.select_InvertedListScanner(self._faiss_metric(), None, True, None)
-        self.scanner.thisown = True
         self.scanner.list_no = 0
-        release_at_exit(self)
+        # Do not set `thisown` on an object that Python never owned. SWIG would free its own type table.
+        weakref.finalize(self, faiss.InvertedListScanner.__swig_destroy__, self.scanner)
 
     def encode(self, vector: Vector) -> bytes:
         return self._code(vector).tobytes()

@@ -19,10 +19,10 @@ from redoubt.interfaces import ThreadJob
 
 # The commit of a batch occupies the event loop for about 0.2 ms.
 BATCH_VECTORS: Final = 96
-# The worker thread can stop only between calls of faiss. After each call, it waits up to 5 ms for the GIL.
-# Calls therefore start small, and grow while no query interrupts them.
+# A query waits for the current call of faiss, which takes about 1 ms per vector. After each call, the worker
+# thread waits up to 5 ms for the GIL. Calls therefore start small, and grow while no query interrupts them.
 CALL_VECTORS_MIN: Final = 2
-CALL_VECTORS_MAX: Final = 16
+CALL_VECTORS_MAX: Final = 6
 # A wider beam does not improve a graph, and would make queries wait long for one call.
 EF_CONSTRUCTION_MAX: Final = 4096
 

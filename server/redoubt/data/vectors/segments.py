@@ -14,7 +14,8 @@ import numpy as np
 from numpy.typing import NDArray
 from pyroaring import BitMap
 
-from redoubt.data.vectors.codecs import Codec, Codes, Operand, faiss, pointer, release_at_exit
+from redoubt.data.vectors.codecs import Codec, Codes, Operand, faiss, pointer
+from redoubt.data.vectors.shared_memory import SharedMemory
 from redoubt.data.work import Work
 from redoubt.interfaces import ThreadJob
 
@@ -89,7 +90,6 @@ class Graph:
         self.is_damaged = False
         self.job: ThreadJob | None = None
         self.waiting_count = 0
-        release_at_exit(self)
 
     def mask(self, row: int) -> None:
         self.members.remove(self.ids[row])
@@ -145,7 +145,7 @@ class Graph:
         capacity = used + count + used // 16
         storage, memory = self.codec.new_storage()
         memory.resize(capacity * code_bytes)
-        codes = np.asarray(_OwnedMemory(storage, memory)).reshape(capacity, code_bytes)
+        codes = np.asarray(SharedMemory(storage, memory)).reshape(capacity, code_bytes)
         codes[:used] = self.codes[:used]
         memory.resize(used * code_bytes)  # a C++ vector keeps its capacity
         storage.ntotal = used
@@ -166,11 +166,3 @@ class Graph:
         hnsw = self.hnsw
         self.link_bytes = 4 * hnsw.neighbors.size() + 4 * hnsw.levels.size() + 8 * hnsw.offsets.size()
         self.top_layer = hnsw.max_level
-
-
-class _OwnedMemory:
-    """Presents a C++ vector to numpy, and keeps the vector's owner alive while any view exists."""
-
-    def __init__(self, owner: Any, memory: Any) -> None:
-        self.owner = owner
-        self.__array_interface__ = faiss.rev_swig_ptr(memory.data(), memory.size()).__array_interface__
