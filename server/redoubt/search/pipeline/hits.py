@@ -40,7 +40,7 @@ def read_hits(
         key, document = key_of(document_id), None
         if key is None or (reader.needs_document and (document := view.document(key)) is None):
             continue
-        hit = [key, *reader.optional_parts(document_id, scores)] if request.flags else [key]
+        hit: list[Any] = [key, *reader.optional_parts(document_id, scores)] if request.flags else [key]
         if request.has_content:
             hit.append(content := reader.content(document_id, document, meter))
             if reader.has_excerpts:

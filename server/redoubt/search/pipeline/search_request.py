@@ -63,7 +63,8 @@ class SearchRequest(Request):
         is_ranked_by_score = self.sort_by is None and not self.is_plain_knn
         self.needs_scores = self.count > 0 and (is_ranked_by_score or b"WITHSCORES" in self.flags)
         if self.returned is None:
-            named = [name for part in (self.summary, self.highlight) if part for name in part.fields]
+            excerpts: list[Summary | Highlight | None] = [self.summary, self.highlight]
+            named = [name for part in excerpts if part for name in part.fields]
             self.returned = [(name, name) for name in named] or None
 
     def is_ordered_by(self, knn_name: bytes) -> bool:
