@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 LIBRARIES = -1
-"""Function libraries are stored as keys of this pseudo database."""
+"""Function libraries and search indexes are stored as keys of this pseudo database."""
 DIFFERENCES_SHOWN = 6
 VALUE_CHARACTERS_SHOWN = 240
 

@@ -1,4 +1,4 @@
-"""Reads all keys, values, absolute TTLs and function libraries of servers through ordinary commands.
+"""Reads all keys, values, absolute TTLs, function libraries and indexes of servers with ordinary commands.
 
 All keys of a database are read in lockstep, so a whole server takes a few pipelines.
 """
@@ -9,6 +9,7 @@ from typing import Any
 
 from redoubt.resp.replies import ErrorReply
 from tests.recovery.data_types import DATA_TYPES, Reader, pairs
+from tests.recovery.indexes import check_indexes, read_indexes
 from tests.recovery.machine import Machine, Server
 from tests.recovery.model import LIBRARIES, Dataset, Entry, Snapshot, Violation
 
@@ -16,11 +17,11 @@ ABSENT = -2
 
 
 def read_servers(machine: Machine, servers: list[Server]) -> Snapshot:
-    """Read one server of each shard. Shards must have distinct keys and the same libraries."""
+    """Read one server of each shard. Shards must have distinct keys and the same libraries and indexes."""
     data: Dataset = {}
-    libraries = [_libraries(server) for server in servers]
+    libraries = [_libraries(server) | read_indexes(machine, server) for server in servers]
     if any(found != libraries[0] for found in libraries):
-        raise Violation(f"The shards have different function libraries: {libraries}")
+        raise Violation(f"The shards have different function libraries or indexes: {libraries}")
     for server in servers:
         server.call([("READONLY",)])  # Only a cluster accepts and needs it.
         for name in server.info("keyspace"):
@@ -29,7 +30,9 @@ def read_servers(machine: Machine, servers: list[Server]) -> Snapshot:
                 raise Violation(f"Two shards have the keys {sorted(twice)}")
             data |= found
         server.call([("READWRITE",)])  # Otherwise a demoted master would run scripts instead of redirecting.
-    return Snapshot(data | libraries[0], machine.now_ms())
+    snapshot = Snapshot(data | libraries[0], machine.now_ms())
+    check_indexes(machine, servers[0], snapshot.data)
+    return snapshot
 
 
 def _libraries(server: Server) -> Dataset:

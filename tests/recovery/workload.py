@@ -14,6 +14,7 @@ from random import Random
 from typing import Any
 
 from redoubt.resp.replies import ErrorReply
+from tests.recovery import indexes
 from tests.recovery.data_types import DATA_TYPES, Command, Draw
 from tests.recovery.deployment import EMPTIED_TAGS, TAGS, Deployment, slot_of
 from tests.recovery.model import LIBRARIES, Entry, Key, Model, Violation, Write
@@ -67,6 +68,7 @@ class Workload:
     def populate(self) -> None:
         """Load the runner library and write bulk keys, one large value of every type and random keys."""
         self._change_library(b"runner", RUNNER_LIBRARY.encode())
+        self._toggle_index(indexes.NAMES[0])
         for tag in TAGS:
             keys = [(0, b"{%s}bulk:%d" % (tag, n)) for n in range(self.machine.bulk_keys // len(TAGS))]
             size = self.machine.bulk_value_bytes
@@ -101,6 +103,8 @@ class Workload:
             code = b"#!lua name=%s\nredis.register_function('%s', function() return %d end)"
             is_deleted = (LIBRARIES, name) in self.model.data and random.random() < 0.3
             self._change_library(name, None if is_deleted else code % (name, name, random.getrandbits(30)))
+        elif chance > 0.99 and self.changes_libraries and not self.is_staying:
+            self._toggle_index(indexes.NAMES[1])
         elif 0.01 <= chance < 0.015 and self.deployment.is_cluster_mode and not self.is_staying:
             self.flush_slot(random.choice(EMPTIED_TAGS))
         elif chance < 0.015 and not self.deployment.is_cluster_mode and not self.is_staying:
@@ -280,6 +284,15 @@ class Workload:
         for master in self.deployment.masters():
             master.ask(*command)
         entry = Entry("library", code) if code else None
+        self.model.record(Write(sent_ms, self.machine.now_ms(), {(LIBRARIES, name): entry}))
+
+    def _toggle_index(self, name: bytes) -> None:
+        """Drop an index if it exists, and create it otherwise."""
+        field = self.random.choice(indexes.FIELDS)
+        entry = None if (LIBRARIES, name) in self.model.data else Entry("index", field)
+        command = indexes.creation(name, field) if entry else ("FT.DROPINDEX", name)
+        sent_ms = self.machine.now_ms()
+        self.deployment.execute(self.random.choice(TAGS), [("SELECT", 0), command])
         self.model.record(Write(sent_ms, self.machine.now_ms(), {(LIBRARIES, name): entry}))
 
     def _change_databases(self) -> None:

@@ -1,0 +1,162 @@
+"""FT.CREATE and the other commands that manage indexes, with their permissions."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+import pytest
+
+from redoubt.resp.replies import OK, ErrorReply
+from redoubt.search.service.permissions import DENIED
+from tests.redoubt.harness import Harness
+from tests.redoubt.search.server import SearchClient
+from tests.redoubt.search.service.items import CREATE, client_of, described, fill, with_index
+
+
+@pytest.fixture
+def client() -> SearchClient:
+    return with_index(Harness())
+
+
+def test_info_describes_the_definition_and_counts_failures(client: SearchClient) -> None:
+    client.pipeline("HSET item:1 color red", "HSET item:2 price cheap", "HSET other color red")
+    info = described(client)
+    assert info[b"index_definition"] == [
+        b"key_type",
+        b"HASH",
+        b"prefixes",
+        [b"item:"],
+        b"default_score",
+        b"1",
+    ]
+    assert info[b"attributes"] == [
+        b"identifier color attribute color type TAG SEPARATOR ,".split(),
+        b"identifier price attribute price type NUMERIC".split(),
+    ]
+    assert (info[b"num_docs"], info[b"hash_indexing_failures"], info[b"percent_indexed"]) == (1, 1, b"1")
+    assert info[b"Index Errors"][-1] == info[b"field statistics"][1][-1][-1] == b"item:2"
+
+
+@pytest.mark.parametrize(
+    ("line", "error"),
+    [
+        (CREATE, b"Index already exists"),
+        ("FT.CREATE other TEMPORARY 5 SCHEMA a TAG", b"TEMPORARY is not supported"),
+        ("FT.ALTER items SCHEMA ADD color TEXT", b"Duplicate field"),
+        ("FT.ALTER items SKIPINITIALSCAN SCHEMA ADD a TAG", b"SKIPINITIALSCAN is not supported"),
+        ("FT.DROPINDEX items NOW", b"syntax error"),
+        ("FT.DROPINDEX 'a\r\nb'", b"a b: no such index"),
+        ("FT.ALIASADD items items", b"Alias conflicts"),
+        ("FT.ALIASDEL items", b"Alias does not exist"),
+        ("FT._RESTORE nonsense", b"damaged"),
+        ("FT.CONFIG SET NOGC true", b"NOGC"),
+    ],
+)
+def test_a_refused_change_leaves_the_catalog_alone(client: SearchClient, line: str, error: bytes) -> None:
+    before = client.ask("FT._DUMP")
+    assert error in client.run(line).text
+    assert client.ask("FT._DUMP") == before
+
+
+def test_an_added_field_covers_existing_documents(client: SearchClient) -> None:
+    client.run("HSET item:1 color red size large")
+    assert client.run("FT.ALTER items SCHEMA ADD size TAG") == OK
+    assert client.found("items", "@size:{large} @color:{red}") == [b"item:1"]
+
+
+def test_an_alias_can_move_and_ends_with_its_index(client: SearchClient) -> None:
+    client.pipeline("FT.CREATE next SCHEMA a TAG", "FT.ALIASADD shop items")
+    assert client.run("FT.ALIASADD shop next") == ErrorReply(b"Alias already exists")
+    assert client.run("FT.ALIASUPDATE shop next") == OK
+    assert described(client, "shop")[b"index_name"] == b"next"
+    client.pipeline("FT.DROPINDEX shop", "FT.CREATE next SCHEMA a TAG")
+    assert b"no such index" in client.run("FT.INFO shop").text
+
+
+@pytest.mark.parametrize(
+    ("line", "keys_left"),
+    [
+        ("FT.DROPINDEX items", 302),
+        ("FT.DROPINDEX items DD", 2),
+        ("FT.DROP items KEEPDOCS", 302),
+        ("FLUSHDB", 0),
+    ],
+)
+def test_dropping_deletes_documents_on_request(client: SearchClient, line: str, keys_left: int) -> None:
+    fill(client, 300)
+    client.pipeline("SET item:text x", "HSET other color red")
+    assert (client.run(line), client.ask("DBSIZE"), client.ask("FT._LIST")) == (OK, keys_left, [])
+
+
+def test_skipinitialscan_and_filter_limit_the_documents(client: SearchClient) -> None:
+    fill(client, 3)
+    client.run("FT.CREATE new SKIPINITIALSCAN SCHEMA price NUMERIC")
+    client.run("FT.CREATE dear FILTER @price>0 SCHEMA price NUMERIC")
+    client.run("HSET item:2 price 0")
+    assert (client.found("new"), client.found("dear")) == ([b"item:2"], [b"item:1"])
+
+
+def test_ft_config_shares_its_values_with_config(client: SearchClient) -> None:
+    assert client.run("FT.CONFIG SET timeout 70") == OK
+    assert client.run("CONFIG GET search-timeout") == [b"search-timeout", b"70"]
+    assert client.run("FT.CONFIG GET TIME*") == [[b"TIMEOUT", b"70"]]
+
+
+def test_a_client_cannot_change_the_catalog_with_ping(client: SearchClient) -> None:
+    other = client_of(Harness())
+    ping = b"redoubt-search:" + client.ask("FT._DUMP")
+    assert other.ask("PING", ping) == other.ask("EVAL", "return redis.call('PING', ARGV[1])", 0, ping) == ping
+    assert other.ask("FT._LIST") == []
+
+
+@pytest.mark.parametrize("rules", ["~*", "~item:*", "%R~it?m*", "~[hi]*", "'(+@search ~item*)'"])
+def test_a_user_who_may_read_all_covered_keys_may_query(client: SearchClient, rules: str) -> None:
+    keys = fill(client, 1)
+    client.run(f"ACL SETUSER app on nopass +@search {rules}")
+    assert client.run("AUTH app x") == OK
+    assert client.found("items") == keys
+
+
+@pytest.mark.parametrize("rules", ["~item:", "~item:1*", "~*:", "%W~*", "~item[:*", "'(+get ~*)'"])
+def test_other_users_learn_nothing_from_an_index(client: SearchClient, rules: str) -> None:
+    client.run("FT.ALIASADD shop items")
+    client.run(f"ACL SETUSER app on nopass +@search +eval {rules}")
+    assert client.run("AUTH app x") == OK
+    lines = [
+        *("FT.SEARCH shop *", "FT.AGGREGATE items *", "FT.INFO items", "FT.TAGVALS items color", "FT._DUMP"),
+        *("FT.SPELLCHECK items red", "FT.DROPINDEX items", "FT.ALIASDEL shop", "FT.CREATE all SCHEMA a TAG"),
+    ]
+    assert client.pipeline(*lines) == [ErrorReply(DENIED)] * len(lines)
+    assert DENIED in client.ask("EVAL", "return redis.call('FT.SEARCH', 'items', '*')", 0).text
+
+
+def test_deleting_documents_needs_write_permission(client: SearchClient) -> None:
+    keys = fill(client, 1)
+    client.pipeline("ACL SETUSER app on nopass +@search %R~*", "AUTH app x")
+    assert (client.run("FT.DROPINDEX items DD"), client.found("items")) == (ErrorReply(DENIED), keys)
+
+
+WITHOUT_LIBRARIES = """
+import sys
+sys.modules.update(dict.fromkeys(["numpy", "pyroaring", "faiss", "Stemmer", "sortedcontainers", "msgpack"]))
+from tests.redoubt.harness import Harness
+Harness().connect().pipeline("INFO everything", "FT._LIST", "FLUSHALL", "SAVE")
+assert "redoubt.search.service.service" not in sys.modules
+server = Harness(*sys.argv[1:], files={"/data/dump.rdb": sys.stdin.buffer.read()})
+server.advance(200)
+lines = ["FT.CREATE b SCHEMA a TAG", "FT.SEARCH items *", "FT.INFO items", "FT.EXPLAIN items a"]
+for line in [*lines, "FT.AGGREGATE items *", "FT.TAGVALS items color", "FT.SPELLCHECK items a"]:
+    assert b"redoubt[search]" in server.connect().ask(*line.split()).text, line
+server.connect().ask("SAVE")
+sys.stdout.buffer.write(server.files["/data/dump.rdb"])
+"""
+
+
+@pytest.mark.process
+@pytest.mark.parametrize("is_cluster", ["no", "yes"])
+def test_a_server_without_the_extra_keeps_the_definitions(client: SearchClient, is_cluster: str) -> None:
+    client.ask("SAVE")
+    command = [sys.executable, "-c", WITHOUT_LIBRARIES, "--cluster-enabled", is_cluster]
+    saved = subprocess.check_output(command, input=client.harness.files["/data/dump.rdb"])
+    assert client_of(Harness(files={"/data/dump.rdb": saved})).ask("FT._DUMP") == client.ask("FT._DUMP")
