@@ -88,6 +88,7 @@ nav:
       - concepts/arrays.md
       - concepts/bloom-filters.md
       - concepts/vector-sets.md
+      - concepts/search-indexes.md
       - concepts/scripting.md
   - Reference:
       - Kubernetes:

@@ -35,3 +35,15 @@ class Suite:
     runs: tuple[Run, ...]
     source: str | None = None
     left_out: dict[str, tuple[str, ...]] = field(default_factory=dict)
+
+
+def runs_on_both_topologies(file_name: str) -> tuple[Run, ...]:
+    """Return the runs of a test file in this directory, which reads the variables SUITE_*."""
+    return tuple(
+        Run(
+            topology,
+            ("--asyncio-mode=auto", file_name),
+            environment={"SUITE_TOPOLOGY": topology, "SUITE_URL": f"redis://localhost:{port}"},
+        )
+        for topology, port in ((STANDALONE, STANDALONE_PORT), (SHARDED, SHARD_PORTS[1]))
+    )

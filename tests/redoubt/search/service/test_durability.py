@@ -7,6 +7,7 @@ import pytest
 from redoubt.resp.replies import OK, encode_command
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, ask
+from tests.redoubt.replication.test_synchronous_processes import SYNCHRONOUS, attach
 from testbed.processes import redis_process, until
 from tests.redoubt.harness import Harness
 from tests.redoubt.replication.network import Network, follow, pair, replication_of
@@ -83,6 +84,22 @@ def test_a_replica_that_ignored_the_catalog_gets_it_after_a_partial_resync() -> 
     network.run(2000)
     assert master.connect().info("stats")["sync_partial_ok"] == "1"
     assert client_of(replica).found("items") == keys
+
+
+@pytest.mark.process
+@pytest.mark.parametrize("count", [1, 400])
+def test_a_query_reveals_no_uncommitted_write(count: int) -> None:
+    with server_process(*SYNCHRONOUS) as master, server_process(*SYNCHRONOUS) as replica:
+        attach(replica, master)
+        until(lambda: b"synchronous_state:member" in ask(replica, "INFO", "replication"))
+        until(lambda: ask(master, *CREATE.split()) == OK)
+        writer, reader = master.connect(), master.connect()
+        replica.pause()
+        writer.send(b"".join(b"HSET item:%d color red\r\n" % n for n in range(count)))
+        reader.send(b"FT.SEARCH items * LIMIT 0 400\r\n")
+        until(lambda: b"synchronous_state:blocked" in ask(master, "INFO", "replication"))
+        master.kill()
+        assert b"item:" not in reader.read_to_end()
 
 
 @pytest.mark.differential
