@@ -8,6 +8,12 @@ from tests.clients.search.redisvl_suite import REDISVL
 from tests.clients.search.suite import EMBEDDING_PACKAGES, Suite, runs_on_both_topologies
 
 SUITE: Final = Suite(
-    packages=("langchain-redis==0.2.6", "langchain-tests==1.1.9", REDISVL, "pytest-timeout", *EMBEDDING_PACKAGES),
+    packages=(
+        "langchain-redis==0.2.6",
+        "langchain-tests==1.1.9",
+        REDISVL,
+        "pytest-timeout",
+        *EMBEDDING_PACKAGES,
+    ),
     runs=runs_on_both_topologies("langchain_examples.py"),
 )

@@ -9,7 +9,11 @@ from tests.clients.search.suite import EMBEDDING_PACKAGES, Suite, runs_on_both_t
 
 SUITE: Final = Suite(
     packages=(
-        *("langgraph-checkpoint-redis==0.5.2", "langgraph-checkpoint-conformance==0.0.2", "langgraph==1.2.22"),
+        *(
+            "langgraph-checkpoint-redis==0.5.2",
+            "langgraph-checkpoint-conformance==0.0.2",
+            "langgraph==1.2.22",
+        ),
         *(REDISVL, "pytest<9", "pytest-asyncio", "pytest-timeout", *EMBEDDING_PACKAGES),
     ),
     runs=runs_on_both_topologies("langgraph_examples.py"),

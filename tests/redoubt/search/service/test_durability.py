@@ -7,10 +7,10 @@ import pytest
 from redoubt.resp.replies import OK, encode_command
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, ask
-from tests.redoubt.replication.test_synchronous_processes import SYNCHRONOUS, attach
 from testbed.processes import redis_process, until
 from tests.redoubt.harness import Harness
 from tests.redoubt.replication.network import Network, follow, pair, replication_of
+from tests.redoubt.replication.test_synchronous_processes import SYNCHRONOUS, attach
 from tests.redoubt.search.service.items import CREATE, client_of, fill, with_index
 
 AOF = ("--appendonly", "yes")
