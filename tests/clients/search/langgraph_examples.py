@@ -1,4 +1,4 @@
-"""LangGraph's checkpointers and stores on Redoubt. `langgraph_suite` runs this file in its own environment."""
+"""LangGraph's checkpointers and stores. `langgraph_suite` runs this file in its own environment."""
 
 import operator
 import os

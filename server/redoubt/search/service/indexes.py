@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections import defaultdict
+from collections.abc import Callable
 from contextlib import suppress
 from functools import cached_property
 from importlib.util import find_spec
@@ -39,7 +40,7 @@ NO_LIBRARIES: Final = b"ERR search needs the module %s. Install redoubt[search] 
 BACKFILL_MEMORY_MAX: Final = 1.1
 # A server that learns of an index later than this ignores SKIPINITIALSCAN, because it may have missed writes.
 SKIPPED_SCAN_MS: Final = 1000
-# Measuring the indexes costs about as much as one step.
+# Measuring an index costs about as much as one step.
 STEPS_PER_MEASUREMENT: Final = 16
 
 
@@ -55,7 +56,7 @@ class Indexes(KeyListener):
         self.other_bytes = 0  # search memory outside the indexes and the catalog
         self._unbuilt: dict[tuple[int, bytes], None] = {}  # the indexes that the next tick creates
         self._is_updating = False
-        self._unmeasured_steps = 0
+        self._sizes: dict[LiveIndex, int] = {}
 
     def all(self) -> list[LiveIndex]:
         return [live for named in self.by_database.values() for live in named.values()]
@@ -169,14 +170,14 @@ class Indexes(KeyListener):
         for live in self.by_database[database].values():
             if live.definition.covers(key):
                 live.note_change(key)
-                self.count_step()
+                self.count_step(live)
                 self._wake()
 
     def key_evicted(self, database: int, key: bytes) -> None:
         for live in self.by_database[database].values():
             if live.definition.covers(key):
                 live.remove_now(key)
-                self.measure()
+                self.measure_one(live)
 
     def database_swapped(self, keyspace: KeyTables, other: KeyTables) -> None:
         self._rebuild(keyspace.database)
@@ -187,7 +188,7 @@ class Indexes(KeyListener):
         elif keyspace.key_count:  # a slot import was aborted
             slots = occupied_slots(keyspace)
             for live in self.by_database[keyspace.database].values():
-                live.review(map(live.index.key_of, live.index.ids_in_slots(slots)))
+                live.abandon_slots(slots)
             self._wake()
 
     def slot_deleted(self, database: int, slot: int) -> None:
@@ -229,17 +230,23 @@ class Indexes(KeyListener):
         limit = self.state.config.maxmemory
         return not limit or used_memory(self.state.keyspaces) <= limit * BACKFILL_MEMORY_MAX
 
-    def count_step(self) -> None:
-        """Measure the indexes after every few steps of indexing."""
-        self._unmeasured_steps += 1
-        if self._unmeasured_steps >= STEPS_PER_MEASUREMENT:
-            self.measure()
+    def count_step(self, live: LiveIndex) -> None:
+        """Measure an index after every few steps of indexing. Each tick measures all indexes."""
+        live.steps += 1
+        if not live.steps % STEPS_PER_MEASUREMENT:
+            self.measure_one(live)
 
     def measure(self) -> None:
         """Update the share of search in used_memory."""
-        self._unmeasured_steps = 0
-        index_bytes = sum([live.size_bytes() for live in self.all()])
-        self.state.keyspaces[0].search_bytes = index_bytes + self.catalog.size_bytes + self.other_bytes
+        self._sizes = {live: live.size_bytes() for live in self.all()}
+        total = sum(self._sizes.values()) + self.catalog.size_bytes + self.other_bytes
+        self.state.keyspaces[0].search_bytes = total
+
+    def measure_one(self, live: LiveIndex) -> None:
+        """Update the share of one index, at a cost that does not depend on the number of indexes."""
+        size_bytes = live.size_bytes()
+        self.state.keyspaces[0].search_bytes += size_bytes - self._sizes.get(live, 0)
+        self._sizes[live] = size_bytes
 
     def _wake(self) -> None:
         if not self._is_updating:
@@ -248,26 +255,34 @@ class Indexes(KeyListener):
 
     def _updated(self, _: object) -> None:
         self._is_updating = False
-        self.measure()
 
     def _lagging(self) -> list[LiveIndex]:
-        return [
-            live for live in self.all() if not live.is_current() or (live.is_building and self.has_room())
-        ]
+        has_room = self.has_room()
+        return [live for live in self.all() if _steps_of(live, has_room)]
 
     def _update(self) -> Work[None]:
         while lagging := self._lagging():
             for live in lagging:
-                may_scan = live.is_building and self.has_room()
+                has_room = self.has_room()
                 for _ in range(STEPS_PER_MEASUREMENT):
-                    if live.is_retired or (live.is_current() and not live.is_building):
+                    if not (steps := _steps_of(live, has_room)):
                         break
-                    if not live.is_current():
-                        live.step()
-                    if may_scan and live.is_building:
-                        live.scan_step()
-                    self.count_step()
+                    for step in steps:
+                        step()
+                    self.count_step(live)
                     yield
+
+
+def _steps_of(live: LiveIndex, has_room: bool) -> list[Callable[[], None]]:
+    """Return a step for each kind of pending work, so that a stream of writes cannot starve a backfill."""
+    if live.is_retired:
+        return []
+    steps = [] if live.is_current() else [live.step]
+    if live.leftover_slots:
+        steps.append(live.leftover_step)
+    if live.is_building and has_room:
+        steps.append(live.scan_step)
+    return steps
 
 
 def occupied_slots(keyspace: KeyTables) -> list[int]:

@@ -1,11 +1,12 @@
 """Keeps one index equal to the keys that its definition covers.
 
-There is one way to update the index: read a key's current value, and put or remove its document. Three
+There is one way to update the index: read a key's current value, and put or remove its document. Four
 queues name the keys to read, so a key may be named twice and in any order:
 
 - changed keys, in the order of their writes,
 - keys whose TTL or earliest field TTL has passed, which a replica hides but does not delete,
-- scans: the backfill, and the slots that lost all their keys at once.
+- scans: the backfill, and the slots that lost all their keys at once,
+- leftovers of an aborted slot import. Queries exclude the slots of other shards, and so need not wait.
 
 `step` works on the queues. Background time slices call it, and so does a query that needs the result.
 """
@@ -15,11 +16,14 @@ from __future__ import annotations
 import logging
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator
+from itertools import chain
 from typing import TYPE_CHECKING, Final
 
+from redoubt.cluster.slots import mask_of
 from redoubt.data.keyspace.scan import scan_keys
 from redoubt.data.types.expiry_index import ExpiryIndex
 from redoubt.data.types.hash import Hash
+from redoubt.data.work import Work, finish
 from redoubt.search import documents
 from redoubt.search.index.index import Index
 from redoubt.search.pipeline.document_filter import DocumentFilter
@@ -27,7 +31,6 @@ from redoubt.search.pipeline.document_filter import DocumentFilter
 if TYPE_CHECKING:
     from redoubt.data.keyspace.database import Keyspace
     from redoubt.data.types.value import Value
-    from redoubt.data.work import Work
     from redoubt.search.schema import Definition
     from redoubt.search.service.catalog import Record
     from redoubt.state.server import ServerState
@@ -52,11 +55,14 @@ class LiveIndex:
         self.index = Index(definition)
         self.is_retired = False  # dropped, or replaced by a rebuilt index
         self.uses = 0
+        self.steps = 0
         self.changed: OrderedDict[bytes, None] = OrderedDict()
         self._changes_taken = 0
         self._deadlines = ExpiryIndex()
         # A scan yields None after a batch of work that found no key.
         self._scans: deque[Iterator[bytes | None]] = deque()
+        self._leftovers: Iterator[bytes | None] = iter(())
+        self.leftover_slots = 0
         self._keys_scanned = 0
         self._keys_to_scan = 0
         self._filter = None if definition.filter is None else DocumentFilter(definition)
@@ -101,6 +107,23 @@ class LiveIndex:
         """Read these keys again before the next query."""
         self._scans.append(keys)
 
+    def abandon_slots(self, slots: list[int]) -> None:
+        """Remove the documents of an aborted slot import in the background."""
+        self.leftover_slots |= mask_of(slots)
+        self._leftovers = chain(self._leftovers, map(self.index.key_of, self.index.ids_in_slots(slots)))
+
+    def is_complete(self) -> bool:
+        """Return whether no scan is pending. Leftovers become a scan once this shard owns their slots."""
+        cluster = self.state.cluster
+        if (
+            self.leftover_slots
+            and cluster is not None
+            and self.leftover_slots & mask_of(cluster.shard_slots())
+        ):
+            self.review(self._leftovers)
+            self._leftovers, self.leftover_slots = iter(()), 0
+        return not self._scans
+
     def _covered_keys(self, keyspace: Keyspace) -> Iterator[bytes | None]:
         cursor = 0
         while True:
@@ -140,12 +163,17 @@ class LiveIndex:
         """Work on the next key of the scans."""
         self._step(self._scanned_key)
 
+    def leftover_step(self) -> None:
+        """Work on the next leftover."""
+        self._step(self._leftover_key)
+
     def remove_now(self, key: bytes) -> None:
         """Remove a deleted key ahead of its turn."""
         while self._update is not None:
             self.step()
         self._deadlines.remove(key)
         self.index.remove(key)
+        finish(self.index.settle())
 
     def _step(self, next_key: Callable[[], bytes | None]) -> None:
         if self._update is None:
@@ -170,6 +198,13 @@ class LiveIndex:
             self._scans.popleft()
             return None
 
+    def _leftover_key(self) -> bytes | None:
+        try:
+            return next(self._leftovers)
+        except StopIteration:
+            self._leftovers, self.leftover_slots = iter(()), 0
+            return None
+
     def _index_key(self, key: bytes) -> Work[None]:
         try:
             document, due_ms = self._read(self._holder(key), key)
@@ -179,6 +214,7 @@ class LiveIndex:
                 self._deadlines.remove(key)
             if document is None or not (self._filter is None or self._filter.accepts(document)):
                 self.index.remove(key)
+                yield from self.index.settle()
             else:
                 yield from self.index.put(key, document)
         except Exception:

@@ -176,7 +176,7 @@ class SearchService(SearchHook):
 
     def _prepare(self, live: LiveIndex, operation: Operation, wait_ms: int) -> Work[ShardView]:
         """Bring an index up to date. The operation's timeout starts afterwards."""
-        if live.is_building or not live.is_current():
+        if not (live.is_complete() and live.is_current()):
             yield from self.limited(self._update(live, operation, wait_ms), 0, live)
         live.uses += 1
         state, clock_us = self.state, self.scheduler.clock_us
@@ -192,11 +192,11 @@ class SearchService(SearchHook):
                     advice = b"Try again later" if has_room else b"Raise maxmemory or delete keys to continue"
                     raise CommandError(BUILDING % (shown(live.name), live.progress() * 100, advice))
                 live.scan_step()
-                self.indexes.count_step()
+                self.indexes.count_step(live)
                 yield
             yield from live.catch_up()
-            if not (live.is_building and operation.needs_complete_index):
-                self.indexes.measure()
+            if live.is_complete() or not operation.needs_complete_index:
+                self.indexes.measure_one(live)
                 return
 
     def _on_shard(self, operation: Operation, view: ShardView) -> Work[Partial]:
@@ -235,6 +235,8 @@ class SearchService(SearchHook):
 
     def may_write(self) -> bool:
         """Return whether this server may add to its replication stream outside a write command."""
+        if self.state.cluster is not None and self.state.cluster.is_stream_frozen():
+            return False
         return not (self.state.replication.is_replica or self.state.gates & GATES_FROZEN)
 
     def _replicate(self, records: list[Record]) -> None:

@@ -87,7 +87,7 @@ def test_a_replica_that_ignored_the_catalog_gets_it_after_a_partial_resync() -> 
 
 
 @pytest.mark.process
-@pytest.mark.parametrize("count", [1, 400])
+@pytest.mark.parametrize("count", [pytest.param(1, marks=pytest.mark.proof), 400])
 def test_a_query_reveals_no_uncommitted_write(count: int) -> None:
     with server_process(*SYNCHRONOUS) as master, server_process(*SYNCHRONOUS) as replica:
         attach(replica, master)

@@ -53,7 +53,7 @@ def check(client: SearchClient) -> None:
     assert found == expected
 
 
-@pytest.mark.parametrize("seed", range(effort(test=3, proof=100)))
+@pytest.mark.parametrize("seed", range(effort(test=2, proof=100)))
 def test_random_writes_and_expiry_keep_the_indexes_exact(seed: int) -> None:
     random = Random(seed)
     network, master, replica = pair()

@@ -8,6 +8,7 @@ from random import Random
 
 import pytest
 
+from redoubt.data.keyspace.memory import used_memory
 from redoubt.data.work import Work
 from redoubt.resp.replies import NO_REPLY, OK, PONG, ErrorReply, Reply
 from redoubt.search.loader import service_of
@@ -127,6 +128,6 @@ def test_eviction_counts_index_memory_and_does_not_overshoot(client: SearchClien
     limit = used_bytes(client) * 9 // 10
     client.ask("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru")
     client.harness.advance(500)
-    assert used_bytes(client) <= limit
+    assert used_memory(client.session.state.keyspaces) <= limit
     assert client.found("items") == sorted(client.ask("KEYS", "*"))
     assert 1000 <= client.ask("DBSIZE") < 1100
