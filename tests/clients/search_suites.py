@@ -31,7 +31,6 @@ from tests.clients.search.suite import (
     SHARD_PORTS,
     SHARDED,
     STANDALONE,
-    STANDALONE_PORT,
     Run,
     Suite,
 )
@@ -83,7 +82,7 @@ def download(suite: Suite) -> None:
 def passes(name: str, suite: Suite, run: Run, keywords: str) -> bool:
     """Run one suite on new servers, and judge the outcome."""
     report = REPORTS / f"{name}.xml"
-    with servers(run.topology):
+    with servers(run):
         run_pytest(suite, run, keywords, report)
     found = outcomes(report)
     others = {test: outcome for test, outcome in found.items() if outcome != "passed"}
@@ -99,9 +98,9 @@ def passes(name: str, suite: Suite, run: Run, keywords: str) -> bool:
     )
 
 
-def servers(topology: str) -> AbstractContextManager[object]:
-    if topology == STANDALONE:
-        return server_process(port=STANDALONE_PORT)
+def servers(run: Run) -> AbstractContextManager[object]:
+    if run.topology == STANDALONE:
+        return server_process(port=run.port)
     ports = iter(SHARD_PORTS)
     return cluster(len(SHARD_PORTS), start=lambda *words: server_process(*words, port=next(ports)))
 

@@ -27,8 +27,10 @@ class MiniLM(Embeddings):
 
 
 @pytest.fixture
-def client():
-    with (redis.RedisCluster if IS_SHARDED else redis.Redis).from_url(URL) as connected:
+def client(request):
+    with (redis.RedisCluster if IS_SHARDED else redis.Redis).from_url(
+        URL, **getattr(request, "param", {})
+    ) as connected:
         connected.flushall()
         yield connected
 
@@ -51,10 +53,19 @@ def texts_of(documents):
     return [document.page_content for document in documents]
 
 
+class StoreWithIds(RedisVectorStore):
+    """The library drops the IDs that a search returns, and so fails ten standard tests with any server."""
+
+    def _build_document_from_result(self, res):
+        document = super()._build_document_from_result(res)
+        document.id = res["id"].rpartition(":")[2]
+        return document
+
+
 class TestStandard(VectorStoreIntegrationTests):
     @pytest.fixture
     def vectorstore(self, client):
-        return vector_store(client, self.get_embeddings())
+        return StoreWithIds(self.get_embeddings(), RedisConfig(index_name="notes", redis_client=client))
 
 
 def test_similar_texts_come_first_with_their_distances(store):
@@ -105,6 +116,8 @@ def test_the_semantic_cache_answers_a_paraphrase(client):
     assert model.invoke(prompts[0]) == "Still Paris"
 
 
+# The library parses only the RESP2 form of FT.INFO.
+@pytest.mark.parametrize("client", [{"protocol": 2}], indirect=True)
 def test_the_chat_history_is_ordered_searched_and_cleared(client):
     history, other = (RedisChatMessageHistory(name, redis_client=client) for name in ("user-1", "user-2"))
     other.add_user_message("Dogs bark")

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from tests.clients.search.redisvl_suite import REDISVL
-from tests.clients.search.suite import EMBEDDING_PACKAGES, Suite, runs_on_both_topologies
+from tests.clients.search.suite import EMBEDDING_PACKAGES, Suite, ids_in, runs_on_both_topologies
+
+# AsyncRedisStore passes its client to a synchronous class, which RedisVL 0.30 refuses.
+REDISVL: Final = "redisvl==0.25.1"
+FILE: Final = "langgraph_examples.py"
 
 SUITE: Final = Suite(
     packages=(
@@ -16,5 +19,13 @@ SUITE: Final = Suite(
         ),
         *(REDISVL, "pytest<9", "pytest-asyncio", "pytest-timeout", *EMBEDDING_PACKAGES),
     ),
-    runs=runs_on_both_topologies("langgraph_examples.py"),
+    runs=runs_on_both_topologies(FILE),
+    # The library fails these conformance tests with any server.
+    left_out={
+        "It sends no filter for the root namespace.": ids_in(
+            FILE, "list_by_namespace", "list_multiple_namespaces", "prune_keep_latest_across_namespaces"
+        ),
+        "It ignores `before` unless the ID is a ULID.": ids_in(FILE, "list_before", "list_limit_plus_before"),
+        "It rejects the arguments.": ids_in(FILE, "list_metadata_custom_keys", "prune_empty_list_noop"),
+    },
 )

@@ -21,6 +21,7 @@ class Run:
     arguments: tuple[str, ...]
     fixtures: dict[str, str | None] = field(default_factory=dict)
     environment: dict[str, str] = field(default_factory=dict)
+    port: int = STANDALONE_PORT
 
 
 @dataclass(frozen=True)
@@ -35,6 +36,11 @@ class Suite:
     runs: tuple[Run, ...]
     source: str | None = None
     left_out: dict[str, tuple[str, ...]] = field(default_factory=dict)
+
+
+def ids_in(place: str, *names: str) -> tuple[str, ...]:
+    """Return the IDs of tests in a file or a class. As in pytest, an ID also selects longer names."""
+    return tuple(f"{place}::test_{name}" for name in names)
 
 
 def runs_on_both_topologies(file_name: str) -> tuple[Run, ...]:

@@ -53,7 +53,6 @@ class Indexes(KeyListener):
         self.catalog = Catalog()
         self.cursors = Cursors()
         self.by_database: defaultdict[int, dict[bytes, LiveIndex]] = defaultdict(dict)
-        self.cursor_bytes = 0
         self._unbuilt: dict[tuple[int, bytes], None] = {}  # the indexes that the next tick creates
         self._is_updating = False
         self._sizes: dict[LiveIndex, int] = {}
@@ -239,7 +238,7 @@ class Indexes(KeyListener):
     def measure(self) -> None:
         """Update the share of search in used_memory."""
         self._sizes = {live: live.size_bytes() for live in self.all()}
-        total = sum(self._sizes.values()) + self.catalog.size_bytes + self.cursor_bytes
+        total = sum(self._sizes.values()) + self.catalog.size_bytes + self.cursors.size_bytes
         self.state.keyspaces[0].search_bytes = total
 
     def measure_one(self, live: LiveIndex) -> None:

@@ -16,6 +16,7 @@ from __future__ import annotations
 import logging
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from itertools import chain
 from typing import TYPE_CHECKING, Final
 
@@ -25,7 +26,7 @@ from redoubt.data.types.expiry_index import ExpiryIndex
 from redoubt.data.types.hash import Hash
 from redoubt.data.work import Work, finish
 from redoubt.search import documents
-from redoubt.search.index.index import Index
+from redoubt.search.index.index import Failures, Index
 from redoubt.search.pipeline.document_filter import DocumentFilter
 
 if TYPE_CHECKING:
@@ -221,7 +222,9 @@ class LiveIndex:
             # This code can run inside an unrelated write, which must still complete and replicate.
             log.exception("Index %r could not index a key", self.name)
             self._deadlines.remove(key)
-            self.index.failures.count += 1
+            self.index.failures = Failures(self.index.failures.count + 1, b"Internal error", key)
+            with suppress(Exception):  # queries lose the old document even if a field then fails again
+                self.index.remove(key)
 
     def _holder(self, key: bytes) -> Keyspace:
         """Return the database, or the staging keyspace of the slot import that has the key."""

@@ -257,7 +257,6 @@ class SearchService(SearchHook):
     def tick(self, now_ms: int) -> None:
         self.indexes.tick()
         self.cursors.expire(self.state)
-        self.indexes.cursor_bytes = self.cursors.size_bytes
         self._inform_new_replicas()
         if self.router is not None:
             self.router.tick(now_ms)
