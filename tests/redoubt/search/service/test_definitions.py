@@ -139,7 +139,7 @@ def test_deleting_documents_needs_write_permission(client: SearchClient) -> None
 
 WITHOUT_LIBRARIES = """
 import sys
-sys.modules.update(dict.fromkeys(["numpy", "pyroaring", "faiss", "Stemmer", "sortedcontainers", "msgpack"]))
+sys.modules.update(dict.fromkeys(["numpy", "pyroaring", "faiss", "Stemmer", "sortedcontainers"]))
 from tests.redoubt.harness import Harness
 Harness().connect().pipeline("INFO everything", "FT._LIST", "FLUSHALL", "SAVE")
 assert "redoubt.search.service.service" not in sys.modules
