@@ -105,13 +105,15 @@ def command_info(ctx: Session, argv: list[bytes]) -> Reply:
 
 def info_reply(row: Row) -> list[Reply]:
     """Build the ten-element COMMAND INFO reply for one command."""
+    # redis-py's cluster client cannot send FT.HYBRID without a key position. Every node can answer.
+    is_routed_by_index = row.name == "ft.hybrid"
     return [
         row.name.encode(),
         row.arity,
         SetReply([SimpleString(name.encode()) for bit, name in FLAG_NAMES.items() if row.flags & bit]),
-        row.first_key,
-        row.last_key,
-        row.step,
+        1 if is_routed_by_index else row.first_key,
+        1 if is_routed_by_index else row.last_key,
+        1 if is_routed_by_index else row.step,
         SetReply([SimpleString(b"@" + name.encode()) for name in row.categories]),
         SetReply([tip.encode() for tip in row.tips]),
         SetReply([_key_spec(spec) for spec in row.key_specs]),

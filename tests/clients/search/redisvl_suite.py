@@ -1,6 +1,7 @@
 """The integration tests of RedisVL.
 
-RedisVL has few tests for clusters, so its tests of queries and extensions also run with a cluster URL.
+RedisVL has few tests for clusters, so its tests of queries and extensions also run with a cluster URL. Tests
+with the marker `requires_api_keys` do not count.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ def files(*names: str) -> tuple[str, ...]:
 SUITE: Final = Suite(
     packages=(
         *(REDISVL, REDIS_PY, "pytest<9", "pytest-asyncio<0.24", "pytest-timeout"),
-        *("sql-redis", "fastmcp<4", "pydantic-settings", *EMBEDDING_PACKAGES),
+        *("sql-redis==0.7.1", "fastmcp==3.3.1", "pydantic-settings", *EMBEDDING_PACKAGES),
     ),
     source=REDISVL,
     runs=(
@@ -47,10 +48,14 @@ SUITE: Final = Suite(
         Run(
             SHARDED,
             (
-                "--run-cluster-tests",
+                *("--run-cluster-tests", "-p", "redisvl_probe"),
                 *files("async_cluster_connection", "cluster_pipelining", "redis_cluster_support"),
                 *files("aggregation", "flow", "hybrid", "query", "search_results", "multi_prefix"),
                 *files("llmcache", "message_history", "semantic_router"),
+                *files(
+                    "multi_field_sorting_integration", "skip_decode_fields_integration", "bulk_operations"
+                ),
+                *files("role_filter_get_recent", "text_query_weights_integration", "unf_noindex_integration"),
             ),
             FIXTURES | {"redis_url": f"{CLUSTER_URL}?cluster=true"},
         ),
@@ -58,5 +63,9 @@ SUITE: Final = Suite(
     left_out={
         "They need API keys.": files("langcache_semantic_cache_integration", "rerankers", "vectorizers"),
         "They need Ollama or PyTorch.": files("ollama_vectorizer_integration", "cross_encoder_reranker"),
+        "Their distance thresholds fit only all-mpnet-base-v2, which needs PyTorch.": (
+            "tests/integration/test_llmcache.py::test_create_cache_with_different_vector_types",
+            "tests/integration/test_message_history.py::test_semantic_add_and_get_relevant",
+        ),
     },
 )

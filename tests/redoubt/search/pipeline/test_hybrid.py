@@ -61,3 +61,7 @@ def test_withcursor_returns_both_sides() -> None:
 )
 def test_an_error_names_the_bad_option(options: str, cause: str) -> None:
     assert cause in error_of(shop(), f"FT.HYBRID shop SEARCH red VSIM {options}")
+
+
+def test_a_cluster_client_can_route_by_the_name_of_the_index() -> None:
+    assert ask(shop(), "COMMAND INFO FT.HYBRID")[0][3:6] == [1, 1, 1]
