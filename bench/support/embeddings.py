@@ -29,7 +29,7 @@ def embeddings() -> NDArray[np.float32]:
     path = cache_directory() / f"wordnet-minilm-{COUNT}.npy"
     if not path.exists():
         draft = path.with_suffix(".draft.npy")
-        command = [python_with(*PACKAGES), "-I", Path(__file__).with_name("embed_sentences.py"), draft]
+        command = (python_with(*PACKAGES), "-I", Path(__file__).with_name("embed_sentences.py"), draft)
         subprocess.run(command, input="\n".join(sentences()), text=True, check=True)
         draft.rename(path)
     vectors: NDArray[np.float32] = np.load(path)

@@ -153,6 +153,19 @@ def test_a_search_waits_for_the_worker_thread_and_runs_before_the_next_job():
     assert bed.next_job(2) is not None
 
 
+def test_a_reader_that_never_continues_does_not_stop_the_builder():
+    bed = Bed(1100)
+    job = bed.next_job()
+    job.wait = lambda timeout_s: False
+    reader = job.graph.wait_until_idle()
+    next(reader)
+    job.run()
+    job.done("", 0)
+    for now_ms in range(2000):
+        bed.build(now_ms)
+    assert bed.store.pending_count() == 0
+
+
 def test_a_failed_job_loses_nothing_and_is_retried_later():
     bed = Bed(1100)
     bed.build()

@@ -66,7 +66,7 @@ class ExportedGraph:
     def pop(self, node: int) -> list[array[int]]:
         """Remove and return a node's links, starting with layer 0."""
         top = max(layer for layer, links in enumerate(self.layers) if node in links)
-        return [links.pop(node, None) or array("I") for links in self.layers[: top + 1]]
+        return [links.pop(node, array("I")) for links in self.layers[: top + 1]]
 
     def _link_by_searching(self, nodes: BitMap) -> Work[None]:
         store, linked = self.members.store, self.ids - nodes

@@ -84,9 +84,9 @@ class Codec:
         kernel(pointer(raw), pointer(query), pointer(vectors), pointer(rows), len(query), 1, len(rows))
         return self.distances(raw)
 
-    def distances(self, raw: NDArray[Any]) -> Distances:
+    def distances(self, raw: Distances) -> Distances:
         if not self.is_euclidean:
-            return _ONE - raw
+            return 1 - raw
         return raw / 2 if self.is_cosine else raw
 
     def new_storage(self) -> tuple[Any, Any]:
@@ -180,7 +180,7 @@ class BitCodec(Codec):
         return self.distances(raw)
 
     def distances(self, raw: NDArray[Any]) -> Distances:
-        return (raw * (2 / self.options.dimensions)).astype(np.float32)
+        return np.asarray(raw * (2 / self.options.dimensions), np.float32)
 
     def new_storage(self) -> tuple[Any, Any]:
         storage = faiss.IndexBinaryFlat(8 * self.code_bytes)

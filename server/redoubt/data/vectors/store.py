@@ -29,18 +29,21 @@ from redoubt.interfaces import ThreadJob
 GRAPH_VECTORS_MIN: Final = 1024
 # The beam width that makes a search use only brute force.
 EXACT: Final = sys.maxsize
+# A reader that does not continue, such as a snapshot for a stalled replica, delays a job by this many ticks.
+POSTPONEMENTS_MAX: Final = 100
 
 
 class VectorStore(Buildable):
     """The vectors of one index field or one vector set. `decoding` produces valid vectors."""
 
-    __slots__ = ("ef_construction", "options", "table")
+    __slots__ = ("ef_construction", "options", "postponements", "table")
 
     def __init__(self, options: VectorOptions) -> None:
         super().__init__()
         self.table = VectorTable(codec_for(options))
         self.options = self.table.codec.options
         self.ef_construction = options.ef_construction
+        self.postponements = 0
 
     def __len__(self) -> int:
         return len(self.table.members)
@@ -94,6 +97,8 @@ class VectorStore(Buildable):
         return count + sum(len(graph.members) for graph in table.graphs if graph.is_retired())
 
     def next_job(self, on_done: Callable[[str, int], None]) -> ThreadJob | None:
-        if any(graph.waiting_count for graph in self.table.graphs):
+        if self.postponements < POSTPONEMENTS_MAX and any(graph.waiting_count for graph in self.table.graphs):
+            self.postponements += 1
             return None
+        self.postponements = 0
         return Insertion(self.table, self.ef_construction, on_done)
