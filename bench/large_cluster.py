@@ -24,8 +24,9 @@ from typing import Final
 
 from bench.support.report import WRITE_HELP, Report
 from redoubt.build import BUILD
+from testbed.simulator.hosts import End
 from testbed.simulator.large_cluster import BatchingWorld, LargeCluster
-from testbed.simulator.world import End, World
+from testbed.simulator.world import World
 
 TITLE: Final = "Large clusters"
 CALMING_MS: Final = 1_200

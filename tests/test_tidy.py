@@ -131,7 +131,7 @@ def is_declared_command(node: ast.FunctionDef | ast.AsyncFunctionDef | ast.Class
         for each in node.decorator_list
         if isinstance(each, ast.Call) and isinstance(each.func, ast.Name)
     )
-    return not {"command", "json_command"}.isdisjoint(names)
+    return not {"command", "json_command", "vector_command"}.isdisjoint(names)
 
 
 @cache

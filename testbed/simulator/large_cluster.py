@@ -15,7 +15,8 @@ from redoubt.cluster.model.nodes import FAILED, MASTER, PFAIL, REPLICA, ClusterN
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.slots import spread_evenly
 from redoubt.resp.replies import OK, encode_command
-from testbed.simulator.world import CLIENT_PORT, End, Host, World
+from testbed.simulator.hosts import End, Host
+from testbed.simulator.world import CLIENT_PORT, World
 
 NODE_TIMEOUT_MS: Final = 3000  # The operator's setting.
 CONFIG: Final = {

@@ -12,42 +12,17 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Generator
 from dataclasses import dataclass
-from random import Random
 from typing import Any
+
+from tests.recovery.draw import LARGE_COUNT, Draw
 
 Command = tuple[bytes | str | int | float, ...]
 Change = tuple[list[Command], Callable[[Any, list[Any]], Any]]
 Reader = Generator[list[Command], list[Any], Any]
 
-# More elements than any compact encoding holds.
-LARGE_COUNT = 600
 LARGE_BYTES = 70_000
 NO_ID = b"0-0"
 EMPTY_DIGEST = "2d06800538d394c2"  # XXH3 of the empty string
-
-
-@dataclass(frozen=True, slots=True)
-class Draw:
-    """The input of an operation."""
-
-    random: Random
-    key: bytes
-    value: Any
-    is_large: bool
-
-    def text(self) -> bytes:
-        """Return an integer, an empty, a binary or a compressible string."""
-        random = self.random
-        number = b"%d" % random.randint(-(1 << 40), 1 << 40)
-        return random.choice(
-            [number, number[:3], b"", random.randbytes(9), b"\r\n" * 40, random.randbytes(70)]
-        )
-
-    def members(self) -> list[bytes]:
-        """Return distinct names from a small set, so that later operations hit them again."""
-        prefix = self.random.choice([b"", b"", b"m"])
-        numbers = range(LARGE_COUNT) if self.is_large else self.random.sample(range(6), 2)
-        return [prefix + b"%d" % number for number in numbers]
 
 
 def pairs(flat: list[Any]) -> dict[Any, Any]:

@@ -9,7 +9,8 @@ from __future__ import annotations
 from typing import Any
 
 from redoubt.resp.decoder import NEED_MORE, ReplyDecoder
-from testbed.simulator.world import CLIENT_PORT, End, World
+from testbed.simulator.hosts import End
+from testbed.simulator.world import CLIENT_PORT, World
 from tests.recovery.machine import NODES_FILE, TIMEOUT_MS, Files, Machine, Server
 from tests.recovery.model import Violation
 

@@ -15,8 +15,9 @@ from typing import Any
 
 from redoubt.resp.replies import ErrorReply
 from tests.recovery import indexes
-from tests.recovery.data_types import DATA_TYPES, Command, Draw
+from tests.recovery.data_types import DATA_TYPES, Command
 from tests.recovery.deployment import EMPTIED_TAGS, TAGS, Deployment, slot_of
+from tests.recovery.draw import Draw
 from tests.recovery.model import LIBRARIES, Entry, Key, Model, Violation, Write
 
 SHORT_TTL_MS = (150, 4000)

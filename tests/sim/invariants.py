@@ -19,7 +19,8 @@ from redoubt.cluster.slots import mask_of
 from redoubt.command_table.gates import GATE_AWAITING
 from redoubt.data.keyspace.slot_tables import count_in_databases
 from redoubt.replication.coordinator import Replication
-from testbed.simulator.world import Host, World
+from testbed.simulator.hosts import Host
+from testbed.simulator.world import World
 
 
 class Seen:

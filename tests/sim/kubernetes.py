@@ -32,7 +32,8 @@ from redoubt_operator.model.observation import (
 )
 from redoubt_operator.model.password_record import Password, PasswordRecord, PasswordState, RecordSecret
 from redoubt_operator.plan.manifests.startup_config import startup_config
-from testbed.simulator.world import Host, World
+from testbed.simulator.hosts import Host
+from testbed.simulator.world import World
 from tests.redoubt_operator.created import claim_of, pod_of
 
 # The longest delays until a container restarts, and until the API reports a change.

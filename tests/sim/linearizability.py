@@ -13,7 +13,8 @@ from dataclasses import dataclass
 
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import ErrorReply, Reply, encode_command
-from testbed.simulator.world import End, World
+from testbed.simulator.hosts import End
+from testbed.simulator.world import World
 
 TOKEN_BYTES = 5
 PAUSE_MS_MAX = 120

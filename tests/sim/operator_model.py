@@ -26,7 +26,8 @@ from redoubt_operator.observe import members
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.spec import ClusterSpec
-from testbed.simulator.world import End, World
+from testbed.simulator.hosts import End
+from testbed.simulator.world import World
 from tests.sim.kubernetes import Kubernetes
 
 META: Final = ClusterMeta("default", "demo", "uid-demo", 1)

@@ -11,7 +11,7 @@ from typing import Final
 
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import ErrorReply, Reply, encode_command
-from testbed.simulator.world import End
+from testbed.simulator.hosts import End
 from tests.sim.shards import Stage
 
 POLL_MS: Final = 1

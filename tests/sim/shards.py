@@ -12,7 +12,8 @@ from redoubt.cluster.slots import key_slot
 from redoubt.reports.readiness import reasons
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import ErrorReply, MapReply, Reply, encode_command
-from testbed.simulator.world import CLIENT_PORT, End, Host, World
+from testbed.simulator.hosts import End, Host
+from testbed.simulator.world import CLIENT_PORT, World
 from tests.sim.invariants import Invariants
 
 SLOTS = 16384

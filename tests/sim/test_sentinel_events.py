@@ -7,7 +7,7 @@ import pytest
 from redoubt.interfaces import LISTEN_SENTINEL
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import Reply
-from testbed.simulator.world import End
+from testbed.simulator.hosts import End
 from tests.sim.seeds import seeds
 from tests.sim.shards import Shards
 

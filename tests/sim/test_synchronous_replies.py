@@ -6,7 +6,8 @@ import pytest
 
 from redoubt.config.config import ConfigError
 from redoubt.resp.replies import encode_command
-from testbed.simulator.world import End, World
+from testbed.simulator.hosts import End
+from testbed.simulator.world import World
 from tests.sim.synchronous_shards import FSYNC
 
 MASTER, REPLICA = "10.0.0.1", "10.0.0.2"

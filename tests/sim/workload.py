@@ -16,7 +16,7 @@ from typing import Final
 from redoubt.cluster.slots import key_slot
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import ErrorReply, Reply, encode_command
-from testbed.simulator.world import End
+from testbed.simulator.hosts import End
 from tests.sim.ledger import Account, Contents
 from tests.sim.shards import Stage
 

@@ -47,6 +47,9 @@ ADMINISTRATIVE_GROUPS: Final = ("cluster", "connection", "server")
 # The data or write commands that need no row, by reason. HELP subcommands need no row either.
 UNMEASURED: Final = {
     "waits for another server or for the disk": "migrate wait waitaof",
+    "belongs to vector sets, whose inserts and searches `bench.vectors` measures": (
+        "vadd vcard vdim vemb vgetattr vinfo vismember vlinks vload vrandmember vrange vrem vsetattr vsim"
+    ),
     "runs the same code as RESTORE": "restore-asking",
     "only schedules a background deletion in Redis, and is missing in Valkey": "trimslots",
     "is for debugging": "pfdebug pfselftest script|debug json.debug|memory bf.debug",

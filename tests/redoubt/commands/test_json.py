@@ -168,7 +168,7 @@ def test_commands_name_their_keys(client: Client) -> None:
 
 def test_clients_find_the_module(client: Client) -> None:
     modules = client.ask("MODULE", "LIST")
-    assert [module[1] for module in modules] == [b"ReJSON", b"bf"]
+    assert [module[1] for module in modules] == [b"ReJSON", b"bf", b"search", b"vectorset"]
     assert client.ask("HELLO")[-2:] == [b"modules", modules]
     assert b"module:name=ReJSON,ver=%d," % modules[0][3] in client.ask("INFO", "modules")
     assert SimpleString(b"module") in client.ask("COMMAND", "INFO", "json.set")[0][2]

@@ -4,7 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.recovery.data_types import DATA_TYPES, Change, DataType, Draw, one_command
+from tests.recovery.data_types import DATA_TYPES, Change, DataType, one_command
+from tests.recovery.draw import Draw
 from tests.redoubt.value_types import tape
 
 

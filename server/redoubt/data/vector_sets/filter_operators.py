@@ -20,6 +20,7 @@ NUMBER_LENGTH_MAX: Final = 255
 
 
 def is_true(operand: Operand) -> bool:
+    """Return False for 0, null and the empty string."""
     return bool(operand) or isinstance(operand, list)
 
 

@@ -25,6 +25,7 @@ def project(shape: Shape, vector: Vector) -> Vector:
 
 
 def matrix_bytes(shape: Shape) -> int:
+    """Return the size of the matrix in an RDB file."""
     return 4 * shape.dimensions * shape.input_dimensions
 
 

@@ -26,6 +26,7 @@ _STORED_TYPES: Final = {NOQUANT: ElementType.FLOAT32, Q8: ElementType.FLOAT16, B
 
 
 def store_options(shape: Shape) -> VectorOptions:
+    """Return the options of the store, which holds unit vectors."""
     stored_type = _STORED_TYPES[shape.quantization]
     return VectorOptions(shape.dimensions, stored_type, Metric.IP, Algorithm.HNSW, shape.m)
 

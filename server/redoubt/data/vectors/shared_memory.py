@@ -18,7 +18,7 @@ _madvise.argtypes = [ctypes.c_size_t, ctypes.c_size_t, ctypes.c_int]
 
 
 class SharedMemory:
-    """The argument for `numpy.asarray`. `memory` is a C++ vector of `owner`, and must never move."""
+    """The argument for numpy's asarray. `memory` is a C++ vector of `owner`, and must never move."""
 
     def __init__(self, owner: Any, memory: Any) -> None:
         view = faiss.rev_swig_ptr(memory.data(), memory.size())

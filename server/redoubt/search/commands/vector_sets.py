@@ -34,17 +34,23 @@ from redoubt.state.server import Session
 
 Handler: TypeAlias = Callable[[Session, list[bytes]], Reply]
 
-_command: Final = partial(command, group=VECTOR_SET_INFO.command_group, since="8.0.0", complexity="O(1)")
-_read: Final = partial(_command, flags=READONLY, key_flags=RO | ACCESS)
-_fast_read: Final = partial(_read, flags=READONLY | FAST)
-_write: Final = partial(_command, flags=WRITE | DENYOOM, key_flags=RW | UPDATE)
+vector_command: Final = partial(
+    command,
+    group=VECTOR_SET_INFO.command_group,
+    flags=READONLY,
+    key_flags=RO | ACCESS,
+    since="8.0.0",
+    complexity="O(1)",
+)
 _VECTOR: Final = "FP32 blob | VALUES num:integer value:double [value:double ...]"
 
 
-@_write(
+@vector_command(
     "VADD",
     f"key [REDUCE dim:integer] <{_VECTOR}> element [CAS] [NOQUANT | Q8 | BIN] [EF effort:integer] "
     "[SETATTR attributes] [M links:integer]",
+    flags=WRITE | DENYOOM,
+    key_flags=RW | UPDATE,
     complexity="O(log N)",
     summary="Add an element to a vector set, or replace its vector. A missing key is created.",
 )
@@ -52,9 +58,11 @@ def vadd(ctx: Session, argv: list[bytes]) -> Reply:
     return _handler("adding", "add")(ctx, argv)
 
 
-@_write(
+@vector_command(
     "VLOAD",
     "key dim:integer quantization:integer links:integer input-dim:integer element attributes blob scales",
+    flags=WRITE | DENYOOM,
+    key_flags=RW | UPDATE,
     complexity="O(log N)",
     summary="Restore a quantized element of a vector set. Only Redoubt's AOF rewrite uses this command.",
 )
@@ -62,7 +70,7 @@ def vload(ctx: Session, argv: list[bytes]) -> Reply:
     return _handler("adding", "load")(ctx, argv)
 
 
-@_read(
+@vector_command(
     "VSIM",
     f"key <ELE element | {_VECTOR}> [WITHSCORES] [WITHATTRIBS] [COUNT count:integer] [EPSILON delta:double] "
     "[EF effort:integer] [FILTER expression] [FILTER-EF filter-effort:integer] [TRUTH] [NOTHREAD]",
@@ -73,19 +81,24 @@ def vsim(ctx: Session, argv: list[bytes]) -> Reply:
     return _handler("searching", "similar")(ctx, argv)
 
 
-@_fast_read(
-    "VLINKS", "key element [WITHSCORES]", summary="Return an element's neighbors in each graph layer."
+@vector_command(
+    "VLINKS",
+    "key element [WITHSCORES]",
+    flags=READONLY | FAST,
+    summary="Return an element's neighbors in each graph layer.",
 )
 def vlinks(ctx: Session, argv: list[bytes]) -> Reply:
     return _handler("searching", "links")(ctx, argv)
 
 
-@_fast_read("VEMB", "key element [RAW]", summary="Return the approximate vector of an element.")
+@vector_command(
+    "VEMB", "key element [RAW]", flags=READONLY | FAST, summary="Return the approximate vector of an element."
+)
 def vemb(ctx: Session, argv: list[bytes]) -> Reply:
     return _handler("searching", "embedding")(ctx, argv)
 
 
-@_command(
+@vector_command(
     "VREM",
     "key element",
     flags=WRITE,
@@ -101,10 +114,11 @@ def vrem(ctx: Session, argv: list[bytes]) -> Reply:
     return Boolean(found is not None)
 
 
-@_write(
+@vector_command(
     "VSETATTR",
     "key element attributes",
     flags=WRITE | DENYOOM | FAST,
+    key_flags=RW | UPDATE,
     summary="Set the JSON attributes of an element. An empty string removes the attributes.",
 )
 def vsetattr(ctx: Session, argv: list[bytes]) -> Reply:
@@ -115,7 +129,9 @@ def vsetattr(ctx: Session, argv: list[bytes]) -> Reply:
     return Boolean(found is not None)
 
 
-@_fast_read("VGETATTR", "key element", summary="Return the JSON attributes of an element.")
+@vector_command(
+    "VGETATTR", "key element", flags=READONLY | FAST, summary="Return the JSON attributes of an element."
+)
 def vgetattr(ctx: Session, argv: list[bytes]) -> Reply:
     if (found := find_member(read_set(ctx, argv[1]), argv[2])) is None:
         return None
@@ -123,25 +139,31 @@ def vgetattr(ctx: Session, argv: list[bytes]) -> Reply:
     return vector_set.members.attributes[member_id] or None
 
 
-@_read("VISMEMBER", "key element", since="8.2.0", summary="Return whether an element is in a vector set.")
+@vector_command(
+    "VISMEMBER", "key element", since="8.2.0", summary="Return whether an element is in a vector set."
+)
 def vismember(ctx: Session, argv: list[bytes]) -> Reply:
     return Boolean(find_member(read_set(ctx, argv[1]), argv[2]) is not None)
 
 
-@_fast_read("VCARD", "key", summary="Return the number of elements in a vector set.")
+@vector_command(
+    "VCARD", "key", flags=READONLY | FAST, summary="Return the number of elements in a vector set."
+)
 def vcard(ctx: Session, argv: list[bytes]) -> Reply:
     vector_set = read_set(ctx, argv[1])
     return 0 if vector_set is None else vector_set.count()
 
 
-@_fast_read("VDIM", "key", summary="Return the number of dimensions that a vector set stores.")
+@vector_command(
+    "VDIM", "key", flags=READONLY | FAST, summary="Return the number of dimensions that a vector set stores."
+)
 def vdim(ctx: Session, argv: list[bytes]) -> Reply:
     if (vector_set := read_set(ctx, argv[1])) is None:
         raise CommandError(b"ERR key does not exist")
     return vector_set.shape.dimensions
 
 
-@_fast_read("VINFO", "key", summary="Return the properties of a vector set.")
+@vector_command("VINFO", "key", flags=READONLY | FAST, summary="Return the properties of a vector set.")
 def vinfo(ctx: Session, argv: list[bytes]) -> Reply:
     if (vector_set := read_set(ctx, argv[1])) is None:
         return NULL_ARRAY
@@ -160,7 +182,7 @@ def vinfo(ctx: Session, argv: list[bytes]) -> Reply:
     return MapReply([(SimpleString(name), value) for name, value in fields.items()])
 
 
-@_read(
+@vector_command(
     "VRANDMEMBER",
     "key [count:integer]",
     complexity="O(M log N) for M returned elements",
@@ -183,7 +205,7 @@ def vrandmember(ctx: Session, argv: list[bytes]) -> Reply:
     return chosen
 
 
-@_read(
+@vector_command(
     "VRANGE",
     "key start end [count:integer]",
     since="8.4.0",

@@ -42,6 +42,7 @@ _LARGE_PROJECTION: Final = b"ERR REDUCE is limited to %d input times output dime
 
 
 def add(ctx: Session, argv: list[bytes]) -> Reply:
+    """Run VADD."""
     request = _Addition(argv)
     vector_set = writable_set(ctx, argv[1]) or VectorSet(request.shape())
     shape, members = vector_set.shape, vector_set.members
@@ -62,6 +63,7 @@ def add(ctx: Session, argv: list[bytes]) -> Reply:
 
 
 def load(ctx: Session, argv: list[bytes]) -> Reply:
+    """Run VLOAD."""
     shape, element = Shape(*map(integer, argv[2:6])), Element(*argv[6:])
     vector_set = writable_set(ctx, argv[1])
     if not shape.is_valid() or (vector_set is not None and vector_set.shape != shape):

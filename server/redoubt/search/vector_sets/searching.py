@@ -37,6 +37,7 @@ _INVALID_EPSILON: Final = b"ERR invalid EPSILON"
 
 
 def similar(ctx: Session, argv: list[bytes]) -> Reply:
+    """Run VSIM."""
     if (vector_set := read_set(ctx, argv[1])) is None:
         return []
     arguments = Arguments(argv, 2)
@@ -54,6 +55,7 @@ def similar(ctx: Session, argv: list[bytes]) -> Reply:
 
 
 def links(ctx: Session, argv: list[bytes]) -> Reply:
+    """Run VLINKS."""
     has_scores = len(argv) > 3
     if has_scores and (len(argv) > 4 or not is_keyword(argv[3], b"WITHSCORES")):
         raise wrong_arity(b"VLINKS")
@@ -62,6 +64,7 @@ def links(ctx: Session, argv: list[bytes]) -> Reply:
 
 
 def embedding(ctx: Session, argv: list[bytes]) -> Reply:
+    """Run VEMB."""
     if not all(is_keyword(option, b"RAW") for option in argv[3:]):
         raise CommandError(b"ERR invalid option")
     if (found := find_member(read_set(ctx, argv[1]), argv[2])) is None:
