@@ -87,6 +87,8 @@ def passes(name: str, suite: Suite, run: Run, keywords: str) -> bool:
     found = outcomes(report)
     others = {test: outcome for test, outcome in found.items() if outcome != "passed"}
     passed = len(found) - len(others)
+    if not suite.counts_skipped_tests:
+        found = {test: outcome for test, outcome in found.items() if outcome != "skipped"}
     print(f"{name}: {passed} of {len(found)} tests pass.")
     if keywords:
         return not others

@@ -103,6 +103,7 @@ nav:
           - reference/operator-metrics.md
       - Server:
           - reference/commands.md
+          - reference/search-queries.md
           - reference/search-commands.md
           - reference/configuration.md
           - reference/metrics.md

@@ -53,3 +53,5 @@ def runs_on_both_topologies(file_name: str) -> tuple[Run, ...]:
         )
         for topology, port in ((STANDALONE, STANDALONE_PORT), (SHARDED, SHARD_PORTS[1]))
     )
+    # False if the suite skips only the tests that are meant for other Redis versions.
+    counts_skipped_tests: bool = True

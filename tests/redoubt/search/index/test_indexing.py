@@ -160,7 +160,8 @@ def test_the_reported_size_is_close_to_the_allocated_size() -> None:
         indexed = Indexed(MIXED)
         for key in range(1500):
             indexed.put(f"key:{key}", t=f"common word{key} group{key % 50}", g=f"id{key},all", n=key)
-        allocated, _ = tracemalloc.get_traced_memory()
+        # The allocator rounds each block up to 16 bytes.
+        allocated = sum((trace.size + 15) & -16 for trace in tracemalloc.take_snapshot().traces)
     finally:
         tracemalloc.stop()
     assert 0.8 < indexed.index.size_bytes() / allocated < 1.3

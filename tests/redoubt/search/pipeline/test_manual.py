@@ -1,9 +1,11 @@
-"""The examples in the manual's page on searching give the replies that the page shows."""
+"""The examples in the manual's pages on searching give the replies that the pages show."""
 
 from __future__ import annotations
 
 import re
 from typing import Any
+
+import pytest
 
 from testbed.processes import ROOT
 from tests.redoubt.search.pipeline.shop import plain
@@ -14,10 +16,11 @@ def leaves(reply: Any) -> list[str]:
     return [leaf for item in reply for leaf in leaves(item)] if isinstance(reply, list) else [str(reply)]
 
 
-def test_the_examples_give_the_shown_replies(client: SearchClient) -> None:
-    page = (ROOT / "docs/reference/search-commands.md").read_text(encoding="utf-8")
+@pytest.mark.parametrize(("name", "count"), [("search-commands", 7), ("search-queries", 7)])
+def test_the_examples_give_the_shown_replies(client: SearchClient, name: str, count: int) -> None:
+    page = (ROOT / f"docs/reference/{name}.md").read_text(encoding="utf-8")
     examples = re.findall(r"(?m)^> (.*\n)((?:[ \d].*\n)*)", page)
-    assert len(examples) == 7
+    assert len(examples) == count
     for command, output in examples:
         shown = [line.rpartition(") ")[2].strip('"') for line in output.splitlines()]
         client.send(command.encode())
