@@ -36,6 +36,8 @@ class Suite:
     runs: tuple[Run, ...]
     source: str | None = None
     left_out: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    # False if the suite skips only the tests that are meant for other Redis versions.
+    counts_skipped_tests: bool = True
 
 
 def ids_in(place: str, *names: str) -> tuple[str, ...]:
@@ -53,5 +55,3 @@ def runs_on_both_topologies(file_name: str) -> tuple[Run, ...]:
         )
         for topology, port in ((STANDALONE, STANDALONE_PORT), (SHARDED, SHARD_PORTS[1]))
     )
-    # False if the suite skips only the tests that are meant for other Redis versions.
-    counts_skipped_tests: bool = True
