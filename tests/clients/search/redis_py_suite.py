@@ -16,6 +16,7 @@ ARGUMENTS: Final = (
 SUITE: Final = Suite(
     packages=TEST_PACKAGES,
     source=REDIS_PY,
-    runs=tuple(Run(STANDALONE, (f"--protocol={protocol}", *ARGUMENTS)) for protocol in (2, 3)),
+    # The client's default is RESP3. `--protocol=3` would also override the tests of that default.
+    runs=(Run(STANDALONE, ("--protocol=2", *ARGUMENTS)), Run(STANDALONE, ARGUMENTS)),
     counts_skipped_tests=False,
 )
