@@ -90,7 +90,7 @@ HELP_IN_OTHER_WORDS = {
     "xinfo",
 }
 # `test_administration` compares the help of the newer commands.
-NOT_IN_REDIS_7 = {"commandlog", "hotkeys", "json.debug", "redoubt"}
+NOT_IN_REDIS_7 = {"commandlog", "ft.config", "ft.cursor", "hotkeys", "json.debug", "redoubt"}
 
 
 @pytest.fixture(scope="module")

@@ -36,6 +36,7 @@ _MATCHES: Final = "O(N) where N is the number of matching documents"
     b"FT.SEARCH", b"FT.AGGREGATE", b"FT.HYBRID", b"FT.PROFILE", b"FT.EXPLAIN", b"FT.EXPLAINCLI"
 )
 def build_query(argv: list[bytes], service: SearchService) -> Operation:
+    """Parse a query command, or raise CommandError."""
     from redoubt.search.pipeline.operations import operation_of
 
     return operation_of(argv, service.cursors, service.scheduler.clock_us)

@@ -54,6 +54,7 @@ class Cursor:
     used_ms: int
 
     def is_expired(self, state: ServerState) -> bool:
+        """Return whether the cursor was idle for too long."""
         return state.now_ms - self.used_ms > min(
             self.options.idle_ms_max, state.config.search_cursor_max_idle
         )
