@@ -2,7 +2,7 @@
 
     python -m tests.clients.search_suites [LIBRARY ...] [--topology standalone] [-k EXPRESSION]
 
-A module such as `search/redisvl_suite.py` describes one library in its `SUITE`. The suites have fixed ports and
+A module such as `search/redisvl_suite.py` describes one library. The suites have fixed ports and
 flush the servers that they find there. They therefore run in their own network namespace, which has only a
 loopback interface.
 
