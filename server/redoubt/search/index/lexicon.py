@@ -28,8 +28,9 @@ from redoubt.search.schema import Field
 STEMMED_BYTES_MIN: Final = 4
 PHONETIC_BYTES_MIN: Final = 3
 SUFFIX_BYTES: Final = 3
-# An entry, its number, and the header of a typical posting list.
-_ENTRY_BYTES: Final = 160
+# An entry with its number, and the header of the posting list of a word in several documents.
+_ENTRY_BYTES: Final = 96
+_LIST_BYTES: Final = 112
 
 
 @dataclass(slots=True, eq=False)
@@ -61,6 +62,7 @@ class Lexicon:
         self.by_number: Column[Entry] = Column(lambda _: _ENTRY_BYTES)
         self.word_count = 0
         self.record_count = 0
+        self._list_count = 0
         self._aliases: SortedTerms[Entry] = SortedTerms()
         self._metaphone = library("doublemetaphone") if any(each.is_phonetic for each in fields) else None
         self._free_numbers = array("I")
@@ -90,6 +92,7 @@ class Lexicon:
         """Count occurrences and return the entry's number. `is_new` promises that these are the first."""
         entry = self.words.get(key) or self._create(key)
         if is_new or not contains(entry.postings, document_id):
+            self._list_count += isinstance(entry.postings, int)
             entry.postings = added(entry.postings, document_id)
             self.record_count += 1
             repeats = frequency - 1
@@ -107,12 +110,13 @@ class Lexicon:
         _take_repeats(entry, document_id)
         entry.postings = removed(entry.postings, document_id)
         self.record_count -= 1
+        self._list_count -= isinstance(entry.postings, int)
         if entry.postings is None:
             self._delete(entry)
 
     def size_bytes(self) -> int:
         entries = self.words.size_bytes + self._aliases.size_bytes + self.by_number.size_bytes
-        return entries + self.record_count * POSTING_BYTES
+        return entries + self._list_count * _LIST_BYTES + self.record_count * POSTING_BYTES
 
     def free(self) -> Work[None]:
         """Release the memory in steps."""
