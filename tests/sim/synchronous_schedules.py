@@ -3,6 +3,8 @@
 A schedule mixes partitions, freezes, crashes, lost hosts, new replicas, switchovers and slot migrations with
 an administrator who orders random promotions. One member may lose its data, or all may crash under
 `synchronous-fsync`. The shard must then recover without the override, and the history must be linearizable.
+If a host is lost during another member's full sync, two copies are gone and the shard may wait. Such a seed
+uses the override, is counted separately, and must still be linearizable.
 With --power-failures, every schedule fsyncs, and crashes also lose the unsynced disk writes.
 """
 
@@ -52,6 +54,7 @@ class Schedule:
         self.shard = 0
         self.is_migrating = False
         self.has_lost_data = False
+        self.may_wait = self.has_waited = False
         self.lost: list[tuple[int, str]] = []
 
     def run(self) -> None:
@@ -123,6 +126,14 @@ class Schedule:
     def lose_host(self, address: str) -> None:
         if self.may_lose_data():
             self.lost.append((self.shard, self.shards.lose_host(self.shard, address)))
+            self.may_wait = any(map(self.is_resyncing, self.shards.members[self.shard]))
+
+    def is_resyncing(self, address: str) -> bool:
+        """Return whether a full sync has taken the position of a member of the roster."""
+        report = self.shards.cluster(address).synchronous.member.report()
+        return (
+            report.roster is not None and report.node_id in report.roster.members() and not report.data_term
+        )
 
     def may_lose_data(self) -> bool:
         """Permit one loss. A degraded shard promises nothing, so it only faces the other faults."""
@@ -191,10 +202,21 @@ class Schedule:
             self.world.run(200)
             if shards.is_healthy():
                 return
+            if self.may_wait and attempt == REPAIRS_MAX // 2 and not shards.master_of(self.lost[0][0]):
+                self.override(self.lost[0][0])
             for shard, members in enumerate(shards.members):
                 self.repair_shard(shard, members[attempt % len(members)])
         blockers = {one: shards.status(one, "blocker") for one in shards.addresses()}
         raise AssertionError(f"the cluster did not recover: {blockers}")
+
+    def override(self, shard: int) -> None:
+        reports = {
+            one: self.shards.cluster(one).synchronous.member.report() for one in self.shards.members[shard]
+        }
+        newest = max(reports, key=lambda one: (reports[one].data_term, reports[one].offset))
+        self.has_waited = True
+        self.shards.must(newest, "REDOUBT", "ACCEPT-DATA-LOSS")
+        self.shards.promote(newest)
 
     def repair_shard(self, shard: int, address: str) -> None:
         shards = self.shards
@@ -241,7 +263,7 @@ def main() -> None:
     parser.add_argument("--power-failures", action="store_true", help="Lose unsynced disk writes.")
     options = parser.parse_args()
     logging.disable()
-    failures = replies = 0
+    failures = replies = waits = 0
     for seed in range(options.first, options.first + options.seeds):
         schedule = PowerSchedule(seed) if options.power_failures else Schedule(seed)
         try:
@@ -249,8 +271,11 @@ def main() -> None:
         except (NotLinearizable, AssertionError) as error:
             failures += 1
             print(f"Seed {seed}: {error!r}", *schedule.story, sep="\n  ", flush=True)
+        waits += schedule.has_waited
         replies += sum(isinstance(one.reply, (int, bytes)) for one in schedule.history)
-    print(f"{options.seeds} seeds, {replies} successful operations, {failures} failed seeds")
+    print(
+        f"{options.seeds} seeds, {replies} successful operations, {waits} overrides, {failures} failed seeds"
+    )
     raise SystemExit(int(failures > 0))
 
 

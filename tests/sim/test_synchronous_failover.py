@@ -19,7 +19,18 @@ def error_of(reply: Reply) -> str:
     return reply.text.decode()
 
 
-@pytest.mark.parametrize("seed", seeds(100, test=6))
+REGRESSIONS = (
+    336,  # the promoted replica has missed its master's claim to an imported slot
+    443,  # a crash interrupts CLUSTER MEET
+    1019,  # a grant goes to a lost host
+    2321,  # a freeze and a partition end together, and the simulator must keep the stream in order
+    5436,  # TAKEOVER arrives before the new master's claim
+    6708,  # a new master's host is lost during the full sync of another member
+    8275,  # the source of a grant is forgotten before the target takes the slot
+)
+
+
+@pytest.mark.parametrize("seed", [*seeds(100, test=6), *REGRESSIONS])
 def test_random_faults_leave_a_linearizable_history(seed: int) -> None:
     schedule = Schedule(seed)
     schedule.run()

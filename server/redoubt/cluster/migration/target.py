@@ -237,6 +237,8 @@ class Import:
             for node in self.topology.sorted_nodes()
             if node is source or (source is not None and node.shard_id == source.shard_id != "")
         ]
+        if source is None:  # after CLUSTER FORGET, any master may be the source's successor
+            heads = [node for node in self.topology.masters() if node is not self.topology.myself]
         heads = [node for node in heads if node.is_master and not node.is_failed]
         if not self._verified_since_ms:
             self._verified_since_ms = now_ms
@@ -244,7 +246,8 @@ class Import:
                 self.context.gossip.ping(node, now_ms)
         for node in heads:
             node.recheck_ms = self._verified_since_ms  # also watch a successor, at any cluster size
-        return any(node.answered_ms >= self._verified_since_ms for node in heads)
+        answers = [node.answered_ms >= self._verified_since_ms for node in heads]
+        return all(answers) if source is None else any(answers)
 
     def _was_overtaken(self) -> bool:
         """Return whether any of the slots has an owner with a higher epoch than the grant."""

@@ -35,6 +35,7 @@ PROOF_MS_MAX: Final = 500
 # During a switchover, the master renews its lease at this interval, so that no read is left waiting.
 RENEW_MS: Final = 10
 NO_TERM: Final = "this master has not proven its term"
+NO_CLAIM: Final = "this replica does not know its new master's slots yet. Try again"
 
 
 class SynchronousShard(QuorumHook):
@@ -93,7 +94,7 @@ class SynchronousShard(QuorumHook):
 
     def refusal(self, ctx: Session, argv: list[bytes]) -> Reply:
         """Return None if a command may promote this node without a vote. Else postpone or refuse it."""
-        objection = self.takeover.objection(False)
+        objection = NO_CLAIM if self._awaits_claim() else self.takeover.objection(False)
         deadline_ms = self._deadlines_ms.pop(ctx.session_id, self.state.now_ms + PROOF_MS_MAX)
         if not objection:
             return None
@@ -111,6 +112,13 @@ class SynchronousShard(QuorumHook):
             raise CommandError(b"ERR this master has every acknowledged write and needs no override")
         log.warning("REDOUBT ACCEPT-DATA-LOSS: this node may lead without all acknowledged writes")
         self.takeover.waive()
+
+    def _awaits_claim(self) -> bool:
+        """Return whether a promotion would take no slots only because the master's claim has not arrived."""
+        master = self.topology.myself.master
+        if not self.state.config.synchronous_replicas or self.takeover.is_waived():
+            return False
+        return master is not None and not master.slots and None in self.topology.owners
 
     def _wake_commands(self, now_ms: int) -> None:
         self._deadlines_ms = {
