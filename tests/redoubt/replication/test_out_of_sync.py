@@ -200,17 +200,18 @@ def test_a_command_that_fails_in_the_aof_is_reported(caplog):
 
 
 def test_a_replica_of_a_server_with_more_commands_has_every_write_that_wait_confirms():
+    newer = ("--rename-command", "SADD", "NEWADD")
     with (
-        redis_process("--repl-diskless-sync-delay", "0", program=reference_program("redis-8.8")) as redis,
-        server_process(
-            "--replicaof", "127.0.0.1", str(redis.port), "--rename-command", "VADD", "OTHER"
-        ) as replica,
+        redis_process(
+            "--repl-diskless-sync-delay", "0", *newer, program=reference_program("redis-8.8")
+        ) as redis,
+        server_process("--replicaof", "127.0.0.1", str(redis.port)) as replica,
     ):
         master, reader = redis.connect(), replica.connect()
         until(lambda: b"master_link_status:up" in reader.ask("INFO", "replication"))
-        for line in ("MULTI", "VADD vectors VALUES 2 1 2 x", "DEL vectors", "MSET a 1 b 2"):
+        for line in ("MULTI", "NEWADD new x", "DEL new", "MSET a 1 b 2"):
             master.ask(*line.split())
         assert master.ask("EXEC") == [1, 1, OK]
         until(lambda: master.ask("WAIT", 1, 1000) == 1)
         assert reader.ask("MGET", "a", "b") == [b"1", b"2"]
-        assert "VADD failed: ERR unknown command" in replica.log()
+        assert "NEWADD failed: ERR unknown command" in replica.log()
