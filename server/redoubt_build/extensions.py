@@ -34,7 +34,10 @@ LEVELS: Final = {
     "3": ("-O3", "-O2", "-O3"),
 }
 # A new version of Python or of a dependency can make a cast or an ignore comment redundant.
-MYPY_FLAGS: Final = ("--strict", "--no-warn-unused-ignores", "--no-warn-redundant-casts")
+# Errors in interpreted modules are silent, because the build does not install the libraries of search.
+MYPY_FLAGS: Final = (
+    "--strict", "--no-warn-unused-ignores", "--no-warn-redundant-casts", "--follow-imports=silent",
+)  # fmt: skip
 # The definitions of the C functions that run once, when a module is imported.
 IMPORT_CODE: Final = re.compile(
     r"^(?=(?:char CPyDef_\w+___top_level__|PyObject \*CPyInit\w+|(?:static )?int CPyExec_\w+)\([^;\n]*$)",

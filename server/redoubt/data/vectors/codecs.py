@@ -87,7 +87,7 @@ class Codec:
     def distances(self, raw: Distances) -> Distances:
         if not self.is_euclidean:
             return 1 - raw
-        return raw / 2 if self.is_cosine else raw
+        return raw * np.float32(0.5) if self.is_cosine else raw
 
     def new_storage(self) -> tuple[Any, Any]:
         """Return an empty flat faiss index, and the C++ vector of its codes."""

@@ -194,7 +194,8 @@ class Indexes(KeyListener):
         keyspace = self.state.keyspaces[database]
         keys = keys_in_slot(keyspace, slot, keyspace.key_count)
         for live in self.by_database[database].values():
-            live.review(filter(live.definition.covers, keys))
+            covered = filter(live.definition.covers, keys)
+            live.review(covered)
         self._wake()
 
     def import_began(self, staging: Keyspace) -> None:
