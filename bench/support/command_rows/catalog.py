@@ -50,6 +50,13 @@ UNMEASURED: Final = {
     "belongs to vector sets, whose inserts and searches `bench.vectors` measures": (
         "vadd vcard vdim vemb vgetattr vinfo vismember vlinks vload vrandmember vrange vrem vsetattr vsim"
     ),
+    "belongs to search, which no reference server has, and whose queries `bench.search` measures": (
+        "ft._aliasaddifnx ft._aliasdelifx ft._alterifnx ft._createifnx ft._dropifx ft._dropindexifx ft._dump "
+        "ft._list ft._restore ft.aggregate ft.aliasadd ft.aliasdel ft.aliasupdate ft.alter ft.config|get "
+        "ft.config|set ft.create ft.cursor|del ft.cursor|read ft.dictadd ft.dictdel ft.dictdump ft.drop "
+        "ft.dropindex ft.explain ft.explaincli ft.get ft.hybrid ft.info ft.mget ft.profile ft.search "
+        "ft.spellcheck ft.sugadd ft.sugdel ft.sugget ft.suglen ft.syndump ft.synupdate ft.tagvals"
+    ),
     "runs the same code as RESTORE": "restore-asking",
     "only schedules a background deletion in Redis, and is missing in Valkey": "trimslots",
     "is for debugging": "pfdebug pfselftest script|debug json.debug|memory bf.debug",

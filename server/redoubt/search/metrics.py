@@ -33,6 +33,7 @@ TIMEOUTS: Final = metrics.counter("redoubt_search_timeouts_total", "Queries that
 
 
 def collect(state: ServerState) -> list[metrics.Sample]:
+    """Return the search metrics, or none on a server that has never used search."""
     if not state.search.is_active:
         return []
     service = service_of(state)

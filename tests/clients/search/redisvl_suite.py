@@ -63,6 +63,10 @@ SUITE: Final = Suite(
     left_out={
         "They need API keys.": files("langcache_semantic_cache_integration", "rerankers", "vectorizers"),
         "They need Ollama or PyTorch.": files("ollama_vectorizer_integration", "cross_encoder_reranker"),
+        "They need a server or a client without FT.HYBRID.": (
+            "tests/integration/test_hybrid.py::test_hybrid_query_not_available",
+            "tests/integration/test_hybrid.py::test_hybrid_search_not_available_in_server",
+        ),
         "Their distance thresholds fit only all-mpnet-base-v2, which needs PyTorch.": (
             "tests/integration/test_llmcache.py::test_create_cache_with_different_vector_types",
             "tests/integration/test_message_history.py::test_semantic_add_and_get_relevant",

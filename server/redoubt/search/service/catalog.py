@@ -57,6 +57,7 @@ class Record(NamedTuple):
 
 
 def encode_records(records: Iterable[Record]) -> bytes:
+    """Serialize records for RDB files, the replication stream and other shards."""
     pieces = []
     for database, kind, name, member, version, words in records:
         content = [b"0"] if words is None else [b"1", *words]

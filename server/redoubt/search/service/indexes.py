@@ -286,4 +286,5 @@ def _steps_of(live: LiveIndex, has_room: bool) -> list[Callable[[], None]]:
 
 
 def occupied_slots(keyspace: KeyTables) -> list[int]:
+    """Return the slots that have keys."""
     return [slot for slot, table in enumerate(keyspace.tables) if table is not None]

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 
 def search_fields(state: ServerState) -> info.Fields:
+    """Return the fields of INFO search."""
     service = cast("SearchService", state.search) if state.search.is_active else None
     indexes = [] if service is None else service.indexes.all()
     progress = [] if service is None else service.indexes.backfills()

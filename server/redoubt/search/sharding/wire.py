@@ -83,10 +83,12 @@ class Query(NamedTuple):
 
 
 def query_settings(config: Config) -> list[int]:
+    """Return the values of the directives that affect the result of a query."""
     return [getattr(config, name) for name in QUERY_SETTINGS]
 
 
 def encode_request(node: ClusterNode, message: list[Any]) -> bytes:
+    """Return the command that carries a message to a node."""
     return encode_command([b"REPLCONF", b"SEARCH", msgpack.packb([VERSION, node.node_id, *message])])
 
 
@@ -99,6 +101,7 @@ def decode_request(data: bytes) -> tuple[str, str, list[Any]]:
 
 
 def encode_outcome(outcome: Outcome) -> bytes:
+    """Serialize the answer to a request."""
     if isinstance(outcome, Done):
         return bytes(msgpack.packb([DONE, outcome.result]))
     if isinstance(outcome, Unavailable):
@@ -124,10 +127,12 @@ def cluster_down(obstacle: str) -> ErrorReply:
 
 
 def shard_error(node: ClusterNode, reason: str) -> ErrorReply:
+    """Return the error for a shard that cannot take part in a query."""
     return ErrorReply(f"ERR Search needs every shard, but {shard_name(node)} {reason}".encode())
 
 
 def too_large(bytes_max: int) -> ErrorReply:
+    """Return the error for partial results beyond the coordinator's limit."""
     return ErrorReply(
         b"ERR The results from other shards exceed %d bytes. Request fewer documents or fields" % bytes_max
     )
@@ -141,6 +146,7 @@ def shard_name(node: ClusterNode) -> str:
 
 
 def slots_name(slots: int) -> str:
+    """Describe a mask of slots for a message."""
     ranges = ranges_of(slots)
     more = " ..." if len(ranges) > RANGES_SHOWN_MAX else ""
     return f"slots {format_ranges(ranges[:RANGES_SHOWN_MAX])}{more}" if ranges else "no slots"

@@ -6,5 +6,10 @@ The tests probe for search with FT._LIST, which redis-py's cluster client refuse
 import sys
 
 
+async def has_search(client):
+    return True
+
+
 def pytest_collection_finish():
     sys.modules["tests.conftest"].has_redis_search_module = lambda client: True
+    sys.modules["tests.conftest"].has_redis_search_module_async = has_search
