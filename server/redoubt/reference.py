@@ -168,6 +168,7 @@ With `/readyz?wait=0.9`, a newly started server waits up to 0.9 seconds to becom
 METRIC_SECTIONS: Final = {
     "Process": "^redis_up|_instance_|_start_time|_cpu_",
     "Memory and compression": "_mem|compress",
+    "Search": "_search_",
     "Keyspace": "_db_|_expired_|_evicted_keys|_keyspace_",
     "Clients": "_clients|_connections_|_net_|_pubsub|_tracking_",
     "Throughput and latency": "^redis_commands_|_command_latency|_ops_|_errors_",

@@ -129,6 +129,9 @@ class Index:
         """The slots that have documents, as a bit mask."""
         return self._table.slots
 
+    def ids_in_slot_range(self, first: int, last: int) -> BitMap:
+        return self._table.ids_in_slot_range(first, last)
+
     def ids_in_slots(self, slots: Iterable[int]) -> BitMap:
         return self._table.ids_in_slots(slots)
 

@@ -72,6 +72,13 @@ class KeyTable:
                     found += ids
         return BitMap(found)
 
+    def ids_in_slot_range(self, first: int, last: int) -> BitMap:
+        """Return the IDs of an inclusive range of slots, in time that does not depend on its width."""
+        found = array("I")
+        for _, ids in self._order.between(float(first << _HASH_BITS), float(last << _HASH_BITS | _HASH_MASK)):
+            found += ids
+        return BitMap(found)
+
     def size_bytes(self) -> int:
         return self.keys.size_bytes + self._order.size_bytes() + self._slot_counts.__sizeof__()
 

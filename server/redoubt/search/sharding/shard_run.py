@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-from redoubt.cluster.slots import mask_of, slots_of
+from redoubt.cluster.slots import ALL_SLOTS, mask_of, ranges_of
 from redoubt.resp.replies import CommandError, ErrorReply, Reply
 from redoubt.search.operation import Operation, Partial, ShardView
 from redoubt.search.sharding.coverage import Receipt, Share
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 # Each query sends the keys of an open slot to two nodes. Only hash tags make a slot this large.
 OPEN_SLOT_KEYS_MAX: Final = 100_000
 KEYS_PER_STEP: Final = 512
+IDS_PER_STEP: Final = 8_192
 LARGE_OPEN_SLOT: Final = (
     b"ERR Slot %d has too many documents to search during a key-by-key migration. Use CLUSTER MIGRATESLOTS"
 )
@@ -122,16 +123,17 @@ class ShardRun(Operation):
         if not (foreign or self._open_slots or self._share.covered_keys):
             return None
         if own.bit_count() < foreign.bit_count():
-            allowed = index.ids_in_slots(slots_of(own))
+            allowed = yield from _ids_in(index, self._slots)
         else:
-            allowed = index.ids - index.ids_in_slots(slots_of(foreign))
+            allowed = index.ids.copy()  # before any pause, in which more foreign keys can arrive
+            allowed -= yield from _ids_in(index, ALL_SLOTS & ~self._slots)
         for keys in self._share.covered_keys.values():
             for count, key in enumerate(keys, 1):
                 if (document_id := index.id_of(key)) is not None:
                     allowed.discard(document_id)
                 if count % KEYS_PER_STEP == 0:
                     yield
-        return allowed
+        return allowed & index.ids
 
     def _keys(self, index: Index, slot: int, allowed: BitMap | None) -> Work[list[bytes]]:
         """List the keys of an open slot that the target must leave out. A deletion leaves out none."""
@@ -166,3 +168,15 @@ class ShardRun(Operation):
         if holds != self._holds_transfers:
             self._holds_transfers = holds
             self._member.state.transfers.hold(holds)
+
+
+def _ids_in(index: Index, slots: int) -> Work[BitMap]:
+    """Collect the documents of a mask of slots."""
+    ids = index.ids_in_slots(())
+    slots_per_step = 1 + IDS_PER_STEP * (1 + index.slots.bit_count()) // (1 + len(index))
+    for first, last in ranges_of(slots):
+        for start in range(first, last + 1, slots_per_step):
+            if found := index.ids_in_slot_range(start, min(start + slots_per_step - 1, last)):
+                ids |= found
+                yield
+    return ids

@@ -107,7 +107,7 @@ def test_a_query_and_a_change_wait_for_a_failover(config):
 def test_long_queries_are_exact_while_their_documents_migrate(monkeypatch, is_atomic):
     def slowly(self, index, allowed=ShardRun._allowed):
         found = yield from allowed(self, index)
-        yield from [None] * 100
+        yield from [None] * (300 if is_atomic else 100)
         return found
 
     monkeypatch.setattr(jobs, "STEPS_PER_SLICE", 1)
