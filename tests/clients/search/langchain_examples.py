@@ -35,8 +35,14 @@ def client(request):
         yield connected
 
 
+def config_of(client, **options):
+    config = RedisConfig(index_name="notes", **options)
+    config.redis_client = client  # The constructor rejects a cluster client.
+    return config
+
+
 def vector_store(client, embeddings, **options):
-    return RedisVectorStore(embeddings, RedisConfig(index_name="notes", redis_client=client, **options))
+    return RedisVectorStore(embeddings, config_of(client, **options))
 
 
 @pytest.fixture(params=["hash FLAT COSINE", "hash HNSW IP", "json FLAT L2", "json HNSW COSINE"])
@@ -65,7 +71,7 @@ class StoreWithIds(RedisVectorStore):
 class TestStandard(VectorStoreIntegrationTests):
     @pytest.fixture
     def vectorstore(self, client):
-        return StoreWithIds(self.get_embeddings(), RedisConfig(index_name="notes", redis_client=client))
+        return StoreWithIds(self.get_embeddings(), config_of(client))
 
 
 def test_similar_texts_come_first_with_their_distances(store):
