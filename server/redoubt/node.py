@@ -338,7 +338,8 @@ class Node(LifecycleHook):
         """Return whether only timeouts or maintenance need this tick. Frequent full ticks cost too much."""
         if 0 < self.state.blocking.deadlines.earliest_ms <= now_ms < self._due_ms():
             return True
-        if self.state.search.is_behind and now_ms < self._due_ms():
+        # A busy component always asks for the next millisecond, so it counts as due once in each millisecond.
+        if self.state.search.is_behind and (now_ms == self.ticked_ms or now_ms + 1 < self._due_ms()):
             return True
         is_catching_up = self.was_behind and self.maintenance.is_behind()
         return is_catching_up and now_ms < self._due_ms() == self.ticked_ms + TICK_MS

@@ -159,3 +159,12 @@ def test_a_replica_finishes_decoding_when_its_master_commits():
         SlotGrant(job.name, job.source_id, job.target_id, 2, job.mask), state.now_ms
     )
     assert json.loads(text_of(state.keyspaces[0].get(KEY).root)) == [7] + ["x" * 100] * 4999 + [True]
+
+
+def test_a_search_backfill_does_not_take_the_time_slices_of_an_import():
+    stage, _, _ = decoding(DOCUMENT)
+    state = stage.node.state
+    state.search.is_behind = True
+    for _ in range(50):
+        stage.node.tick(state.now_ms + 1)
+    assert state.keyspaces[0].arriving[0].key_count == 1
