@@ -335,9 +335,7 @@ class Master:
         """Disconnect replicas before a module value reaches them. `has_module_value` refuses retries."""
         self.module_key = sync.snapshot.module_key()
         for peer in list(sync.peers):
-            log.warning(
-                "Ending the full sync of replica %s, which may lack a required module", peer.name()
-            )
+            log.warning("Ending the full sync of replica %s, which may lack a required module", peer.name())
             self.state.close(peer.session)
             self.lose(peer.session)
 
