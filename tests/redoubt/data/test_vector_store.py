@@ -225,3 +225,34 @@ def test_decoding(name, blob):
     for numbers in ([1], [1, "3"], [1, True], [1, None], [1, 1e39], [1, float("nan")]):
         with pytest.raises(InvalidVector):
             from_numbers(options, numbers)
+
+
+@pytest.mark.parametrize("placeholder", [0, 1])
+def test_many_copies_of_a_vector_do_not_hide_the_other_vectors(placeholder):
+    bed, copies = Bed(2000, dimensions=16), range(0, 2000, 4)
+    for vector_id in copies:
+        bed.model[vector_id] = np.full(16, placeholder, np.float32)
+        bed.store.put(vector_id, bed.model[vector_id])
+    for removed in ([], range(1, 2000, 2)):  # the removal causes a rebuild
+        for vector_id in removed:
+            bed.remove(vector_id)
+        bed.build()
+        found = [finish(bed.store.nearest(bed.model[one], 10))[0][0] == one for one in range(2, 2000, 20)]
+        assert np.mean(found) >= 0.95
+        assert finish(bed.store.within(bed.model[0], 0))[0] == list(copies)
+    for vector_id in copies:
+        (bed.put if vector_id % 8 else bed.remove)(vector_id)
+    assert bed.store.pending_count() == 250
+    bed.build()
+    assert (len(bed.store.table.buffer.ids), bed.recall(EXACT)) == (0, 1)
+
+
+@pytest.mark.parametrize("element_type", [ElementType.FLOAT32, ElementType.FLOAT16, ElementType.INT8])
+@pytest.mark.parametrize("count", [20, 1100])
+def test_a_zero_vector_has_the_cosine_distance_1(element_type, count):
+    bed, zero = Bed(count, element_type, Metric.COSINE, 64), np.zeros(64, np.float32)
+    bed.store.put(0, zero)
+    bed.build()
+    assert 0 not in finish(bed.store.nearest(bed.vector(), 3))[0]
+    assert finish(bed.store.nearest(bed.vector(), 1, BitMap([0]))) == ([0], [1])
+    assert finish(bed.store.nearest(zero, 3))[1] == [1, 1, 1]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import weakref
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from typing import Any, Final, TypeAlias
 
 import faiss as typed_faiss
@@ -32,6 +32,8 @@ _QUANTIZERS: Final = {
     ElementType.UINT8: faiss.ScalarQuantizer.QT_8bit_direct,
 }
 _ONE: Final = np.ones((), np.float32)
+# Rounding a unit vector to FLOAT16 changes its squared length by less than this.
+FLOAT16_ERROR_MAX: Final = 0.001
 # Stores with equal options share a codec. An application has only a few kinds of vectors.
 SHARED_CODECS_MAX: Final = 64
 
@@ -48,7 +50,7 @@ def normalized(vector: Vector) -> tuple[Vector, float]:
     """Return the vector scaled to length 1, and its original length. A zero vector stays zero."""
     wide = vector.astype(np.float64)  # squares can overflow float32
     length = math.sqrt(wide.dot(wide))
-    return (wide / length).astype(np.float32) if length else vector, length
+    return (wide / length).astype(np.float32) if length else np.zeros_like(vector), length
 
 
 class Codec:
@@ -61,6 +63,10 @@ class Codec:
         self.code_bytes = 4 * options.dimensions
         self.is_cosine = options.metric is Metric.COSINE
         self.is_euclidean = options.metric is Metric.L2
+
+    @cached_property
+    def zero_code(self) -> bytes:
+        return self.encode(np.zeros(self.options.dimensions, np.float32))
 
     def encode(self, vector: Vector) -> bytes:
         return self.query(vector).tobytes()
@@ -139,7 +145,10 @@ class ScalarCodec(Codec):
         self.scanner.set_query(pointer(query))
         self.scanner.scan_codes(count, pointer(chosen), None, pointer(heap), pointer(positions), count)
         raw[positions] = heap
-        return self.distances(raw[:count])
+        distances = self.distances(raw[:count])
+        if self.is_cosine:
+            _correct_zero_vectors(distances, query, chosen)
+        return distances
 
     def new_storage(self) -> tuple[Any, Any]:
         storage = faiss.IndexScalarQuantizer(self.quantizer.d, self.quantizer.qtype, self._faiss_metric())
@@ -150,6 +159,15 @@ class ScalarCodec(Codec):
         code = np.empty((1, self.code_bytes), np.uint8)
         self.quantizer.compute_codes_c(pointer(vector), pointer(code), 1)
         return code
+
+
+def _correct_zero_vectors(distances: Distances, query: Operand, codes: Codes) -> None:
+    """Give zero vectors the cosine distance 1. The Euclidean formula gives about 0.5 instead."""
+    if query.any():
+        suspects = np.flatnonzero(abs(distances - 0.5) < FLOAT16_ERROR_MAX)
+        distances[suspects[~codes[suspects].any(axis=1)]] = 1
+    else:
+        distances.fill(1)
 
 
 class BitCodec(Codec):

@@ -43,7 +43,8 @@ class Insertion(ThreadJob):
             table.graphs = [*table.graphs, Graph(table.codec)]
         self.graph = table.graphs[-1]
         self.first_row = len(self.graph.ids)
-        self.inserted_count = 0
+        self.inserted_ids: list[int] = []
+        self.rejected_ids: list[int] = []
         self.graph.ids.extend([MASKED] * len(self.ids))
         self.graph.job = self
 
@@ -52,21 +53,37 @@ class Insertion(ThreadJob):
         graph = self.graph
         graph.hnsw.efConstruction = self.ef
         graph.reserve(len(self.ids))
+        start = 0
         # The first call always runs, so that constant queries cannot starve the graph.
-        while (start := self.inserted_count) < len(self.ids) and not (start and self.is_interrupted):
-            codes = self.codes[start : start + min(max(start, CALL_VECTORS_MIN), CALL_VECTORS_MAX)]
-            graph.insert(graph.codec.operands(codes))
-            self.inserted_count += len(codes)
+        while start < len(self.ids) and not (start and self.is_interrupted):
+            end = min(start + min(max(start, CALL_VECTORS_MIN), CALL_VECTORS_MAX), len(self.ids))
+            self._insert(range(start, end))
+            start = end
         graph.measure()
+
+    def _insert(self, positions: range) -> None:
+        graph = self.graph
+        accepted = [position for position in positions if graph.accepts(self.codes[position])]
+        self.rejected_ids += [self.ids[position] for position in positions if position not in accepted]
+        if not accepted:
+            return
+        # numpy releases the GIL to copy rows, so use a view if possible.
+        chosen = accepted if len(accepted) < len(positions) else slice(positions.start, positions.stop)
+        row = self.first_row + len(self.inserted_ids)
+        graph.insert(graph.codec.operands(self.codes[chosen]))
+        self.inserted_ids += [self.ids[position] for position in accepted]
+        graph.count_copies(range(row, row + len(accepted)))
 
     def done(self, error: str, now_ms: int) -> None:
         table, graph = self.table, self.graph
-        del graph.ids[self.first_row + self.inserted_count :]
-        for row, vector_id in enumerate(self.ids[: self.inserted_count], self.first_row):
+        del graph.ids[self.first_row + len(self.inserted_ids) :]
+        for row, vector_id in enumerate(self.inserted_ids, self.first_row):
             if vector_id in table.moving:
                 table.move(vector_id, graph, row)
             else:
                 graph.masked_count += 1
+        for vector_id in table.moving & BitMap(self.rejected_ids):
+            table.keep_unlinked(vector_id)
         graph.job = None
         table.moving = BitMap()
         table.drop_empty_graphs()
@@ -77,4 +94,6 @@ def _next_batch(table: VectorTable) -> BitMap:
     """Share the batch between a rebuild and new vectors, so that neither starves."""
     retired = next((graph for graph in table.graphs if graph.is_retired()), None)
     batch = BitMap() if retired is None else retired.members[: BATCH_VECTORS // 2]
+    if table.unlinked:
+        return batch | (table.buffer.members - table.unlinked)[: BATCH_VECTORS - len(batch)]
     return batch | BitMap(table.buffer.ids[len(batch) - BATCH_VECTORS :])

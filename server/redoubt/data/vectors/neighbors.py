@@ -67,7 +67,7 @@ class Search:
     def _search_graph(self, graph: Graph, wanted: BitMap, ef: int, epsilon: float) -> Work[Neighbors | None]:
         """Return the results among the graph's members, or None if brute force should find them."""
         candidates = graph.members.intersection_cardinality(wanted)
-        if not candidates:
+        if not candidates or (graph.codec.is_cosine and not np.count_nonzero(self.query)):
             return None
         count, radius = self.count, self.radius
         width = count if radius == math.inf else RANGE_EF

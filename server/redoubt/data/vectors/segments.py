@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 from array import array
 from typing import Any, Final
+from zlib import crc32
 
 import numpy as np
 from numpy.typing import NDArray
@@ -29,6 +30,9 @@ MASKED_SHARE_MAX: Final = 1 / 3
 GRAPH_OBJECT_BYTES: Final = 8192
 # faiss needs at least two links per layer.
 LINKS_MIN: Final = 2
+# faiss links equal vectors to each other first, so many copies form a trap with no link to other vectors. A
+# graph accepts no further copy when copies take this share of a row's links in layer 0.
+COPY_LINKS_SHARE_MAX: Final = 1 / 4
 # How long the event loop waits for the worker thread before it serves other clients.
 WAIT_S: Final = 0.0002
 
@@ -86,6 +90,9 @@ class Graph:
         self.link_bytes = 0
         self.top_layer = 0
         self.masked_count = 0
+        # The checksums of the codes that have enough copies. One zero vector is already too many: it can be
+        # the nearest neighbor of all other vectors, which then get no further links.
+        self.saturated = BitMap([crc32(codec.zero_code)])
         # An insertion failed midway, so the links are unusable. The codes are intact.
         self.is_damaged = False
         self.job: ThreadJob | None = None
@@ -152,6 +159,20 @@ class Graph:
         self.index.storage = storage
         storage.thisown = True  # the assignment above takes the ownership from Python
         self.storage, self.codes = storage, codes
+
+    def accepts(self, code: Codes) -> bool:
+        """Return False for a code with too many copies in the graph, and rarely for another code."""
+        return crc32(code.data) not in self.saturated
+
+    def count_copies(self, rows: range) -> None:
+        """Find the saturated codes among new rows."""
+        offsets, neighbors, width = self.hnsw.offsets, self.hnsw.neighbors, self.hnsw.nb_neighbors(0)
+        slots = faiss.rev_swig_ptr(neighbors.data(), neighbors.size())
+        for row in rows:
+            code, linked = self.codes[row].tobytes(), slots[offsets.at(row) :][:width].tolist()
+            copies = sum(self.codes[other].tobytes() == code for other in linked if other >= 0)
+            if copies >= COPY_LINKS_SHARE_MAX * width:
+                self.saturated.add(crc32(code))
 
     def insert(self, vectors: Operand) -> None:
         """Append and link rows, without holding the GIL."""

@@ -91,7 +91,7 @@ class VectorStore(Buildable):
 
     def pending_count(self) -> int:
         table = self.table
-        count = len(table.buffer.ids)
+        count = len(table.buffer.ids) - len(table.unlinked)
         if not table.graphs:
             return count if count >= GRAPH_VECTORS_MIN and self.options.algorithm is Algorithm.HNSW else 0
         return count + sum(len(graph.members) for graph in table.graphs if graph.is_retired())

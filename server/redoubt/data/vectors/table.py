@@ -25,7 +25,7 @@ STORE_BYTES: Final = 768
 class VectorTable:
     """Finds, adds and removes codes."""
 
-    __slots__ = ("buffer", "codec", "graphs", "members", "moving", "rows")
+    __slots__ = ("buffer", "codec", "graphs", "members", "moving", "rows", "unlinked")
 
     def __init__(self, codec: Codec) -> None:
         self.codec = codec
@@ -35,6 +35,8 @@ class VectorTable:
         self.graphs: list[Graph] = []
         # The vectors that the worker thread is inserting, unless they have changed since it began.
         self.moving = BitMap()
+        # The vectors that stay in the buffer, because a graph did not accept them.
+        self.unlinked = BitMap()
 
     def put(self, vector_id: int, code: bytes) -> None:
         """Add or replace a code. If the buffer cannot grow, the old code remains."""
@@ -42,6 +44,7 @@ class VectorTable:
         if exists and self.code_of(vector_id).tobytes() == code:
             return
         self.moving.discard(vector_id)
+        self.unlinked.discard(vector_id)
         if vector_id in self.buffer.members:
             self.buffer.codes[self.rows[vector_id]] = np.frombuffer(code, np.uint8)
             return
@@ -56,6 +59,7 @@ class VectorTable:
     def remove(self, vector_id: int) -> None:
         self._vacate(vector_id)
         self.members.remove(vector_id)
+        self.unlinked.discard(vector_id)
         self.moving.discard(vector_id)
 
     def move(self, vector_id: int, graph: Graph, row: int) -> None:
@@ -64,6 +68,14 @@ class VectorTable:
         self.rows[vector_id] = row
         graph.ids[row] = vector_id
         graph.members.add(vector_id)
+
+    def keep_unlinked(self, vector_id: int) -> None:
+        """Keep a vector in the buffer until the vector changes."""
+        if vector_id not in self.buffer.members:
+            row = self.buffer.append(vector_id, self.code_of(vector_id).tobytes())
+            self._vacate(vector_id)
+            self.rows[vector_id] = row
+        self.unlinked.add(vector_id)
 
     def segment_of(self, vector_id: int) -> Buffer | Graph:
         for graph in self.graphs:
