@@ -85,6 +85,25 @@ def test_a_refusal_names_the_missing_members_and_only_the_override_loses_the_wri
     assert shards.client.ask(stale, "DBSIZE") == 0
 
 
+def test_an_empty_master_directs_the_override_to_the_intact_replica() -> None:
+    shards = SynchronousShards(0, 1, 2, await_role="no")
+    master, restarted, intact = shards.members[0]
+    shards.write(0)
+    shards.world.run(100)
+    for step in (shards.world.kill, shards.world.start):
+        step(master)
+        step(restarted)
+    shards.world.run(2_000)
+    assert error_of(shards.client.ask(master, "DBSIZE")).endswith(
+        f"Member {shards.node_id(intact)} has the newest intact copy. "
+        "To continue with that copy, run REDOUBT ACCEPT-DATA-LOSS on that member"
+    )
+    shards.must(intact, "REDOUBT", "ACCEPT-DATA-LOSS")
+    shards.must(intact, "CLUSTER", "FAILOVER", "TAKEOVER")
+    shards.wait_healthy()
+    assert shards.lost() == []
+
+
 def test_a_master_that_is_cut_off_serves_no_read_after_its_successors_first_write() -> None:
     shards = SynchronousShards(0, 1, 2)
     master, successor, _ = shards.members[0]

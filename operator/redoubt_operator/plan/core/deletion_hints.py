@@ -84,6 +84,8 @@ def _describe_copy(shard: Shard, server: Server) -> str:
     if server in shard.healthy_replicas:
         return "is in sync"
     if server.state is not ServerState.REACHABLE:
+        if shard.has_proven_master:
+            return f"is {server.state.text}"
         return f"is {server.state.text} and may have the newest copy"
     if server.is_synced_replica:
         return "has a copy from before its replication link went down"

@@ -54,7 +54,8 @@ def _decide(view: ClusterView, request: str, draft: Draft) -> Row:
     where = request.split()[0]
     shard = next((one for one in view.shards if str(one.index) == where), None)
     if shard is None:
-        return {"result": REFUSED, "message": f"Shard {where} does not exist."}
+        message = f"Shard {where} does not exist. Start the annotation's value with a shard number."
+        return {"result": REFUSED, "message": message}
     if refusal := _refusal(view, shard):
         return {"shard": shard.index, "result": REFUSED, "message": refusal}
     message = f"A user accepted that shard {shard.index} may lose acknowledged writes."

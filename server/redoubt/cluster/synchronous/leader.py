@@ -85,9 +85,7 @@ class Leader:
             self._publish(kept if kept[-1].text == wanted.text else [*kept, wanted])
         proposal = self.roster.proposal()
         if proposal is not None and own_offset != NO_OFFSET and self._may_retire(proposal):
-            log.info(
-                "Writes now need %d of the replicas [%s]", proposal.needed, " ".join(proposal.members[1:])
-            )
+            log.info("Replicas that can confirm writes: %s", " ".join(proposal.members[1:]) or "none")
             self._publish([proposal])
         replicas = [node.node_id for node in self.topology.myself.replicas if not node.is_suspected]
         self.poll.ask([name for name in self.roster.members() + replicas if not self._has_stored(name)])

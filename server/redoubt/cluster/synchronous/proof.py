@@ -72,6 +72,11 @@ class Evidence:
                 return node_id
         return ""
 
+    def newest(self, candidate: Report) -> Report:
+        """Return the intact member that is furthest ahead of the candidate, or else the candidate."""
+        intact = [report for report in self.reports.values() if report.data_term]
+        return max([candidate, *intact], key=lambda report: (report.data_term, report.offset))
+
     def missing(self) -> list[str]:
         """Return the members that have not answered."""
         return [node_id for node_id in self.roster.members() if self._is_missing(node_id)]

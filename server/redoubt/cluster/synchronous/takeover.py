@@ -120,10 +120,17 @@ class Takeover(PromotionGuard):
         if self.successor:
             self._nominate()
             return f"member {self.successor} has newer data and must be promoted instead"
+        advice = OVERRIDE
+        newest = evidence.newest(own)
+        if newest is not own:
+            advice = (
+                f"Member {newest.node_id} has the newest intact copy. "
+                "To continue with that copy, run REDOUBT ACCEPT-DATA-LOSS on that member"
+            )
         if self.missing:
             names = " or ".join(self.missing)
-            return f"acknowledged writes may exist only on unreachable member {names}. {OVERRIDE}"
-        return f"too many members have restarted, so acknowledged writes may be lost. {OVERRIDE}"
+            return f"acknowledged writes may exist only on unreachable member {names}. {advice}"
+        return f"too many members have restarted, so acknowledged writes may be lost. {advice}"
 
     def _request(self, roster: Roster, term: int) -> Poll:
         self.term = term

@@ -115,6 +115,16 @@ def test_a_lone_silent_master_is_named_as_the_only_copy(shards):
     assert commands(world) == []
 
 
+def test_an_unreachable_replica_of_a_serving_master_is_not_called_the_newest_copy():
+    world = running({"shards": 1, "replicasPerShard": 1})
+    world.hosts["demo-0-1"].is_silent = True
+    for _ in range(2):
+        world.reconcile()
+        world.now_s += 6.0
+    evidence = hints(world)["NotAnswering"]["evidence"]
+    assert evidence.endswith("demo-0-0 is the master, demo-0-1 is unreachable.")
+
+
 def test_a_silent_server_is_told_from_a_broken_node_and_a_broken_network():
     world = running({"shards": 3, "replicasPerShard": 0})
     host = world.hosts["demo-0-0"]

@@ -98,7 +98,7 @@ def test_a_blocked_master_with_an_override_gets_only_the_waiver(world: World) ->
     assert world.status["lastDataLossOverride"]["result"] == "Failed"
 
 
-@pytest.mark.parametrize(("request_", "words"), [("0", "may still be running"), ("all", "does not exist")])
+@pytest.mark.parametrize(("request_", "words"), [("0", "may still be running"), ("all", "a shard number")])
 def test_an_unsafe_override_is_refused(world: World, request_: str, words: str) -> None:
     world.hosts[MASTER].is_silent = True
     for value in ("", "", request_, request_):
