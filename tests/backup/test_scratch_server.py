@@ -15,6 +15,7 @@ from redoubt.backup.scratch_server import scratch_server
 from redoubt.client.transfer.connections import info_fields
 from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.client.transfer.progress import Progress
+from redoubt.client.transfer.targets import Master
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, address, ask, outcome
 from testbed.processes import environment, until
@@ -37,6 +38,13 @@ def test_a_server_that_dies_is_reported_with_its_log() -> None:
         os.kill(int(info_fields(node, "server")["process_id"]), signal.SIGKILL)
         until(lambda: not node.execute_checked("PING"), "the end of the server")
     assert raised.value.reason is Reason.TARGET_UNAVAILABLE
+
+
+def test_a_server_that_dies_while_it_receives_keys_is_reported_with_its_log() -> None:
+    death = pytest.raises(TransferError, match=r"killed by signal 9.*Redoubt is starting")
+    with death, scratch_server() as node:
+        os.kill(int(info_fields(node, "server")["process_id"]), signal.SIGKILL)
+        until(lambda: not Master(node).query(0, [[b"SET", b"a", b"1"]]), "the end of the server")
 
 
 def test_verify_takes_the_highest_database_number() -> None:

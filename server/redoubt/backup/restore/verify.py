@@ -39,7 +39,7 @@ def verify(point: RestorePoint, progress: Progress) -> Verification:
             except TransferError as error:
                 if error.reason not in (Reason.TARGET_REFUSES, Reason.TARGET_NOT_EMPTY):
                     raise
-                cause = str(error).removeprefix(f"{node.address}: ")
+                cause = str(error).removeprefix(f"{node.client.address}: ")
                 cause = "a key occurs twice" if error.reason is Reason.TARGET_NOT_EMPTY else cause
                 text = f"{point.name}, shard {index}: the temporary server cannot load the data: {cause}"
                 raise TransferError(Reason.BACKUP_DAMAGED, text) from None

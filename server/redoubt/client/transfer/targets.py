@@ -37,7 +37,7 @@ class Master:
 
     def __init__(self, node: Node) -> None:
         self.node = node
-        self.address = node.address
+        self.address = node.client.address
         self.rdb_format = NEWEST  # The format of the payloads that the server reads. Set by `connect`.
         self._batch: list[bytes] = []
         self._batch_bytes = 0
