@@ -14,6 +14,10 @@ from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 PROMOTION_UNPROVEN: Final = "PromotionUnproven"
 OVERRIDE_COMMAND: Final = "ACCEPT-DATA-LOSS"  # A server's blocker names this command if it lacks a proof.
 NO_TERM: Final = "not proven its term"  # In the blocker of a master that has not attempted the proof yet.
+LOST_NODE_HINT: Final = (
+    "If a replica's node is powered off and cannot return, run "
+    "`kubectl taint node NODE node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`."
+)
 PROOF_TIMEOUT_S: Final = 15.0  # Running members have met and answered each other by then.
 
 
@@ -36,7 +40,10 @@ def report_blocked_master(view: ClusterView, shard: Shard, draft: Draft, now_s: 
         missing = _missing_members(shard, master)
         cause = f"the master is waiting for {missing}" if missing else master.status.synchronous_blocker
         evidence = sentences(f"Shard {shard.index} rejects writes: {cause}")
-        hint = "Recover the shard's replicas, their nodes or their network. Writes then resume automatically."
+        hint = sentences(
+            "Recover the shard's replicas, their nodes or their network. Writes then resume automatically.",
+            LOST_NODE_HINT if missing else "",
+        )
         draft.block(Blocker("WritesBlocked", evidence, hint, shard.index, is_transient=True))
 
 

@@ -118,6 +118,15 @@ def test_a_shortage_is_reported_once(world: World, state: str, event: str) -> No
     assert durability_line(dict(world.status)) == f"Durability: {state.capitalize()} (shard 0)"
 
 
+def test_a_master_that_waits_for_a_replica_explains_how_to_give_up_a_lost_node(world: World) -> None:
+    missing = world.hosts[FIRST].disk.node_id
+    for _ in range(3):
+        planned(world, MASTER, synchronous_state="blocked", synchronous_missing=missing)
+    [blocker] = [one for one in world.status["blockers"] if one["reason"] == "WritesBlocked"]
+    assert f"waiting for Pod {FIRST}" in blocker["evidence"]
+    assert "node.kubernetes.io/out-of-service" in blocker["hint"]
+
+
 def test_the_metric_has_only_the_current_states() -> None:
     metrics = Metrics()
     metrics.durability.set(Key("ns", "demo"), {0: "Blocked", 1: "Synchronous"})
