@@ -14,6 +14,8 @@ from redoubt.command_table.declare import PUBSUB, READONLY, WRITE, Row
 # These commands act on every database.
 ALL_DATABASES: Final = (
     "flushall",
+    "ft._dump",
+    "ft._restore",
     "trimslots",
     "cluster|flushslot",
     "cluster|migrateslots",

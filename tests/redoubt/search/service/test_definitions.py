@@ -160,3 +160,10 @@ def test_a_server_without_the_extra_keeps_the_definitions(client: SearchClient, 
     command = [sys.executable, "-c", WITHOUT_LIBRARIES, "--cluster-enabled", is_cluster]
     saved = subprocess.check_output(command, input=client.harness.files["/data/dump.rdb"])
     assert client_of(Harness(files={"/data/dump.rdb": saved})).ask("FT._DUMP") == client.ask("FT._DUMP")
+
+
+def test_the_whole_catalog_needs_access_to_all_databases(client):
+    client.run("ACL SETUSER tenant on nopass +@all ~* db=0")
+    client.run("AUTH tenant any")
+    assert client.run("FT._DUMP").text.startswith(b"NOPERM")
+    assert client.run("FT._RESTORE records").text.startswith(b"NOPERM")
