@@ -44,6 +44,7 @@ _TOKEN: Final = re.compile(
     """
 )
 _ESCAPE: Final = re.compile(rb"\\([^A-Za-z0-9])")
+_MISSING: Final = b"Could not find the value for a parameter name, consider using EXISTS if applicable for "
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,10 +54,6 @@ class Expression:
     evaluate: Evaluator
     properties: tuple[bytes, ...]
     units: int
-
-
-class MissingProperty(CommandError):
-    """An expression read a property that the row does not have."""
 
 
 def parse_expression(text: bytes) -> Expression:
@@ -149,11 +146,10 @@ class _Parser:
 
     def reference(self, name: bytes) -> Evaluator:
         self.properties.append(name)
-        error = b"Could not find the value for a parameter name, consider using EXISTS if applicable for "
 
         def read(row: Fields) -> Value:
             if name not in row:
-                raise MissingProperty(error + name)
+                raise CommandError(_MISSING + name)
             return row[name]
 
         return read
@@ -211,7 +207,9 @@ def _exists(argument: Evaluator) -> Evaluator:
     def evaluate(row: Fields) -> float:
         try:
             return float(argument(row) is not None)
-        except MissingProperty:
+        except CommandError as error:
+            if not error.text.startswith(_MISSING):
+                raise
             return 0.0
 
     return evaluate
