@@ -128,6 +128,7 @@ def test_eviction_counts_index_memory_and_does_not_overshoot(client: SearchClien
     limit = used_bytes(client) * 9 // 10
     client.ask("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru")
     client.harness.advance(500)
-    assert used_memory(client.session.state.keyspaces) <= limit
+    assert 0.97 * limit < used_memory(client.session.state.keyspaces) <= limit
     assert client.found("items") == sorted(client.ask("KEYS", "*"))
-    assert 1000 <= client.ask("DBSIZE") < 1100
+    # A graph keeps a removed vector until its rebuild, so each eviction frees about half as much.
+    assert (950 if "HNSW" in field else 1000) <= client.ask("DBSIZE") < 1100
