@@ -24,6 +24,7 @@ RESTART_VALUES: Final = {
     "logfile": (".*", "one path"),
     "rdbchecksum": ("yes|no", "yes or no"),
     "reported-redis-version": (rf"({_BYTE}\.{_BYTE}\.{_BYTE})?", "a version such as 7.2.4"),
+    "search-indexing": ("yes|no", "yes or no"),
     "tcp-backlog": ("0*[0-9]{1,10}", "a number of connections"),
     "unixsocketperm": ("0*[0-7]{1,3}", "an octal mode such as 700"),
 }
