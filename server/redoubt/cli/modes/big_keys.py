@@ -19,6 +19,8 @@ from redoubt.resp.inline import quoted
 from redoubt.resp.replies import ErrorReply, SimpleString
 
 PROGRESS_KEYS: Final = 1_000_000  # The interval between progress lines, as in redis-cli.
+# redis-cli lists any other type only if the scan has found such a key.
+ALWAYS_LISTED: Final = ("string", "list", "set", "hash", "zset", "stream")
 
 
 class KeyType:
@@ -102,8 +104,8 @@ def summary(types: list[KeyType], seen: int, name_bytes: int, is_memory: bool) -
             )
     lines.append("")
     for kind in types:
-        if not kind.keys and (kind.name == "array" or b"." in kind.size_command):
-            continue  # redis-cli lists an array or a module type only if the scan has found one.
+        if not kind.keys and kind.name not in ALWAYS_LISTED:
+            continue
         unit = "bytes" if is_memory else kind.unit
         average = kind.total / kind.keys if kind.keys else 0
         part = f"({share(kind.keys, seen)} of keys, avg size {average:.2f})"
