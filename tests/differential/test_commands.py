@@ -47,8 +47,9 @@ GROUPS_COMPARED = {
     *("string", "generic", "hash", "set", "list", "sorted-set", "stream", "bitmap", "hyperloglog", "geo"),
 }
 # The reference servers have no modules except for vector sets.
-OWN_COMMANDS = {"redoubt"} | {name.decode() for name, row in ROWS.items() if row.flags & MODULE}
-VECTOR_COMMANDS = {name for name in OWN_COMMANDS if name.startswith("v")} - {"vload"}
+OWN_COMMANDS = {"redoubt", "vload"} | {
+    name.decode() for name, row in ROWS.items() if row.flags & MODULE and not name.startswith(b"v")
+}
 DATABASE_COMMANDS = {"dbsize", "flushall", "flushdb", "swapdb"}
 
 
@@ -119,7 +120,7 @@ def has_command(server: ServerProcess, name: str) -> bool:
 def test_only_redoubts_own_commands_lack_a_reference(references: list[ServerProcess]) -> None:
     names = {name.decode() for name in ROWS}
     lacking = {name for name in names if not any(has_command(one, name) for one in references)}
-    assert lacking == OWN_COMMANDS - VECTOR_COMMANDS
+    assert lacking == OWN_COMMANDS
 
 
 @pytest.mark.parametrize("name", sorted({name.decode() for name in ROWS} - OWN_COMMANDS))

@@ -21,7 +21,7 @@ from typing import Any, Final, TypeVar
 
 from redoubt.command_table import gates as gate
 from redoubt.command_table import keyspecs, renaming, usage
-from redoubt.command_table.built_in_modules import module_of
+from redoubt.command_table.built_in_modules import VECTOR_SET_MODULE, module_of
 from redoubt.command_table.keyspecs import (
     ACCESS,
     DELETE,
@@ -520,7 +520,8 @@ def find(argv: list[bytes]) -> Row | ErrorReply:
 
 def wrong_arity(row: Row) -> ErrorReply:
     """Build the error for a call with too few or too many arguments."""
-    return ErrorReply(WRONG_ARITY % row.name.encode())
+    name = row.name.upper() if module_of(row.name) == VECTOR_SET_MODULE else row.name  # as in Redis
+    return ErrorReply(WRONG_ARITY % name.encode())
 
 
 def wrong_subcommand_arity(argv: list[bytes]) -> CommandError:
