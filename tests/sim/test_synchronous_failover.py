@@ -85,7 +85,7 @@ def test_a_refusal_names_the_missing_members_and_only_the_override_loses_the_wri
     assert shards.client.ask(stale, "DBSIZE") == 0
 
 
-def test_an_empty_master_directs_the_override_to_the_intact_replica() -> None:
+def only_one_replica_is_intact() -> tuple[SynchronousShards, str, str]:
     shards = SynchronousShards(0, 1, 2, await_role="no")
     master, restarted, intact = shards.members[0]
     shards.write(0)
@@ -94,14 +94,33 @@ def test_an_empty_master_directs_the_override_to_the_intact_replica() -> None:
         step(master)
         step(restarted)
     shards.world.run(2_000)
+    return shards, master, intact
+
+
+def test_an_empty_master_directs_the_override_to_the_intact_replica() -> None:
+    shards, master, intact = only_one_replica_is_intact()
     assert error_of(shards.client.ask(master, "DBSIZE")).endswith(
         f"Member {shards.node_id(intact)} has the newest intact copy. "
         "To continue with that copy, run REDOUBT ACCEPT-DATA-LOSS on that member"
     )
+    assert error_of(shards.client.ask(master, "REDOUBT", "ACCEPT-DATA-LOSS")) == (
+        f"ERR this master is empty and would erase the intact copy on member {shards.node_id(intact)}. "
+        "Run REDOUBT ACCEPT-DATA-LOSS on that member"
+    )
+    shards.world.run(10_000)
     shards.must(intact, "REDOUBT", "ACCEPT-DATA-LOSS")
     shards.must(intact, "CLUSTER", "FAILOVER", "TAKEOVER")
     shards.wait_healthy()
     assert shards.lost() == []
+
+
+def test_an_empty_master_accepts_the_override_once_the_intact_replica_is_lost() -> None:
+    shards, master, intact = only_one_replica_is_intact()
+    shards.lose_host(0, intact)
+    shards.world.run(20_000)
+    shards.must(master, "REDOUBT", "ACCEPT-DATA-LOSS")
+    shards.world.run(10_000)
+    assert shards.client.ask(master, "DBSIZE") == 0
 
 
 def test_a_master_that_is_cut_off_serves_no_read_after_its_successors_first_write() -> None:

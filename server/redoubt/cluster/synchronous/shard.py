@@ -105,11 +105,16 @@ class SynchronousShard(QuorumHook):
         return NO_REPLY
 
     def accept_data_loss(self) -> None:
-        """Waive the proof. Raise CommandError if this node needs none."""
+        """Waive the proof. Raise CommandError if this node needs none, or would erase an intact copy."""
         if not self.state.config.synchronous_replicas:
             raise CommandError(b"ERR synchronous-replicas is 0, so a promotion needs no override")
         if self.leader is not None:
             raise CommandError(b"ERR this master has every acknowledged write and needs no override")
+        if node_id := self.takeover.better_copy():
+            raise CommandError(
+                b"ERR this master is empty and would erase the intact copy on member %b. "
+                b"Run REDOUBT ACCEPT-DATA-LOSS on that member" % node_id.encode()
+            )
         log.warning("REDOUBT ACCEPT-DATA-LOSS: this node may lead without all acknowledged writes")
         self.takeover.waive()
 

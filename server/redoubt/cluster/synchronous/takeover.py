@@ -100,6 +100,18 @@ class Takeover(PromotionGuard):
             return roster
         return roster if master.shard_id == roster.shard_id or master.node_id in roster.members() else None
 
+    def better_copy(self) -> str:
+        """Return a reachable, intact member whose data this empty master would erase, or ""."""
+        if not self.is_sitting or self.poll is None or self.member.data_term:
+            return ""
+        if any(len(keyspace) for keyspace in self.state.keyspaces):
+            return ""
+        for report in sorted(self.poll.reports.values(), key=lambda one: (-one.data_term, -one.offset)):
+            node = self.topology.find(report.node_id)
+            if report.roster is not None and report.data_term and node is not None and not node.is_suspected:
+                return report.node_id
+        return ""
+
     def _check(self, roster: Roster, is_voted: bool) -> str:
         self.expire()
         poll = self.poll or self._request(roster, 0)
