@@ -10,11 +10,13 @@ path and the Cython modules twice, and runs a training workload in between.
 
 from __future__ import annotations
 
+import gc
 import os
 import re
 import subprocess
 import sys
 import sysconfig
+from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from importlib.metadata import version
 from pathlib import Path
@@ -45,6 +47,10 @@ IMPORT_CODE: Final = re.compile(
 )
 UNOPTIMIZED: Final = '__attribute__((optimize("O0"))) '
 MODULE_FILE_PREFIX: Final = "__native_redoubt___"
+# The compiler needs 0.1 s to start and load the headers, so each run compiles several cold modules.
+BATCH_MODULES: Final = 8
+# With Python's default threshold, Cython spends a third of its time in garbage collection.
+COLLECTION_THRESHOLD: Final = 200_000
 # The training runs little else, so the other modules are compiled once and without a profile.
 TRAINED: Final = (
     *HOT, "clients", "commands", "maintenance", "persist/codec", "persist/dump/file", "persist/rdb/payload",
@@ -76,11 +82,14 @@ class Build:
 
     def run(self) -> None:
         """Build all extension modules."""
+        gc.set_threshold(COLLECTION_THRESHOLD)
         try:
-            # mypyc uses one CPU, so the others compile the Cython modules meanwhile.
-            kernels = self._cythonize()
+            # Cython and mypyc use one CPU, so the others compile the Cython modules meanwhile.
             counting = self._counting_flags() if self.is_profiled else []
-            started = [self._start(one, [self.cython_flag, *counting]) for one in kernels]
+            kernels, started = [], []
+            for name in cython_modules():
+                kernels.append(self._cythonize(name))
+                started.append(self._start(kernels[-1], [self.cython_flag, *counting]))
             library, *shims = self._mypycify()
             flags = self.toolchain.precompile(self.work / "shim.h", ["Python.h"], ["-O0"])
             started += [self._start(shim, flags) for shim in shims]
@@ -93,18 +102,15 @@ class Build:
         finally:
             self.pool.shutdown(cancel_futures=True)
 
-    def _cythonize(self) -> list[Extension]:
+    def _cythonize(self, name: str) -> Extension:
         from Cython.Build import cythonize
 
-        sources = []
-        for name in cython_modules():
-            includes = [str((SERVER / name).parent)]
-            if name == lua_source.KERNEL:
-                includes.append(str(lua_source.prepare(self.work / "lua")))
-            module = f"redoubt.{name.replace('/', '.')}"
-            sources.append(Extension(module, [f"server/redoubt/{name}.pyx"], include_dirs=includes))
-        directory = str(self.work / "cython")
-        return list(cythonize(sources, include_path=["server"], build_dir=directory, quiet=True))
+        includes = [str((SERVER / name).parent)]
+        if name == lua_source.KERNEL:
+            includes.append(str(lua_source.prepare(self.work / "lua")))
+        module = f"redoubt.{name.replace('/', '.')}"
+        source = Extension(module, [f"server/redoubt/{name}.pyx"], include_dirs=includes)
+        return cythonize(source, include_path=["server"], build_dir=str(self.work / "cython"), quiet=True)[0]
 
     def _mypycify(self) -> list[Extension]:
         """Return the library, followed by the shims."""
@@ -124,15 +130,26 @@ class Build:
         common = _library_flags(library)
         hot = self.toolchain.precompile(self.work / "hot.h", headers, [*common, self.hot_flag])
         cold = self.toolchain.precompile(self.work / "cold.h", headers, [*common, self.cold_flag])
-        flags = {}
+        flags, cold_modules = {}, []
         for source in map(Path, library.sources):
             if source.name.startswith(MODULE_FILE_PREFIX):
-                flags[source] = hot if is_among(_prepare_module(source), HOT) else cold
+                if is_among(_prepare_module(source), HOT):
+                    flags[source] = hot
+                else:
+                    cold_modules.append(source)
             elif source.name.startswith("__native_"):  # the library's tables and its initialization
                 flags[source] = [*common, "-O0"]
             else:  # mypyc's runtime
                 flags[source] = hot
+        flags |= dict.fromkeys(self._batches(cold_modules), cold)
         self.toolchain.link(self._compile(flags), [], self._path(library))
+
+    def _batches(self, modules: list[Path]) -> Iterator[Path]:
+        """Concatenate C files. mypyc prefixes each name with its module, so names cannot collide."""
+        for start in range(0, len(modules), BATCH_MODULES):
+            batch = self.work / f"batch_{start}.c"
+            batch.write_bytes(b"\n".join(map(Path.read_bytes, modules[start : start + BATCH_MODULES])))
+            yield batch
 
     def _build_profiled(self, library: Extension, kernels: list[Extension]) -> None:
         common = [*_library_flags(library), self.hot_flag]

@@ -19,7 +19,8 @@ from typing import Final
 
 # -w: looking for warnings in generated code takes a tenth of the compile time.
 # -fno-plt: calls into the interpreter skip one jump.
-COMMON_FLAGS: Final = ("-fPIC", "-fwrapv", "-DNDEBUG", "-pipe", "-g0", "-w", "-fno-plt")
+# -pthread defines a macro. Unless every call has the flag, gcc silently ignores a precompiled header.
+COMMON_FLAGS: Final = ("-fPIC", "-pthread", "-fwrapv", "-DNDEBUG", "-pipe", "-g0", "-w", "-fno-plt")
 
 
 class CompileError(Exception):
@@ -39,7 +40,7 @@ class Toolchain:
             *_words("CFLAGS"),
             *_words("CPPFLAGS"),
         ]
-        self.link_flags = ["-shared", "-pthread", *_words("LDFLAGS")]
+        self.link_flags = ["-shared", *_words("LDFLAGS")]
 
     def describe(self) -> str:
         """Return the compiler's version and flags."""

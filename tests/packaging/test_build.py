@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from redoubt_build.toolchain import Toolchain
 from tests.programs.compiler import build_variables
 
 pytestmark = pytest.mark.process
@@ -71,6 +72,17 @@ def test_a_wheel_is_compiled_by_default_and_the_next_build_uses_the_cache(projec
     again = call(project, "build_wheel('dist')", {})
     assert report_of(project, result_of(again)) == "compiled cython"
     assert "reusing the cached build" in again.stdout + again.stderr
+
+
+def test_linking_a_c_file_uses_the_precompiled_header(tmp_path: Path, monkeypatch) -> None:
+    for name, value in build_variables().items():
+        monkeypatch.setenv(name, value)
+    toolchain, header, source = Toolchain(), tmp_path / "shim.h", tmp_path / "shim.c"
+    flags = toolchain.precompile(header, ["Python.h"], ["-O0"])
+    header.write_text("#error The compiler ignored the precompiled header.\n")
+    source.write_text("PyObject *module;\n")
+    toolchain.link([source], flags, tmp_path / "shim.so")
+    assert (tmp_path / "shim.so").read_bytes().startswith(b"\x7fELF")
 
 
 @pytest.mark.proof
