@@ -43,6 +43,7 @@ INTERPRETED: Final = {
     "data/algorithms/posix_regex": "runs once for each new pattern",
     "data/native/aggregation": "runs only in the interpreted server",
     "data/native/murmur": "runs only in the interpreted server",
+    "resp/grisu": "spends its time in large integers",
     "runtime/system/loader_pages": "runs once",
     "main": "runs once",
     "launch": "runs once",

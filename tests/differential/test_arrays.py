@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from redoubt.resp.doubles import stored_text
 from tests.differential.contexts import compare_in_every_context
 from tests.differential.pair import Pair, fresh_pair
 from tests.differential.test_conditional_strings import Servers, events_of, lines_of
@@ -16,6 +17,7 @@ pytestmark = [pytest.mark.differential, pytest.mark.process]
 
 REFERENCE = "redis-8.8"
 LAST = 2**64 - 2
+NOT_SHORTEST = ["-0.042917576555348697", "-0.0054807011023043466"]  # Redis stores these as doubles.
 EVERY_COMMAND = """
     ARGET k 0; ARMGET k 0 1; ARGETRANGE k 2 0; ARSCAN k 0 9; ARLEN k; ARCOUNT k; ARNEXT k; ARINFO k
     ARLASTITEMS k 1; ARGREP k - + MATCH a; AROP k 0 9 SUM; AROP k 0 9 USED; AROP k 0 9 MATCH a; ARSEEK k 1
@@ -123,13 +125,28 @@ def test_each_server_restores_the_payload_of_the_other(servers: Servers, cursor:
         text for one in doubles for text in (repr(one), f"{one:.17g}", f"{one:.{random.randint(1, 9)}f}")
     ]
     with fresh_pair(servers, 2) as pair:
-        pair.compare("ARINSERT", "k", *TEXTS, *NUMBERS, *texts)
+        pair.compare("ARINSERT", "k", *TEXTS, *NUMBERS, *NOT_SHORTEST, *texts)
         pair.compare("ARSET", "k", LAST, "last")
         pair.compare("ARSEEK", "k", cursor)
         expected = content(pair)
         for payload in pair.both([b"DUMP", b"k"]):
             assert pair.compare("RESTORE", "k", 0, payload, "REPLACE").text == b"OK"
             assert content(pair) == expected
+
+
+def test_a_stored_double_of_any_magnitude_has_the_digits_that_redis_prints(servers: Servers) -> None:
+    random = Random(0)
+    values = [2.0**exponent for exponent in range(-1074, 1024)]
+    for _ in range(effort(test=3_000, proof=100_000)):
+        values.append(random.uniform(-1, 1) * 2.0 ** random.randint(-1020, 1023))
+        values.append(random.uniform(-1, 1) * 2.0 ** random.randint(-20, 80))
+        values.append(float(f"{random.randint(1, 10**7)}e{random.randint(-12, 25)}"))
+    members = [repr(value).encode() for value in values]
+    with fresh_pair(servers, 2) as pair:
+        pair.compare("ZADD", "k", *[word for member in members for word in (member, member)])
+        printed, ours = pair.both([b"ZMSCORE", b"k", *members])
+    assert [text for value, text in zip(values, printed, strict=True) if stored_text(value) != text] == []
+    assert list(map(float, ours)) == values
 
 
 def content(pair: Pair) -> list[Any]:

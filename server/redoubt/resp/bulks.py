@@ -9,6 +9,8 @@ from __future__ import annotations
 from math import isinf, isnan
 from typing import Final
 
+from redoubt.resp.grisu import format_digits
+
 # A larger integral double can have an exponent.
 PLAIN_INTEGER_MAX: Final = 1 << 62
 
@@ -53,18 +55,4 @@ def shortest(value: float) -> bytes:
     power = (int(exponent) if exponent else 0) - len(fraction)
     stripped = digits.rstrip("0")
     power += len(digits) - len(stripped)
-    return (sign + _format_digits(stripped, power)).encode()
-
-
-def _format_digits(digits: str, power: int) -> str:
-    count = len(digits)
-    exponent = power + count - 1
-    if power >= 0 and abs(exponent) < count + 7:
-        return digits + "0" * power
-    if power < 0 and (power > -7 or abs(exponent) < 4):
-        point = count + power
-        if point <= 0:
-            return "0." + "0" * -point + digits
-        return digits[:point] + "." + digits[point:]
-    fraction = "." + digits[1:] if count > 1 else ""
-    return f"{digits[0]}{fraction}e{'-' if exponent < 0 else '+'}{abs(exponent)}"
+    return (sign + format_digits(stripped, power)).encode()

@@ -18,7 +18,7 @@ from redoubt.persist.codec.encoding import write_length
 from redoubt.persist.codec.source import RdbSource
 from redoubt.persist.codec.steps import ELEMENT_WORK, Steps
 from redoubt.persist.value_types.interface import ValueReader, ValueType
-from redoubt.resp.doubles import double_text, integer_text
+from redoubt.resp.doubles import integer_text, stored_text
 
 TAG_STRING: Final = 0
 TAG_INTEGER: Final = 1
@@ -119,5 +119,5 @@ def _value(source: RdbSource) -> bytes:
         return integer_text(source.little(8, True))
     if tag != TAG_DOUBLE:
         raise source.corrupt("the tag of an array element", str(tag))
-    text = double_text(source.double())
+    text = stored_text(source.double())
     return text + b".0" if text.lstrip(b"-").isdigit() else text
