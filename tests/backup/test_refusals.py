@@ -199,6 +199,7 @@ def test_asked_again_with_its_id_a_backup_is_not_made_twice(server: ServerProces
     assert outcome(*create, "--name", "new", "--id", "7") == made
     assert refusal(*create, "--name", "new", "--id", "8").startswith("BackupExists: ")
     assert {name.partition("/")[0] for name in files(tmp_path)} == {"new"}
+    assert backup(*create, "--verify").stdout.endswith(" ms, 20 keys verified\n")
 
 
 def test_of_several_users_the_first_who_may_logs_in(tmp_path: Path) -> None:

@@ -87,6 +87,7 @@ def _create(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome
         f"from {_counted(len(made.shards), 'shard')}, "
         f"{size_text(made.rdb_bytes)} stored as {size_text(made.stored_bytes)}, "
         f"snapshots started within {made.spread_ms} ms"
+        + (f", {_counted(found['verifiedKeys'], 'key')} verified" if args.verify else "")
     )
 
 
