@@ -6,6 +6,7 @@ A wheel has the commit in `revision.txt` next to this module. A checkout has it 
 from __future__ import annotations
 
 import os
+import sys
 from typing import Final
 
 UNKNOWN: Final = "00000000"
@@ -45,6 +46,11 @@ def checked_out(root: str) -> str:
     except OSError:
         pass
     return UNKNOWN
+
+
+def install_advice(extra: str) -> str:
+    """Say how to add an extra. A pip of another environment would look for Redoubt in the package index."""
+    return f"Install it with: {sys.executable} -m pip install 'redoubt[{extra}]'"
 
 
 def _text(directory: str, name: str) -> str:

@@ -55,5 +55,7 @@ def _run(command: str, module: str, extra: str) -> int | None:
         missing = error.name or str(error)
         if missing.partition(".")[0] in OWN:
             raise
-        sys.exit(f"{command} needs the package {missing}. Install it with: pip install 'redoubt[{extra}]'")
+        from redoubt.build import install_advice
+
+        sys.exit(f"{command} needs the package {missing}. {install_advice(extra)}")
     return status

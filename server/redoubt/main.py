@@ -63,7 +63,8 @@ INTERPRETED_WARNING: Final = (
     "WARNING: This server is interpreted. It needs several times the CPU and memory of the compiled build, "
     "and its Lua lacks the security patches of that build. "
     "To get the compiled build, install a release wheel, or install a C compiler and the Python headers and "
-    "run 'REDOUBT_MYPYC=1 pip install --force-reinstall --no-cache-dir .' in Redoubt's source directory. "
+    f"run 'REDOUBT_MYPYC=1 {sys.executable} -m pip install --force-reinstall --no-cache-dir .' "
+    "in Redoubt's source directory. "
     "In a checkout, run 'make compiled' and use .venv-compiled/bin/redoubt-server."
 )
 

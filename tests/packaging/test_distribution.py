@@ -44,7 +44,9 @@ def test_command_without_its_dependencies_names_the_extra(command: str, extra: s
     # -S: without site-packages, as in an environment that got `pip install redoubt` alone.
     ended = subprocess.run([sys.executable, "-S", "-c", start], cwd=ROOT, capture_output=True, text=True)
     assert ended.returncode == 1
-    assert ended.stderr.strip().endswith(f"Install it with: pip install 'redoubt[{extra}]'")
+    assert ended.stderr.strip().endswith(
+        f"Install it with: {sys.executable} -m pip install 'redoubt[{extra}]'"
+    )
     assert "Traceback" not in ended.stderr
     assert extra in PROJECT["optional-dependencies"]
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from testbed.processes import server_process
@@ -16,4 +18,4 @@ def test_only_the_interpreted_server_warns_once_about_its_cost_and_names_the_rem
         assert warnings == []
     else:
         [warning] = warnings
-        assert "CPU and memory" in warning and "REDOUBT_MYPYC=1 pip install" in warning
+        assert "CPU and memory" in warning and re.search(r"REDOUBT_MYPYC=1 /.+ -m pip install", warning)

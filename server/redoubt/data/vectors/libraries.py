@@ -11,10 +11,10 @@ from functools import cache
 from importlib import import_module
 from typing import Final
 
+from redoubt.build import install_advice
 from redoubt.resp.replies import CommandError
 
 LIBRARIES: Final = ("numpy", "pyroaring", "sortedcontainers", "faiss")
-_MISSING: Final = b"ERR vectors need the Python package %b. Install it with: pip install 'redoubt[search]'"
 
 
 def limit_threads() -> None:
@@ -30,7 +30,12 @@ def load() -> None:
         try:
             import_module(name)
         except ModuleNotFoundError:
-            raise CommandError(_MISSING % name.encode()) from None
+            raise missing(name) from None
         except (ImportError, MemoryError) as error:
             reason = str(error).strip().rpartition("\n")[2] or "out of memory"
             raise CommandError(f"ERR cannot load the Python package {name}: {reason}".encode()) from None
+
+
+def missing(name: str) -> CommandError:
+    """Return the error for a library that is not installed."""
+    return CommandError(os.fsencode(f"ERR the Python package {name} is missing. {install_advice('search')}"))

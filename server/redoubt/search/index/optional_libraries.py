@@ -8,7 +8,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import Any
 
-from redoubt.resp.replies import CommandError
+from redoubt.data.vectors.libraries import missing
 
 
 def library(name: str) -> Any:
@@ -16,4 +16,4 @@ def library(name: str) -> Any:
     try:
         return import_module(name)
     except ImportError:
-        raise CommandError(b"ERR the schema needs %b. Install redoubt[search]" % name.encode()) from None
+        raise missing(name) from None

@@ -14,6 +14,7 @@ from functools import cached_property
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Final
 
+from redoubt.build import install_advice
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.data.keyspace.listener import KeyListener
 from redoubt.data.keyspace.memory import used_memory
@@ -35,7 +36,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("redoubt")
 
 LIBRARIES: Final = (*libraries.LIBRARIES, "Stemmer")
-NO_LIBRARIES: Final = b"ERR search needs the module %s. Install redoubt[search] and restart the server"
+NO_LIBRARIES: Final = "ERR search needs the module {}. {}, then restart the server"
 # A backfill pauses at this multiple of maxmemory. The margin lets a full server rebuild its indexes.
 BACKFILL_MEMORY_MAX: Final = 1.1
 # A server that learns of an index later than this ignores SKIPINITIALSCAN, because it may have missed writes.
@@ -77,7 +78,7 @@ class Indexes(KeyListener):
         if not self.state.config.search_indexing:
             raise CommandError(b"ERR search is disabled. Restart the server with search-indexing yes")
         if self._missing_library:
-            raise CommandError(NO_LIBRARIES % self._missing_library.encode())
+            raise CommandError(NO_LIBRARIES.format(self._missing_library, install_advice("search")).encode())
 
     @cached_property
     def _missing_library(self) -> str:
