@@ -145,6 +145,9 @@ def main() -> int:
     except RuntimeError as error:
         print(f"\nThe demo failed: {error}", file=sys.stderr)
         return 1
+    except KeyboardInterrupt:
+        print("\nInterrupted. Stopping the control plane.", file=sys.stderr)
+        return 128 + signal.SIGINT
     finally:
         cluster.down()
     is_compiled = os.environ.get("REDOUBT_COMPILED") == "1"

@@ -1,7 +1,8 @@
-"""`make demo` must not take over a devcluster that the user keeps running."""
+"""`make demo` stops its own devcluster, and never takes over one that the user keeps running."""
 
 import fcntl
 import os
+import signal
 
 from devcluster import demo
 from devcluster.cluster import DevCluster
@@ -18,3 +19,12 @@ def test_the_demo_leaves_a_running_devcluster_alone(tmp_path, monkeypatch, capsy
         assert demo.main() == 1
     assert calls == []
     assert f"A devcluster is already running in {tmp_path}." in capsys.readouterr().err
+
+
+def test_ctrl_c_stops_the_control_plane_without_a_traceback(tmp_path, monkeypatch, capsys):
+    monkeypatch.setenv("REDOUBT_DEVCLUSTER", str(tmp_path))
+    monkeypatch.setattr(signal, "signal", lambda *_: None)
+    monkeypatch.setattr(DevCluster, "up", lambda _: signal.default_int_handler(signal.SIGINT, None))
+    monkeypatch.setattr(DevCluster, "down", lambda _: print("stopped"))
+    assert demo.main() == 130
+    assert capsys.readouterr().out.endswith("stopped\n")
