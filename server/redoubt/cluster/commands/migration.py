@@ -28,9 +28,11 @@ from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.slot_grants import SlotGrant
 from redoubt.cluster.slots import SlotRange, mask_of_ranges
 from redoubt.command_table.declare import ADMIN, CLUSTER, NO_ASYNC_LOADING, NO_MULTI, NOSCRIPT, STALE, command
+from redoubt.command_table.gates import GATE_LOADING
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import SYNTAX_ERROR, integer
 from redoubt.hooks.synchronous import AWAITS_ALL
+from redoubt.persist.replay.errors import is_local_fault
 from redoubt.resp.replies import NO_REPLY, OK, CommandError, Reply
 
 if TYPE_CHECKING:
@@ -372,7 +374,15 @@ def _handle_from_master(cluster: Cluster, word: bytes, argv: list[bytes], now_ms
         if word == b"GRANTED":
             migrations.apply_grant(grant)
         elif not migrations.apply_commit(grant, now_ms):
-            cluster.state.replication.request_full_sync()
+            _miss_commit(cluster, name)
+
+
+def _miss_commit(cluster: Cluster, name: str) -> None:
+    """Request the keys of a failed import from the master, or stop an AOF load that could have had them."""
+    for job in cluster.migrations.jobs:
+        if cluster.state.gates & GATE_LOADING and job.name == name and is_local_fault(job.message.encode()):
+            raise CommandError(b"ERR " + job.message.encode())
+    cluster.state.replication.request_full_sync()
 
 
 def _finish_valkey_import(cluster: Cluster, argv: list[bytes], now_ms: int) -> None:

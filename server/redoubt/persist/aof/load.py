@@ -7,7 +7,9 @@ Annotations supply the replication offset (`redoubt.persist.aof.position`).
 
 After a crash, the last file can end inside a command or transaction. `aof-load-truncated` cuts off that tail.
 Any other corruption exits the process, so that a partial dataset is never served. A known command that fails
-is skipped as in Redis, but logged and counted. Source: Redis `src/aof.c` (loadAppendOnlyFiles).
+is skipped as in Redis, but logged and counted, unless more memory or a library would let it succeed.
+
+Source: Redis `src/aof.c` (loadAppendOnlyFiles).
 """
 
 from __future__ import annotations
@@ -24,7 +26,7 @@ from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.rdb.loader import DatasetLoader
 from redoubt.persist.rdb.reader import RdbReader
 from redoubt.persist.replay.databases import NONE_MISSING, Databases
-from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD, describe_failure, is_harmless
+from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD, describe_failure, is_harmless, is_local_fault
 from redoubt.persist.replay.markers import (
     SPECIAL,
     TIMESTAMPS_FIELD,
@@ -414,6 +416,9 @@ class CommandFile:
             at = self.start + self.parser.consumed_bytes()
             if reply.text.startswith(b"ERR unknown command"):
                 raise CorruptFile(self.path, at, "a known command", repr(argv[0][:64]))
+            if is_local_fault(reply.text):
+                found = f"the error: {reply.text.decode(errors='replace')}"
+                raise CorruptFile(self.path, at, "a command that this server can run", found)
             if not is_select and not is_harmless(argv):
                 self.load.skip(describe_failure(argv, reply.text), at)
         if is_select:

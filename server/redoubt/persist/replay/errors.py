@@ -33,6 +33,11 @@ def is_harmless(argv: list[bytes]) -> bool:
     return words[0] in (b"PUBLISH", b"SPUBLISH") or is_index_change(words[0])
 
 
+def is_local_fault(error: bytes) -> bool:
+    """Return whether a valid command failed only because this process lacks memory or a library."""
+    return error.startswith(b"OOM ") or b"the Python package " in error
+
+
 def is_index_change(name: bytes) -> bool:
     """Return whether an upper-case command of Redis changes only indexes, aliases or their vocabulary."""
     return name.startswith((b"FT.", b"_FT.")) and name[3:].lstrip(b"._").startswith(_INDEX_CHANGES)
