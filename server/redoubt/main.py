@@ -31,7 +31,8 @@ from redoubt.runtime.net.sockets import ListenError
 from redoubt.runtime.process import RunningProcess, container_limit_bytes
 from redoubt.runtime.system import limits, logfile
 from redoubt.runtime.system.config_source import find_files, read_text
-from redoubt.runtime.system.directory import follow_dir
+from redoubt.runtime.system.directory import follow_dir, warn_of_unused_aof
+from redoubt.runtime.system.file_locks import lock_files
 from redoubt.runtime.system.service import Service
 from redoubt.runtime.system.supervisor import Supervisor, daemonize
 from redoubt.runtime.system.workers import NoThreads, start_workers
@@ -127,6 +128,10 @@ def serve(config: Config, is_scratch: bool) -> int:
         log.warn("%s Exiting.", too_few)
         return 1
     follow_dir(config)
+    if conflict := lock_files(config):
+        log.warn("Cannot start, because %s. Exiting.", conflict)
+        return 1
+    warn_of_unused_aof(config)
     limits.follow_maxclients(config)
     limits.warn_of_settings(config)
     limits.follow_disable_thp(config)

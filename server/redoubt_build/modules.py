@@ -44,6 +44,7 @@ INTERPRETED: Final = {
     "data/native/aggregation": "runs only in the interpreted server",
     "data/native/murmur": "runs only in the interpreted server",
     "resp/grisu": "spends its time in large integers",
+    "runtime/system/file_locks": "runs once",
     "runtime/system/loader_pages": "runs once",
     "main": "runs once",
     "launch": "runs once",
