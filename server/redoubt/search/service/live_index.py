@@ -100,7 +100,7 @@ class LiveIndex:
     def backfill(self) -> None:
         """Index the existing keys. Staged keys come first, as they can move to the database meanwhile."""
         for keyspace in (*self.keyspace.arriving, self.keyspace):
-            if keyspace.key_count:
+            if keyspace.key_count or self._scans:  # an empty database can still receive the staged keys
                 self._keys_to_scan += keyspace.key_count
                 self._scans.append(self._covered_keys(keyspace))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from redoubt.cluster.slots import key_slot
 from redoubt.resp.replies import OK
 from redoubt.search.loader import service_of
+from redoubt.search.service.live_index import LiveIndex
 from tests.sim.searching import Searching
 
 TAG = "{b}"
@@ -48,3 +49,18 @@ def test_an_aborted_import_leaves_no_documents() -> None:
     assert cluster.found(1) == keys
     cluster.world.run(500)
     assert (indexed(cluster, 0), indexed(cluster, 1)) == ([20], [0])
+
+
+def test_a_backfill_finds_staged_keys_that_move_into_an_empty_database() -> None:
+    cluster = Searching(shards=2)
+    keys, source = cluster.fill(20, TAG), cluster.head_of(0)
+    stage(cluster)
+    state = cluster.cluster(cluster.head_of(1)).state
+    existing = service_of(state).find(0, b"things")
+    late = LiveIndex(state, existing.record, existing.definition)
+    late.backfill()
+    cluster.world.thaw(source)
+    cluster.wait_moved(1, 1 << SLOT)
+    while late.is_building:
+        late.scan_step()
+    assert sorted(map(late.index.key_of, late.index.ids)) == keys
