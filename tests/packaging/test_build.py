@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import runpy
 import shutil
 import subprocess
 import sys
@@ -12,7 +13,6 @@ from pathlib import Path
 
 import pytest
 
-from redoubt_build.toolchain import Toolchain
 from tests.programs.compiler import build_variables
 
 pytestmark = pytest.mark.process
@@ -77,7 +77,9 @@ def test_a_wheel_is_compiled_by_default_and_the_next_build_uses_the_cache(projec
 def test_linking_a_c_file_uses_the_precompiled_header(tmp_path: Path, monkeypatch) -> None:
     for name, value in build_variables().items():
         monkeypatch.setenv(name, value)
-    toolchain, header, source = Toolchain(), tmp_path / "shim.h", tmp_path / "shim.c"
+    # The wheel does not contain the build backend.
+    toolchain = runpy.run_path(str(ROOT / "server" / "redoubt_build" / "toolchain.py"))["Toolchain"]()
+    header, source = tmp_path / "shim.h", tmp_path / "shim.c"
     flags = toolchain.precompile(header, ["Python.h"], ["-O0"])
     header.write_text("#error The compiler ignored the precompiled header.\n")
     source.write_text("PyObject *module;\n")
