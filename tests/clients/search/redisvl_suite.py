@@ -49,8 +49,6 @@ SUITE: Final = Suite(
             SHARDED,
             (
                 *("--run-cluster-tests", "-p", "redisvl_probe"),
-                # The test ranks documents with random keys, and each shard has its own term statistics.
-                "--deselect=tests/integration/test_aggregation.py::test_hybrid_query_word_weights[TFIDF]",
                 *files("async_cluster_connection", "cluster_pipelining", "redis_cluster_support"),
                 *files("aggregation", "flow", "hybrid", "query", "search_results", "multi_prefix"),
                 *files("llmcache", "message_history", "semantic_router"),
