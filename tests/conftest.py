@@ -6,6 +6,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
+from redoubt.data.vectors import libraries
 from testbed import reference_servers, utilities
 from tests.effort import IS_PROOF
 
@@ -26,6 +27,8 @@ if not IS_PROOF:
     # examples would change with every edit and with the tests that ran earlier in the same process.
     providers.is_local_module_file = lambda path: False
 utilities.extend_path()
+# Test modules import faiss before any server limits its threads, and OpenMP threads spin on a busy machine.
+libraries.limit_threads()
 
 
 @pytest.hookimpl(tryfirst=True)
