@@ -54,6 +54,10 @@ class WriteRefused(Violation):
     """The master did not execute a write."""
 
 
+class MigrationTooSlow(Violation):
+    """The source kept its slots, because every write pause ended before the transfer of ownership."""
+
+
 class Deployment(ABC):
     """Shards, and the shard that owns each hash tag."""
 
@@ -285,6 +289,8 @@ class Managed(Deployment):
     def has_migrated(self, tags: list[bytes], target: Shard) -> bool:
         """Return whether the newest migration has succeeded, and record the new owner if so."""
         newest = pairs(self.owners[tags[0]][0].ask("CLUSTER", "GETSLOTMIGRATIONS")[0])
+        if newest[b"message"] == b"The target did not catch up within the write pause":
+            raise MigrationTooSlow(f"The slot migration failed: {newest}")
         if newest[b"state"] in (b"failed", b"cancelled"):
             raise Violation(f"The slot migration failed: {newest}")
         if newest[b"state"] == b"success":

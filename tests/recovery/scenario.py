@@ -18,6 +18,7 @@ from tests.recovery.deployment import (
     TAGS,
     Deployment,
     Managed,
+    MigrationTooSlow,
     Shard,
     Standalone,
 )
@@ -32,12 +33,15 @@ MEMBERS_MAX = 3
 SHARDS_MAX = 3
 EXTRA_EVENTS = 2
 SESSION_TTL_MS = 1500
+MIGRATION_RETRY_MS = 3000
 
 Event = Callable[[], None]
 
 
 class Scenario:
     """The state of one seed. `routes` counts the comparisons that passed."""
+
+    migration_attempts = 1
 
     def __init__(self, seed: int, machine: Machine, log: Callable[[str], None] = lambda line: None) -> None:
         self.random = Random(seed)
@@ -224,10 +228,7 @@ class Scenario:
             self.machine.until(lambda: _is_idle(target[0]), "the AOF rewrite ends")
         # A master that gives all its slots to a new shard becomes a replica and accepts no library.
         self.workload.changes_libraries = tags != owned
-        cluster.begin_migration(tags, target)
-        self.note_moment()
-        self.workload.write()
-        self.workload.until(lambda: cluster.has_migrated(tags, target), "the slots have moved")
+        self._migrate(cluster, tags, target)
         self.note_moment()
         self.workload.run(300)
         cluster.settle()
@@ -237,6 +238,21 @@ class Scenario:
         else:
             self.check_shard(source, source[:2], "slot migration")
         self.check_shard(target, target[:2], "slot migration")
+
+    def _migrate(self, cluster: Managed, tags: list[bytes], target: Shard) -> None:
+        for attempt in range(1, self.migration_attempts + 1):
+            cluster.begin_migration(tags, target)
+            self.note_moment()
+            self.workload.write()
+            try:
+                self.workload.until(lambda: cluster.has_migrated(tags, target), "the slots have moved")
+                return
+            except MigrationTooSlow:
+                if attempt == self.migration_attempts:
+                    raise
+            self.log("  the write pause was too short")
+            self.note_moment()
+            self.workload.run(MIGRATION_RETRY_MS)
 
     def empty_slots(self) -> None:
         """Delete the keys of two slots. No later route may bring these keys back."""

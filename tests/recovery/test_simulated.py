@@ -24,3 +24,19 @@ def test_every_route_recovers_the_model(seed: int) -> None:
         "replicated": {"hibernation"},
     }
     assert set(scenario.run()) == EVERYWHERE | special[scenario.topology]
+
+
+@pytest.mark.slow
+def test_a_migration_that_missed_every_write_pause_loses_nothing_when_retried() -> None:
+    machine, lines = SimulatedMachine(1), []
+
+    def log(line: str) -> None:
+        lines.append(line.strip())
+        if "too short" in line:
+            machine.world.delays_ms.clear()
+
+    scenario = Scenario(1, machine, log)
+    scenario.migration_attempts = 2
+    machine.world.delays_ms[frozenset(master.host for master in scenario.deployment.masters())] = 30
+    assert set(scenario.run([scenario.reshard, scenario.hibernate])) >= {"slot migration", "hibernation"}
+    assert lines.count("the write pause was too short") == 1

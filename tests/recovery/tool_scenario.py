@@ -49,6 +49,7 @@ class ToolScenario(Scenario):
     """`restores` is the number of points in time that are restored from each archive, besides the latest."""
 
     machine: ProcessMachine
+    migration_attempts = 5  # A busy machine can miss every write pause of 50 ms. The operator also retries.
 
     def __init__(
         self, seed: int, machine: ProcessMachine, log: Callable[[str], None], restores: int = 6
