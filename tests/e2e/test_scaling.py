@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from random import Random
+from typing import Any
 
 import pytest
 
@@ -27,13 +28,12 @@ ROOMY = {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "51
 SHARDS = effort(test=2, proof=3)
 KEYS = effort(test=10_000, proof=200_000)
 SHARED_SPEC = {"shards": SHARDS, "replicasPerShard": 1, "resources": ROOMY}
+LIBRARY = "#!lua name=answers\nredis.register_function('answer', function() return 42 end)"
 
 
-def keys_by_shard(deployment: Deployment) -> dict[int, int]:
-    return {
-        shard: int(deployment.client(deployment.master_of(shard)["status"]["podIP"]).dbsize())
-        for shard in shards_of(deployment)
-    }
+def on_masters(deployment: Deployment, *command: str | int) -> list[Any]:
+    hosts = [deployment.master_of(shard)["status"]["podIP"] for shard in shards_of(deployment)]
+    return [deployment.client(host).execute_command(*command) for host in hosts]
 
 
 def load(deployment: Deployment, count: int, size: int = 100) -> Dataset:
@@ -60,13 +60,15 @@ def dataset(shared: Deployment) -> Dataset:
 def test_a_shard_comes_and_goes_under_writers_and_no_client_sees_an_error(
     serving: Deployment, dataset: Dataset
 ) -> None:
+    on_masters(serving, "FUNCTION", "LOAD", LIBRARY)
     for label, shards in (("out", SHARDS + 1), ("in", SHARDS)):
         with clients(serving, label) as working:
             serving.apply(**SHARED_SPEC | {"shards": shards})
             serving.wait_shards(shards)
         assert working.failures() == []
         assert shards_of(serving) == list(range(shards))
-        assert min(keys_by_shard(serving).values()) > 0.8 * KEYS / shards, "the keys are spread evenly"
+        assert on_masters(serving, "FCALL", "answer", 0) == [42] * shards
+        assert min(on_masters(serving, "DBSIZE")) > 0.8 * KEYS / shards, "the keys are spread evenly"
     serving.wait_synced()
     assert lost(serving, dataset) == 0
     assert serving.condition("DataLost") == "False"

@@ -77,6 +77,10 @@ class ScriptingHook:
         """Return the source of every function library, for a snapshot."""
         raise AssertionError
 
+    def add_library(self, code: bytes) -> bool:
+        """Load a function library, or return False if its name exists. Raise CommandError on failure."""
+        raise AssertionError
+
     def install_libraries(self, codes: list[bytes]) -> str:
         """Replace all function libraries with those of a snapshot. Return an error text, or ""."""
         raise AssertionError

@@ -41,6 +41,10 @@ class SearchHook:
         """Return the catalog for a snapshot. An empty catalog has no bytes."""
         return b""
 
+    def catalog_changes(self) -> int:
+        """Return a number that grows with every change of the catalog, or 0 for an empty catalog."""
+        return 0
+
     def install_catalog(self, encoded: bytes) -> str:
         """Replace the catalog with that of a loaded snapshot. Return an error text, or ""."""
         return ""

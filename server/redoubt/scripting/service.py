@@ -11,7 +11,7 @@ from collections.abc import Callable
 from redoubt.hooks.dataset import ScriptingHook
 from redoubt.resp.replies import ErrorReply
 from redoubt.scripting.engine import ScriptEngine
-from redoubt.scripting.libraries import Libraries
+from redoubt.scripting.libraries import Libraries, library_name
 from redoubt.scripting.scripts import ScriptCache
 from redoubt.state.server import ServerState, Session
 
@@ -36,6 +36,12 @@ class Scripting(ScriptingHook):
 
     def library_codes(self) -> list[bytes]:
         return self.libraries.codes()
+
+    def add_library(self, code: bytes) -> bool:
+        if library_name(code) in self.libraries.by_name:
+            return False
+        self.libraries.load(code, replaces=False, has_timeout=False)
+        return True
 
     def install_libraries(self, codes: list[bytes]) -> str:
         return self.libraries.install(codes)

@@ -19,6 +19,7 @@ from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.commands.admin import refuse_without_role, slot_of
 from redoubt.cluster.commands.inspection import cluster_of, keyspace_by_slot
 from redoubt.cluster.migration import job as job_state
+from redoubt.cluster.migration.definitions import CATALOG, LIBRARY, apply_definition
 from redoubt.cluster.migration.job import CANCELLED, CATCHING_UP, mask_of_words
 from redoubt.cluster.migration.manager import IMPORTS_MAX
 from redoubt.cluster.migration.staging import BrokenImport
@@ -313,6 +314,11 @@ def _handle_from_source(
         _propagate(ctx, argv, max(arriving.staging.hidden))
         arriving.acknowledge()
         arriving.yield_if_busy(ctx, clock_us() - began_us)
+    elif word in (CATALOG, LIBRARY) and len(argv) == 4 and not arriving.is_committed:
+        try:
+            apply_definition(ctx.state, word, argv[3])
+        except BrokenImport as broken:
+            arriving.fail(str(broken), now_ms)
     elif word == b"CAPA" and PARTS in argv[3:]:
         arriving.take_parts()
     elif word == b"SNAPSHOT-EOF":

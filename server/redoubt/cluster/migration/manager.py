@@ -4,6 +4,7 @@
     CLUSTER MIGRATESLOTS: export queued
     ESTABLISH  --------------------------------------->  import into a hidden keyspace
     KEYS (snapshot of the slots), STREAM (changes) --->  applied, replicated, acknowledged
+    CATALOG, LIBRARY (only to a new shard) ----------->  applied and replicated (`definitions.py`)
     nearly caught up: writes to the slots pause
     PAUSED     --------------------------------------->
                <--------------------------------------- READY: the target's replicas have everything

@@ -20,6 +20,7 @@ from typing import Final
 
 from redoubt.cluster.migration import job as job_state
 from redoubt.cluster.migration.context import Coordinator, MigrationContext
+from redoubt.cluster.migration.definitions import UnsentDefinitions
 from redoubt.cluster.migration.job import MigrationJob, range_words
 from redoubt.cluster.migration.outcome import GRANT_MS_MAX, Outcome
 from redoubt.cluster.migration.stream import PARTS, SlotStream
@@ -73,6 +74,7 @@ class Export(LinkOwner):
         self.pauses = 0
         self._link: Link | None = None
         self._decoder = ReplyDecoder()
+        self._definitions = UnsentDefinitions(self.state)
         self._awaits_auth = False
         self._sent_ms = 0
         self._has_sent_end = False
@@ -216,7 +218,15 @@ class Export(LinkOwner):
         if check:
             self.sent_bytes += len(check)
             self._send(b"STREAM", self.job.name.encode(), check)
+        # The target indexes keys as they arrive. Libraries go last, because the target never replaces one.
+        self._send_definitions(has_libraries=False)
         self.job.enter(job_state.SNAPSHOTTING, now_ms)
+
+    def _send_definitions(self, has_libraries: bool = True) -> None:
+        target = self.topology.find(self.job.target_id)
+        if target is not None and not target.slots:
+            for word, argument in self._definitions.take(has_libraries):
+                self._send(word, argument)
 
     def tick(self, now_ms: int) -> None:
         """Check for errors, send the next slice, and advance towards the grant."""
@@ -322,6 +332,7 @@ class Export(LinkOwner):
         self.job.enter(job_state.PAUSED, now_ms)
         if self.stream is not None:
             self._send_batches(self.stream)
+        self._send_definitions()
         self._send(b"PAUSED", b"%d" % self.pauses)
 
     def _pause_ms(self) -> int:
@@ -372,6 +383,7 @@ class Export(LinkOwner):
         self.job.enter(job_state.GRANTED, now_ms)
         if self.stream is not None:
             self._send_batches(self.stream)  # changes from expiry and eviction during the pause
+        self._send_definitions()
         self._send(b"GRANT", b"%d" % grant.epoch)
         self._end_stream()
 

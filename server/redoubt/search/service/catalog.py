@@ -87,6 +87,7 @@ class Catalog:
 
     def __init__(self) -> None:
         self.size_bytes = 0  # of the live records
+        self.changes = 0
         self._live: dict[tuple[int, bytes, bytes], dict[bytes, Record]] = {}
         self._tombstones: dict[bytes, dict[Identity, Record]] = {}  # by kind, oldest first
         self._version_max = 0
@@ -155,6 +156,7 @@ class Catalog:
         return stored
 
     def _add(self, record: Record) -> None:
+        self.changes += 1
         self._version_max = max(self._version_max, record.version)
         if record.words is None:
             tombstones = self._tombstones.setdefault(record.kind, {})

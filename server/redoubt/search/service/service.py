@@ -271,6 +271,9 @@ class SearchService(SearchHook):
     def encoded_catalog(self) -> bytes:
         return self.catalog.encode()
 
+    def catalog_changes(self) -> int:
+        return self.catalog.changes
+
     def install_catalog(self, encoded: bytes) -> str:
         return _decode_into(self.indexes.replace_catalog, encoded)
 

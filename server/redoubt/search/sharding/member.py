@@ -52,9 +52,14 @@ class Member:
         return self.cluster.topology
 
     def other_shards(self) -> list[ClusterNode]:
-        """Return the other masters with slots."""
+        """Return the other masters with slots, including a master that was just granted its first slots."""
         topology = self.topology
-        return [node for node in topology.masters() if node is not topology.myself]
+        shards = [node for node in topology.masters() if node is not topology.myself]
+        for grant in topology.grants.values():
+            target = topology.find(grant.target_id)
+            if target is not None and target.is_master and target not in (topology.myself, *shards):
+                shards.append(target)
+        return shards
 
     def is_down(self, node: ClusterNode) -> bool:
         """Return whether a master failed so long ago that waiting for a failover is pointless."""
