@@ -134,8 +134,9 @@ class Chaos:
                 took_s = time.monotonic() - began - WARMUP_S
                 time.sleep(WARMUP_S)
         except TimeoutError as error:
-            self.violations.append(f"{', '.join(action.name for action in actions)}: {error}")
-            return self.violations[-1]
+            summary = f"{', '.join(action.name for action in actions)}: {error}"
+            self.violations.append(f"{summary}\nlast seen: {self._deployment.resource().get('status')}")
+            return summary
         finally:
             for client in self._clients:
                 client.stop()

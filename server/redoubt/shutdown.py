@@ -55,6 +55,7 @@ class Shutdown(FileJob):
         self.is_saving = True
         # The event loop runs on until the process exits. No write may be acknowledged after the last save.
         pauses.pause(self.state, PAUSE, False, 0)
+        self.state.replication.is_exiting = True
         self.state.replication.writes_ended()
         if self.saves:
             log.info("Saving the final RDB snapshot before exiting.")
@@ -88,6 +89,7 @@ class Shutdown(FileJob):
     def cancel(self, error: ErrorReply) -> None:
         """Resume normal operation and send the error to the waiting clients."""
         self.has_failed = True
+        self.state.replication.is_exiting = False
         pauses.unpause(self.state, PAUSE)
         for ctx in self.waiting:
             if ctx.is_blocked and not ctx.is_closed:

@@ -46,6 +46,8 @@ class ReplicationHook:
         self.has_own_writes = True
         # The file with a former master's writes that the promoted replica lacks, or "".
         self.diverged = ""
+        # The final save has begun, so a restart would lose any later part of the stream.
+        self.is_exiting = False
         self.synchronous = SynchronousHook()
         self.quorum: QuorumHook | None = None  # None outside cluster mode
 

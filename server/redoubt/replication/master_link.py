@@ -152,6 +152,8 @@ class MasterLink(LinkOwner):
 
     def acknowledge(self) -> None:
         """Send REPLCONF ACK with the applied and fsynced offsets."""
+        if self.replication.is_exiting:
+            return  # confirming a write that the final snapshot lacks would revoke the saved position
         words = [b"REPLCONF", b"ACK", b"%d" % self.replication.offset]
         if self.state.log.is_on:
             words += [b"FACK", b"%d" % max(self.state.log.synced_offset, 0)]
