@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
@@ -36,6 +37,35 @@ def test_freezing_the_replica_and_killing_the_master_loses_no_acknowledged_write
         replica.resume()
         assert ask(replica, "CLUSTER", "FAILOVER", "TAKEOVER") == OK
         until(lambda: ask(replica, "GET", "acknowledged") == b"20")
+
+
+def test_a_replica_that_receives_writes_during_its_final_save_can_replace_a_killed_master() -> None:
+    with server_process(*SYNCHRONOUS) as master, server_process(*SYNCHRONOUS, "--save", "3600 1") as replica:
+        attach(replica, master)
+        until(lambda: b"synchronous_state:member" in ask(replica, "INFO", "replication"))
+        until(lambda: ask(master, "SET", "acknowledged", 1) == OK)
+        replica.pause()
+        with closing(master.connect()) as writer:
+            for _ in range(100):  # more than the replica reads before it handles the signal
+                writer.send(encode_command([b"SETRANGE", b"late", b"0", b"x" * 10_000]))
+                ask(master, "PING")
+            master.pause()
+            replica.process.terminate()
+            replica.resume()
+            assert replica.process.wait() == 0
+            master.kill()
+        replica.start()
+        master.start()
+        until(lambda: ask(replica, "GET", "acknowledged") == b"1", "the replica has taken over")
+
+
+def test_a_replica_confirms_writes_again_after_a_failed_shutdown() -> None:
+    with server_process(*SYNCHRONOUS) as master, server_process(*SYNCHRONOUS) as replica:
+        attach(replica, master)
+        until(lambda: ask(master, "SET", "key", 1) == OK)
+        Path(replica.directory, "dump.rdb").mkdir()
+        assert ask(replica, "SHUTDOWN", "SAVE").text.startswith(b"ERR Errors trying to SHUTDOWN")
+        until(lambda: ask(master, "SET", "key", 2) == OK)
 
 
 @pytest.mark.differential
