@@ -130,7 +130,6 @@ class DevCluster:
         if self._api is not None:
             self._api[1].close()
             self._api = None
-        self.faults.remove_filter()
         if not keep:
             self.state.remove()
 

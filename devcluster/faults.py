@@ -171,14 +171,9 @@ class DevclusterFaults:
     def free_disks(self) -> None:
         self._ask("free-disks")
 
-    def remove_filter(self) -> None:
-        """Remove all nftables rules of this cluster."""
-        if not _why_no_packet_filter() and self._cluster.state.settings.exists():
-            subprocess.run(["nft", "delete", "table", "ip", self._table], capture_output=True)
-
     @property
     def _table(self) -> str:
-        return f"redoubt_devcluster_{self._cluster.settings.block}"
+        return _table_of(self._cluster.settings.block)
 
     def _pod_range(self, node: str) -> str:
         nodes: list[dict[str, str]] = self._cluster.ask_kubelet("/status")["nodes"]
@@ -338,6 +333,16 @@ class ApiFaults:
 
     def free_disks(self) -> None:
         """Do nothing, because this provider cannot fill disks."""
+
+
+def remove_filter(block: int) -> None:
+    """Remove all nftables rules of an address block. The caller must hold the claim on the block."""
+    if not _why_no_packet_filter():
+        subprocess.run(["nft", "delete", "table", "ip", _table_of(block)], capture_output=True)
+
+
+def _table_of(block: int) -> str:
+    return f"redoubt_devcluster_{block}"
 
 
 def undelivered_bytes(address: str) -> int:

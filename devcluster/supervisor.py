@@ -20,6 +20,7 @@ from typing import Final
 from devcluster import control_plane
 from devcluster.certificates import make_certificates, write_kubeconfig
 from devcluster.control_plane import Component
+from devcluster.faults import remove_filter
 from devcluster.kubelet.sized_volumes import OWN_MOUNTS, why_no_sized_volumes
 from devcluster.state import ENVIRONMENT_MARK, Settings, State, StateLock, claim_block, new_settings
 
@@ -139,6 +140,7 @@ def main() -> int:
         return 1
     earlier = Settings.load(state) if state.settings.exists() else None
     block, claim = claim_block(earlier.block if earlier else None)
+    remove_filter(block)  # A killed supervisor leaves its network faults in the kernel.
     settings = new_settings(block, nodes, binaries, earlier)
     make_certificates(state, settings)
     write_kubeconfig(state, settings)
@@ -152,6 +154,7 @@ def main() -> int:
         supervisor.run()
     finally:
         supervisor.stop()
+        remove_filter(block)
         claim.close()
     return 0
 

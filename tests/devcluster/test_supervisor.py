@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -12,6 +13,7 @@ from typing import Any
 import pytest
 
 from devcluster.cluster import DevCluster
+from devcluster.faults import Fault
 from devcluster.pytest_plugin import GO_TUNING
 from devcluster.state import ENVIRONMENT_MARK, State, claim_block, supervisor_pid
 from tests.devcluster.conftest import wait_ready
@@ -85,10 +87,15 @@ def test_a_devcluster_starts_once_survives_kills_and_leaves_no_process(own: DevC
     os.kill(kubelet, signal.SIGKILL)
     wait_for_restarts(own, 1)
 
+    if Fault.ISOLATE not in own.faults.lacking:
+        own.faults.isolate("sleeper")
+    isolated = own.pod("sleeper")["status"]["podIP"]
     os.kill(supervisor, signal.SIGKILL)
     own.wait_until(lambda: not pids_of(own.state), message="all processes ended")
     own.up()  # Starts from leftover state.
     wait_for_restarts(own, 2)
+    with pytest.raises(ConnectionRefusedError):  # A leftover fault would drop the packets.
+        socket.create_connection((isolated, 1), timeout=30)
 
     own.down(keep=True)
     assert pids_of(own.state) == []
