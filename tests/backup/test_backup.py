@@ -107,6 +107,19 @@ def test_keys_of_all_databases_are_counted_behind_large_functions(store: Path) -
     assert (made["keys"], made["verifiedKeys"]) == (6, 6)
 
 
+def test_a_restore_warns_of_a_library_that_differs_between_shards(store: Path) -> None:
+    with cluster(3) as servers:
+        for number, server in enumerate(servers):
+            for name, result in (("same", 0), ("mixed", number)):
+                code = f"#!lua name={name}\nredis.register_function('{name}', function() return {result} end)"
+                ask(server, "FUNCTION", "LOAD", code)
+        outcome("create", "--store", store, "--from", address(servers[0]), "--name", "one")
+    with server_process() as target:
+        warning = outcome("restore", "--store", store, "one", "--to", address(target))["warning"]
+        assert "library mixed differs between shards" in warning and "same" not in warning
+        assert ask(target, "FCALL", "mixed", 0) == 2
+
+
 def test_an_opened_shard_is_a_file_that_redis_server_loads(store: Path, tmp_path: Path) -> None:
     key, opened = tmp_path / "key", tmp_path / "opened.rdb"
     key.write_text(backup("key").stdout)

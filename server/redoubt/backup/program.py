@@ -174,12 +174,12 @@ def _restore_point(
     return manifest, BackupPoint(store, manifest, identity, progress), timeline_of(store, manifest)
 
 
-def _warning(point: RestorePoint) -> dict[str, Any]:
-    """Print a legacy restore point's warning, and return the warning for the JSON result."""
-    if not isinstance(point, LegacyPoint) or not point.warning:
-        return {}
-    create.log(f"Warning: {point.warning}")
-    return {"warning": point.warning}
+def _warning(point: RestorePoint, *others: str) -> dict[str, Any]:
+    """Print a legacy restore point's warning and any others, and return them for the JSON result."""
+    warnings = [point.warning, *others] if isinstance(point, LegacyPoint) and point.warning else others
+    for warning in warnings:
+        create.log(f"Warning: {warning}")
+    return {"warning": "; ".join(warnings)} if warnings else {}
 
 
 def _restore(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
@@ -212,7 +212,11 @@ def _restore(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcom
             f" This is only the base backup. The archived writes from then until {until} are left out: to "
             "include them, restore with --until latest."
         )
-    return outcome | _warning(point), text
+    differing = [
+        f"the function library {name} differs between shards, and the last shard's version was restored"
+        for name in done.differing_libraries
+    ]
+    return outcome | _warning(point, *differing), text
 
 
 def _open(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:

@@ -59,6 +59,8 @@ class Inventory(RdbSink):
         self.permanent: Counter[Group] = Counter()
         self.gone_ms: defaultdict[Group, array[int]] = defaultdict(lambda: array("q"))
         self.libraries: dict[str, bytes] = {}
+        self.differing_libraries: set[str] = set()
+        """The libraries whose code differs between shards. The last shard's version is restored."""
         self.catalog = Catalog()
         """The search catalogs of all shards, merged."""
         self.samples: dict[tuple[bytes, int], tuple[bytes, bytes]] = {}
@@ -128,6 +130,8 @@ class Inventory(RdbSink):
         """Record a library under the name in its first line, `#!lua name=NAME`."""
         words = library.partition(b"\n")[0].decode(errors="replace").split()
         name = next((word[5:].strip("\"'") for word in words if word.lower().startswith("name=")), "")
+        if self.libraries.get(name, library) != library:
+            self.differing_libraries.add(name)
         self.libraries[name] = library
 
     def _measure(self, master: Master, key: bytes, value: Value) -> None:

@@ -50,6 +50,7 @@ class Restored(Counts):
 
     verified: int = 0
     """The number of keys that were counted in the target afterwards."""
+    differing_libraries: tuple[str, ...] = ()
 
 
 def restore(
@@ -80,7 +81,7 @@ class _Restore:
         self._target = target
         self._inventory = inventory
         self._progress = progress
-        self._result = Restored()
+        self._result = Restored(differing_libraries=tuple(sorted(inventory.differing_libraries)))
         self._earlier: Marker | None = interrupted_restore(target, point)
         self._verifier = TargetVerifier(target)
         self._verifier.check_masters()
