@@ -108,7 +108,7 @@ class Replication(ReplicationHook):
             self.synchronous_master.commits.seal(may_probe=self.quorum is None or self.quorum.term() > 0)
         if self.stream.wants_acknowledgements:
             self.stream.wants_acknowledgements = False
-            if not self.is_replica and self.master.peers:
+            if self.is_feeding and self.master.peers:  # a first replica may still wait for the stream
                 self.stream.append(encode_command([b"REPLCONF", b"GETACK", b"*"]))
         if self.older_replicas.pending_versions and not self.is_replica:
             self.older_replicas.settle()

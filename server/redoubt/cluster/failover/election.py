@@ -177,6 +177,8 @@ class Election:
         if not factor:
             return ""
         replication = self.state.replication
+        if not replication.is_synced:
+            return "this replica has not completed a sync"
         age_ms = 0 if replication.link_is_up else now_ms - replication.link_down_since_ms
         # As in Redis, the time needed to detect the failure does not count.
         age_ms -= config.cluster_node_timeout
@@ -239,9 +241,13 @@ class Election:
         """
         offset = self.state.replication.offset
         node_id = self.topology.myself.node_id
+        is_synced = self.state.replication.is_synced
         rank = 0
         for sibling in self._siblings():
             if sibling.answered_ms < self._since_ms or sibling.is_terminating:
+                continue
+            if sibling.is_synced != is_synced:  # the offsets may belong to different streams
+                rank += int(sibling.is_synced)
                 continue
             is_equal = sibling.offset == offset
             if sibling.offset > offset or (is_equal and sibling.is_redoubt and sibling.node_id < node_id):

@@ -38,6 +38,7 @@ class Roles:
         assert master is not myself
         if myself.master is master:
             return
+        changes_shard = master.shard_id != myself.shard_id
         topology.migrating.clear()
         topology.importing.clear()
         topology.set_replica(myself, master)
@@ -46,6 +47,8 @@ class Roles:
         # No fsync is needed. If this node forgets the change, its old claim loses to the higher epoch.
         self.file.mark()
         self.align_replication()
+        if changes_shard:  # the data of the former shard must not win an election
+            self.state.replication.is_synced = False
 
     def become_master(self) -> None:
         """Become a master. The caller assigns the slots."""

@@ -82,7 +82,7 @@ ROWS: Final[list[Directive]] = [
         "cluster-allow-replica-migration",
         YesNo(),
         "When a master gives away its last slot, the master and its replicas become replicas of the new "
-        "owner.",
+        "owner. As in Redis, they always do so if an empty master takes all their slots at once.",
     ),
     Directive(
         "cluster-require-full-coverage",

@@ -173,6 +173,7 @@ def open_log(config: Config) -> Log:
     logger = logging.getLogger("redoubt")
     logger.addHandler(handler)
     logger.propagate = False
+    logging.getLogger("asyncio").addHandler(handler)  # reports exceptions in event-loop callbacks
     if config.syslog_enabled:
         from redoubt.runtime.system.syslog import SYSTEM_LOG, SystemLog
 
