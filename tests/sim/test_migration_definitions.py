@@ -7,6 +7,7 @@ import pytest
 from redoubt.cluster.migration import job
 from redoubt.cluster.slots import ALL_SLOTS
 from redoubt.resp.replies import OK
+from testbed.simulator.world import CLIENT_PORT
 from tests.sim.searching import Searching
 
 EVERY_SLOT = [(0, 16383)]
@@ -26,15 +27,16 @@ def move_every_slot(stage, until):
     raise AssertionError(export.description())
 
 
-def test_a_new_shard_and_its_replica_get_the_libraries_that_they_lack():
+def test_a_new_shard_and_its_replica_get_the_libraries_of_the_source():
     stage = Searching(shards=2, replicas=1)
     new = stage.add_shard(replicas=1)
     for name in ("first", "second"):
         assert stage.ask(0, "FUNCTION", "LOAD", library(name, 1)) == name.encode()
     assert stage.ask(new, "FUNCTION", "LOAD", library("second", 2)) == b"second"
+    assert stage.ask(new, "FUNCTION", "LOAD", library("own", 3)) == b"own"
     stage.move(0, new)
     stage.wait_moved(new)
-    assert [stage.ask(new, "FCALL", name, 0) for name in ("first", "second")] == [1, 2]
+    assert [stage.ask(new, "FCALL", name, 0) for name in ("first", "second", "own")] == [1, 1, 3]
     master, replica = (stage.client.ask(one, "FUNCTION", "LIST", "WITHCODE") for one in stage.members[new])
     assert replica == master
 
@@ -76,3 +78,19 @@ def test_an_index_change_survives_when_the_only_shard_gives_away_every_slot(stat
     stage.wait_moved(1, ALL_SLOTS)
     stage.world.run(10_000)
     assert [sorted(stage.client.ask(one, "FT._LIST")) for one in stage.addresses()] == [expected] * 3
+
+
+@pytest.mark.parametrize("is_dropped", [False, True])
+def test_a_joining_node_does_not_replace_an_index_of_the_cluster(is_dropped):
+    stage = Searching(shards=1, await_role="no")
+    keys = stage.fill(5)
+    joining = "10.0.9.1"
+    stage.world.add(joining, protected_mode="no")
+    stage.world.run(3_000)
+    stage.must(joining, "FT.CREATE", "things", "PREFIX", 1, "other:", "SCHEMA", "color", "TAG")
+    if is_dropped:
+        stage.must(joining, "FT.DROPINDEX", "things")
+    stage.must(joining, "CLUSTER", "MEET", stage.head_of(0), CLIENT_PORT)
+    stage.world.run(10_000)
+    assert stage.found(0) == keys
+    assert stage.client.ask(joining, "FT.SEARCH", "things", "*", "LIMIT", 0, 0) == [5]

@@ -77,8 +77,8 @@ class ScriptingHook:
         """Return the source of every function library, for a snapshot."""
         raise AssertionError
 
-    def add_library(self, code: bytes) -> bool:
-        """Load a function library, or return False if its name exists. Raise CommandError on failure."""
+    def add_library(self, code: bytes, replaces: bool) -> bool:
+        """Load a function library, or return False if the loaded version stays. Raises CommandError."""
         raise AssertionError
 
     def install_libraries(self, codes: list[bytes]) -> str:

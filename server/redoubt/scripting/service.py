@@ -6,6 +6,7 @@ Lower layers only know `ScriptingHook`.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 
 from redoubt.hooks.dataset import ScriptingHook
@@ -14,6 +15,8 @@ from redoubt.scripting.engine import ScriptEngine
 from redoubt.scripting.libraries import Libraries, library_name
 from redoubt.scripting.scripts import ScriptCache
 from redoubt.state.server import ServerState, Session
+
+log = logging.getLogger("redoubt")
 
 
 class Scripting(ScriptingHook):
@@ -37,10 +40,14 @@ class Scripting(ScriptingHook):
     def library_codes(self) -> list[bytes]:
         return self.libraries.codes()
 
-    def add_library(self, code: bytes) -> bool:
-        if library_name(code) in self.libraries.by_name:
+    def add_library(self, code: bytes, replaces: bool) -> bool:
+        name = library_name(code)
+        exists = name in self.libraries.by_name
+        if exists and (not replaces or code in self.libraries.codes()):
             return False
-        self.libraries.load(code, replaces=False, has_timeout=False)
+        self.libraries.load(code, replaces=True, has_timeout=False)
+        if exists:
+            log.warning("Replaced the function library %s with the cluster's version", name.decode("latin-1"))
         return True
 
     def install_libraries(self, codes: list[bytes]) -> str:

@@ -316,7 +316,7 @@ def _handle_from_source(
         arriving.yield_if_busy(ctx, clock_us() - began_us)
     elif word in (CATALOG, LIBRARY) and len(argv) == 4 and not arriving.is_committed:
         try:
-            apply_definition(ctx.state, word, argv[3])
+            apply_definition(ctx.state, word, argv[3], has_slots=cluster_of(ctx).topology.myself.slots != 0)
         except BrokenImport as broken:
             arriving.fail(str(broken), now_ms)
     elif word == b"CAPA" and PARTS in argv[3:]:

@@ -5,7 +5,7 @@ first slots, ahead of the grant. A source that gives away all its slots becomes 
 anything that the target lacks at that time is lost.
 
     CATALOG encoded-records    merged by version
-    LIBRARY code               loaded unless the target has a library of that name
+    LIBRARY code               replaces a library of that name, unless the target has gained slots meanwhile
 
 An older target ignores both messages.
 """
@@ -45,7 +45,7 @@ class UnsentDefinitions:
         return messages
 
 
-def apply_definition(state: ServerState, word: bytes, argument: bytes) -> None:
+def apply_definition(state: ServerState, word: bytes, argument: bytes, has_slots: bool) -> None:
     """Apply and replicate a message on the target. Raise BrokenImport on failure."""
     if word == CATALOG:
         problem = state.search.merge_catalog(argument)
@@ -54,7 +54,7 @@ def apply_definition(state: ServerState, word: bytes, argument: bytes) -> None:
         _replicate(state, catalog_ping(argument))
         return
     try:
-        if state.scripting.add_library(argument):
+        if state.scripting.add_library(argument, replaces=not has_slots):
             _replicate(state, [b"FUNCTION", b"LOAD", b"REPLACE", argument])
     except CommandError as error:
         reason = error.text.decode("latin-1")

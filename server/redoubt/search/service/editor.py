@@ -90,7 +90,7 @@ class Editor:
             raise CommandError(f"ERR {error}".encode()) from None
         if any(record.database >= len(self.ctx.state.keyspaces) for record in records):
             raise CommandError(b"ERR DB index is out of range")
-        version = self.catalog.next_version(self.ctx.state.now_ms)
+        version = self.service.next_version()
         return self.service.change(self.ctx, [record._replace(version=version) for record in records], OK)
 
     def _validated(self, arguments: list[bytes]) -> Definition:

@@ -24,6 +24,10 @@ class Router(ABC):
         """Return whether this node alone can answer the client."""
 
     @abstractmethod
+    def knows_a_shard(self) -> bool:
+        """Return whether any known node, including this node, has slots."""
+
+    @abstractmethod
     def run(self, ctx: Session, operation: Operation, argv: list[bytes]) -> Reply:
         """Check the ACL, run an operation on all shards, and pass the reply to `SearchService.answer`."""
 

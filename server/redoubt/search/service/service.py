@@ -209,11 +209,16 @@ class SearchService(SearchHook):
 
     # Catalog changes.
 
+    def next_version(self) -> int:
+        """Return the version for a change. A change before a node joins loses to the cluster's records."""
+        is_outside = self.router is not None and not self.router.knows_a_shard()
+        return self.catalog.next_version(0 if is_outside else self.state.now_ms)
+
     def record(
         self, ctx: Session, kind: bytes, name: bytes, words: Iterable[bytes] | None, member: bytes = b""
     ) -> Record:
         """Return a new version of an entry in the client's database. Without words, the entry is deleted."""
-        version = self.catalog.next_version(self.state.now_ms)
+        version = self.next_version()
         return Record(ctx.database, kind, name, member, version, None if words is None else tuple(words))
 
     def change(self, ctx: Session, records: list[Record], reply: Reply) -> Reply:

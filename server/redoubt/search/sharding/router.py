@@ -56,6 +56,9 @@ class ClusterRouter(Router):
         can_migrate = any(one.is_master and not (one.slots or one.is_failed) for one in topology.node_list())
         return not can_migrate and (topology.myself.is_master or ctx.is_readonly)
 
+    def knows_a_shard(self) -> bool:
+        return bool(self.member.topology.masters())
+
     def run(self, ctx: Session, operation: Operation, argv: list[bytes]) -> Reply:
         if ctx.is_atomic:
             raise CommandError(NOT_ATOMIC)
