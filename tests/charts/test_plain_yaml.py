@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from devcluster.deployment import is_established
 from devcluster.pytest_plugin import new_namespace
 from redoubt_operator.model.names import GROUP
 from redoubt_operator.resource.codegen.crd import crd
@@ -35,7 +36,7 @@ def apply(bare: Installed) -> Iterator[Apply]:
     """Apply YAML text, and return the stored spec."""
     kubectl = bare.cluster.kubectl
     bare.apply(crd_copy(), "--server-side")
-    kubectl("wait", "--for=condition=Established", f"crd/copies.{COPY}")
+    bare.cluster.wait_until(lambda: is_established(bare.cluster, f"copies.{COPY}"), message="the CRD")
     for namespace in new_namespace(bare.cluster):
 
         def applied(text: str, *options: str, namespace: str = namespace) -> Json:
