@@ -1,8 +1,9 @@
 """Graceful shutdown after SIGTERM or SHUTDOWN.
 
 Until the deadline, a cluster master switches over to a replica (`ClusterHook.leave`), and a master pauses
-writes while its replicas catch up. The server then saves if requested or configured, and exits. As in Redis,
-a failed save cancels the shutdown unless it is forced, because the server may hold the only copy of the data.
+writes while its replicas catch up. The server then finishes any rewrite that the AOF needs, saves if
+requested or configured, and exits. As in Redis, a failed rewrite or save cancels the shutdown unless it is
+forced, because the server may hold the only copy of the data.
 
 Source: the Redis documentation of SHUTDOWN and of signal handling.
 """
@@ -38,6 +39,7 @@ class Shutdown(FileJob):
         self.deadline_ms = deadline_ms
         self.is_saving = False
         self.has_failed = False
+        self._rewrite_awaited_ms = 0
         # The clients that sent SHUTDOWN. On success they get no reply.
         self.waiting: list[Session] = []
 
@@ -48,13 +50,16 @@ class Shutdown(FileJob):
 
     def tick(self, now_ms: int) -> None:
         """Start the final save once the switchover and the catch-up have finished or timed out."""
-        if self.is_saving:
+        if self.is_saving or self.has_failed:
             return
         if now_ms < self.deadline_ms and self.is_busy(now_ms):
             return
-        self.is_saving = True
         # The event loop runs on until the process exits. No write may be acknowledged after the last save.
         pauses.pause(self.state, PAUSE, False, 0)
+        if self.state.log.is_outdated() and not self.is_forced:
+            self._await_rewrite(now_ms)
+            return
+        self.is_saving = True
         self.state.replication.is_exiting = True
         self.state.replication.writes_ended()
         if self.saves:
@@ -73,6 +78,18 @@ class Shutdown(FileJob):
             return False
         pauses.pause(state, PAUSE, False, self.deadline_ms)
         return True
+
+    def _await_rewrite(self, now_ms: int) -> None:
+        """Wait for the AOF to contain the dataset, because a restart prefers the AOF to the RDB file."""
+        append_log = self.state.log
+        if not self._rewrite_awaited_ms:
+            self._rewrite_awaited_ms = now_ms
+            log.info("Finishing the AOF rewrite before exiting.")
+            if not append_log.is_rewriting:
+                append_log.schedule()
+        elif append_log.has_rewrite_failed(self._rewrite_awaited_ms):
+            log.warning("Error writing the initial AOF, can't exit.")
+            self.cancel(FAILED)
 
     def done(self, error: str, now_ms: int) -> None:
         """Exit after the final save, or cancel the shutdown if the save failed."""

@@ -412,6 +412,8 @@ class Cluster(ClusterRouter):
             self.roles.become_master()
             for keyspace in self.state.keyspaces:
                 keyspace.flush()
+            if self.state.replication.is_feeding:
+                self.state.replication.feed(0, [b"FLUSHALL"])
         self.state.search.forget()
         self.synchronous.leave()
         self.migrations.reset(now_ms)

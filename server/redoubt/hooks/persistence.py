@@ -79,6 +79,17 @@ class AppendLogHook:
     def schedule(self) -> None:
         """Rewrite the AOF as soon as possible."""
 
+    def mark_outdated(self) -> None:
+        """Require a rewrite, because the dataset has changed in a way that no command records."""
+
+    def is_outdated(self) -> bool:
+        """Return whether a restart would load another dataset until a pending rewrite has finished."""
+        return False
+
+    def has_rewrite_failed(self, since_ms: int) -> bool:
+        """Return whether writing a base file has failed since this time, or its manifest cannot be saved."""
+        return False
+
     def full_sync_started(self) -> None:
         """Suspend logging, because a full sync is about to replace this replica's dataset."""
 

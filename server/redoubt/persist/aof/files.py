@@ -43,6 +43,8 @@ class AofFiles:
         self.error = ""
         self.tried_ms = 0
         self.is_manifest_stale = False
+        # The manifest on disk still names the files of an outdated dataset.
+        self.is_base_unlisted = False
         # The files are unreliable until a new base file exists.
         self.is_damaged = False
 
@@ -79,7 +81,7 @@ class AofFiles:
         if error:
             self.fail(f"Error writing the AOF manifest: {error}", error)
             return
-        self.is_manifest_stale = False
+        self.is_manifest_stale = self.is_base_unlisted = False
         if not self.is_damaged:
             self.recover()
         if history:

@@ -44,6 +44,7 @@ class AppendLog(AppendLogHook):
         self.rewriter = Rewriter(self.files, self)
         self.writer = AofWriter(self.rewriter)
         self.loading: AofLoader | None = None
+        self._is_marked_outdated = False
         for name, act in (("appendonly", self._apply_appendonly), ("appendfsync", self._apply_appendfsync)):
             state.config.on_change(name, act)
 
@@ -156,6 +157,20 @@ class AppendLog(AppendLogHook):
         self.rewriter.is_scheduled = True
         self.rewriter.retry_ms = 0
 
+    def mark_outdated(self) -> None:
+        if self.files.stage != OFF:
+            self._is_marked_outdated = True
+            self.rewriter.cancel()
+            self.schedule()
+
+    def is_outdated(self) -> bool:
+        if self.state.config.appendonly != "yes" or self.files.stage == OFF or self.writer.is_suspended:
+            return False
+        return self.files.stage == WAIT_REWRITE or self._is_marked_outdated or self.files.is_base_unlisted
+
+    def has_rewrite_failed(self, since_ms: int) -> bool:
+        return self.rewriter.failed_ms >= since_ms or (self.files.is_base_unlisted and self.files.error != "")
+
     def _may_rewrite(self, now_ms: int) -> bool:
         state = self.state
         if state.gates & GATE_LOADING or state.persistence.is_saving() or self.writer.is_suspended:
@@ -207,7 +222,8 @@ class AppendLog(AppendLogHook):
         self.rewriter.successes += 1
         self.rewriter.failures = 0
         self.rewriter.is_ok = True
-        self.files.is_damaged = False
+        self.files.is_base_unlisted = self.is_outdated()
+        self.files.is_damaged = self._is_marked_outdated = False
         self.files.manifest.rebase(rewrite.base, rewrite.increment)
         self.files.size = self.files.base_size = rewrite.file.size_bytes + self.writer.current_bytes
         if self.files.stage == WAIT_REWRITE:

@@ -78,6 +78,7 @@ class Rewriter:
         self.retry_ms = 0
         self.successes = 0
         self.failures = 0  # since the last success
+        self.failed_ms = 0
         self.is_ok = True
         self.duration_ms = -1
 
@@ -99,6 +100,7 @@ class Rewriter:
     def note_failure(self, now_ms: int) -> None:
         self.is_ok = False
         self.failures += 1
+        self.failed_ms = now_ms
         is_needed = self.files.stage == WAIT_REWRITE or bool(self.files.error)
         if is_needed:
             self.is_scheduled = True

@@ -304,8 +304,7 @@ class SearchService(SearchHook):
 
     def forget(self) -> None:
         self.indexes.replace_catalog([])
-        if self.state.log.is_on:
-            self.state.log.schedule()
+        self.state.log.mark_outdated()
 
     def key_evicted(self, database: int, key: bytes) -> None:
         self.indexes.key_evicted(database, key)
