@@ -89,3 +89,18 @@ def test_wait_and_slot_migration_work_while_the_first_replica_waits_for_its_snap
     stage.move(2, 1, [(8192, 8192)])
     stage.wait_moved(1, 1 << 8192)
     assert stage.client.ask(master, "WAIT", 1, 0, limit_ms=10_000) == 1
+
+
+def test_a_restarted_replica_saves_its_data_before_it_syncs_with_an_empty_master():
+    stage = four_shards(1, save="3600 1")
+    master, replica = stage.members[1]
+    stage.must(master, "SET", SECOND_SHARD_KEY, "the last copy")
+    stage.world.run(100)
+    stage.world.terminate(replica)
+    stage.world.run(1_000)
+    stage.kill(master)
+    for address in (replica, master):
+        stage.world.start(address)
+    stage.world.run_until(lambda: stage.cluster(replica).state.replication.link_is_up, 30_000)
+    [saved] = [data for path, data in stage.host(replica).disk.items() if "diverged-" in path]
+    assert b"the last copy" in saved

@@ -204,6 +204,7 @@ class Replication(ReplicationHook):
         self.before_flush(now_ms)
         if before is not None:
             before.stop()
+            self.replica.is_expendable = True
         else:
             self.is_synced = False
             self._undo_idle_promotion()

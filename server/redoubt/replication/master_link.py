@@ -322,7 +322,7 @@ class MasterLink(LinkOwner):
             self._pause_ms = RETRY_MS_MAX
             self._fail(f"refusing a full sync (replid {replid}): the master may have lost its data")
             return
-        if self.replica.must_preserve():
+        if self.replica.must_preserve(offset):
             self._preserve()
             return
         log.info("Full resync from master %s: %s:%d", self.name(), replid, offset)

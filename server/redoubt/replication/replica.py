@@ -33,6 +33,8 @@ class Replica:
         self.failed_commands = 0
         # The value of `is_synced` before the current full sync.
         self._was_synced = False
+        # Since the last sync, this replica has changed its master or tried to save a diverged file.
+        self.is_expendable = False
 
     def relay(self, data: bytes) -> None:
         """Pass applied bytes of the master's stream to the backlog, the replicas and the AOF."""
@@ -47,6 +49,7 @@ class Replica:
 
     def synced(self, now_ms: int) -> None:
         """Record that the sync is complete and the stream is flowing."""
+        self.is_expendable = False
         self.replication.is_synced = True
         self.replication.is_syncing = False
         self.replication.link_is_up = True
@@ -60,15 +63,18 @@ class Replica:
             self.replication.link_down_since_ms = now_ms
         refresh_gates(self.master)
 
-    def must_preserve(self) -> bool:
+    def must_preserve(self, offered_offset: int) -> bool:
         """Return whether a full sync would destroy writes that may exist only here."""
-        if not self.replication.has_own_writes or self.state.cluster is None:
+        # Without the operator, a master that restarted without its data keeps its role. Its stream is new.
+        may_be_last_copy = offered_offset == 0 and not (self.state.config.await_role or self.is_expendable)
+        if not (self.replication.has_own_writes or may_be_last_copy) or self.state.cluster is None:
             return False
         return self.state.config.diverged_size_max > 0 and any(map(len, self.state.keyspaces))
 
     def preserved(self, name: str) -> None:
         """Record the diverged dataset's file and remove the previous file. `name` is empty on failure."""
         self.diverged_save = None
+        self.is_expendable = True
         self.replication.has_own_writes = False
         if name:
             if self.replication.diverged and self.replication.diverged != name:

@@ -178,7 +178,7 @@ class Election:
             return ""
         replication = self.state.replication
         if not replication.is_synced:
-            return "this replica has not completed a sync"
+            return "this replica has not synced since it started or joined (see CLUSTER FAILOVER FORCE)"
         age_ms = 0 if replication.link_is_up else now_ms - replication.link_down_since_ms
         # As in Redis, the time needed to detect the failure does not count.
         age_ms -= config.cluster_node_timeout
