@@ -120,6 +120,21 @@ def test_a_restore_warns_of_a_library_that_differs_between_shards(store: Path) -
         assert ask(target, "FCALL", "mixed", 0) == 2
 
 
+def test_a_backup_taken_while_a_library_is_renamed_verifies_and_its_keys_restore(store: Path) -> None:
+    with cluster(3) as servers:
+        fill(servers, VALUES)
+        for server, name in zip(servers, ("old", "old", "new"), strict=True):
+            ask(
+                server, "FUNCTION", "LOAD", f"#!lua name={name}\nredis.register_function('f', function() end)"
+            )
+        outcome("create", "--store", store, "--from", address(servers[0]), "--name", "one", "--verify")
+    with server_process() as target:
+        command = ("restore", "--store", store, "one", "--to", address(target))
+        assert "Function f already exists" in backup(*command).stderr
+        assert outcome(*command, "--skip-functions")["verifiedKeys"] == len(VALUES)
+        assert ask(target, "FUNCTION", "LIST") == []
+
+
 def test_an_opened_shard_is_a_file_that_redis_server_loads(store: Path, tmp_path: Path) -> None:
     key, opened = tmp_path / "key", tmp_path / "opened.rdb"
     key.write_text(backup("key").stdout)

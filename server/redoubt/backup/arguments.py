@@ -100,6 +100,7 @@ def _add_restore(verbs: Any) -> None:
     about = "identity of the source whose archive to restore (required if the store has several)"
     add("--source", dest="identity", type=_identity, default="", metavar="NAME", help=about)
     add("--to", dest="target", required=True, metavar="HOST:PORT", help="any node of the target")
+    add("--skip-functions", action="store_true", help="restore no function libraries")
     add("--skip-indexes", action="store_true", help="restore no search indexes, as a Redis target requires")
     add_login(verb)
 

@@ -187,7 +187,9 @@ def _restore(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcom
     manifest, point, timeline = _restore_point(args, _store(args, environment), progress)
     target = targets.connect(login_of(args, environment), args.target)
     with interruptible():
-        done = restore.restore(point, target, progress, skips_indexes=args.skip_indexes)
+        done = restore.restore(
+            point, target, progress, skips_indexes=args.skip_indexes, skips_functions=args.skip_functions
+        )
     outcome: dict[str, Any] = {
         "name": point.name,
         "source": manifest.source,

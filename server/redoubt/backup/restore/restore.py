@@ -54,7 +54,12 @@ class Restored(Counts):
 
 
 def restore(
-    point: RestorePoint, target: Target, progress: Progress, *, skips_indexes: bool = False
+    point: RestorePoint,
+    target: Target,
+    progress: Progress,
+    *,
+    skips_indexes: bool = False,
+    skips_functions: bool = False,
 ) -> Restored:
     """Restore all data into an empty target and verify the target. Raises TransferError."""
     progress.enter("Checking")
@@ -68,6 +73,9 @@ def restore(
             inventory.read(point)
             if skips_indexes:
                 inventory.catalog = Catalog()
+            if skips_functions:
+                inventory.libraries.clear()
+                inventory.differing_libraries.clear()
             return _Restore(point, target, inventory, progress).run()
     except ClusterError as error:
         raise transfer_error(error, Reason.TARGET_UNAVAILABLE) from None

@@ -48,5 +48,6 @@ def verify(point: RestorePoint, progress: Progress) -> Verification:
                 text = f"the temporary server has {loaded} keys after loading {counts.restored}"
                 raise TransferError(Reason.BACKUP_DAMAGED, f"{point.name}, shard {index}: {text}")
             node.execute_checked("FLUSHALL")
+            node.execute_checked("FUNCTION", "FLUSH")
             keys += counts.restored
     return Verification(keys)
