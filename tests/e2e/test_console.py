@@ -109,7 +109,8 @@ def test_who_is_slow_is_one_click_away(broken: Broken, shared: Deployment) -> No
     # The page shows the slowest commands since its last poll, so the writes must continue.
     with shared.cluster_writer():
         expect(row.filter(has_text=f"{broken.name}-1-0")).to_contain_text(re.compile(r"SET [\d.]+ (µs|ms)"))
-    with shared.cluster_client() as client:
+    # A default client would repeat FT.CREATE after 5 s, while busy shards still load the search libraries.
+    with shared.client(shared.master_of(1)["status"]["podIP"]) as client:
         client.execute_command("FT.CREATE", "products", "PREFIX", 1, "product:", "SCHEMA", "name", "TEXT")
         expect(row.filter(has_text="products").first).to_contain_text("100%")
         client.execute_command("FT.DROPINDEX", "products")

@@ -26,7 +26,8 @@ KEYS = [b"thing:%d" % number for number in range(50)]
 
 
 def connect(deployment: Deployment, host: str) -> redis.Redis:
-    return redis.Redis(host, username="app", password=PASSWORD, protocol=2, **deployment.tls_options)
+    options = {"protocol": 2, "socket_timeout": 30, **deployment.tls_options}
+    return redis.Redis(host, username="app", password=PASSWORD, **options)
 
 
 def assert_every_pod_finds_all_documents(deployment: Deployment) -> None:
