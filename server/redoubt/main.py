@@ -25,6 +25,7 @@ from redoubt.config.config import Config, ConfigError
 from redoubt.node import Node
 from redoubt.runtime.busy.clients import BusyService
 from redoubt.runtime.clock import Clock
+from redoubt.runtime.files.leftovers import remove_leftovers
 from redoubt.runtime.loop import Runtime
 from redoubt.runtime.monotonic import clock_us
 from redoubt.runtime.net.sockets import ListenError
@@ -131,6 +132,7 @@ def serve(config: Config, is_scratch: bool) -> int:
     if conflict := lock_files(config):
         log.warn("Cannot start, because %s. Exiting.", conflict)
         return 1
+    remove_leftovers(config)
     warn_of_unused_aof(config)
     limits.follow_maxclients(config)
     limits.warn_of_settings(config)
