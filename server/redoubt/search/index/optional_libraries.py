@@ -5,15 +5,31 @@ GEOSHAPE needs shapely and PHONETIC needs DoubleMetaphone. Other indexes do not 
 
 from __future__ import annotations
 
+import os
+import sys
 from importlib import import_module
 from typing import Any
 
-from redoubt.data.vectors.libraries import missing
+from redoubt.data.vectors.libraries import limit_threads
+from redoubt.resp.replies import CommandError
+from redoubt.search.schema import Definition, FieldType
 
 
 def library(name: str) -> Any:
     """Return a module, or raise CommandError."""
+    limit_threads()  # shapely imports numpy.
     try:
         return import_module(name)
     except ImportError:
-        raise missing(name) from None
+        # The advice names the package, because the search extra omits DoubleMetaphone on Python 3.14.
+        advice = f"Install it with: {sys.executable} -m pip install {name}"
+        raise CommandError(os.fsencode(f"ERR the Python package {name} is missing. {advice}")) from None
+
+
+def require_field_libraries(definition: Definition) -> None:
+    """Raise CommandError if a field needs a library that is not installed."""
+    for field in definition.fields:
+        if field.is_phonetic:
+            library("doublemetaphone")
+        elif field.type is FieldType.GEOSHAPE:
+            library("shapely")

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.resp.replies import OK, CommandError, Reply
+from redoubt.search.index.optional_libraries import require_field_libraries
 from redoubt.search.languages import shown
 from redoubt.search.schema import Definition, parse_definition
 from redoubt.search.service.catalog import ALIAS, INDEX, Record, decode_records
@@ -47,6 +48,8 @@ class Editor:
     def alter(self, name: bytes, fields: list[bytes]) -> Reply:
         record = self._index(name)
         definition = parse_definition(record.words or ()).altered(fields)
+        if not self.ctx.is_master_link:
+            require_field_libraries(definition)
         return self._set(INDEX, record.name, definition.arguments())
 
     def drop(self, name: bytes, deletes_documents: bool) -> Reply:
@@ -95,7 +98,9 @@ class Editor:
 
     def _validated(self, arguments: list[bytes]) -> Definition:
         self.service.indexes.require_libraries()
-        return supported_definition(arguments)
+        definition = supported_definition(arguments)
+        require_field_libraries(definition)
+        return definition
 
     def _index(self, name: bytes) -> Record:
         """Return the definition of an index that the user may access."""

@@ -167,3 +167,15 @@ def test_the_whole_catalog_needs_access_to_all_databases(client):
     client.run("AUTH tenant any")
     assert client.run("FT._DUMP").text.startswith(b"NOPERM")
     assert client.run("FT._RESTORE records").text.startswith(b"NOPERM")
+
+
+@pytest.mark.parametrize(
+    ("package", "field"), [("doublemetaphone", "TEXT PHONETIC dm:en"), ("shapely", "GEOSHAPE FLAT")]
+)
+def test_a_field_without_its_library_is_refused_and_changes_nothing(client, monkeypatch, package, field):
+    monkeypatch.setitem(sys.modules, package, None)
+    [name], attributes = client.ask("FT._LIST"), described(client)[b"attributes"]
+    index = CREATE.split()[1]
+    for line in (f"FT.CREATE other SCHEMA f {field}", f"FT.ALTER {index} SCHEMA ADD f {field}"):
+        assert client.ask(*line.split()).text.endswith(f"pip install {package}".encode())
+    assert (client.ask("FT._LIST"), described(client)[b"attributes"]) == ([name], attributes)
