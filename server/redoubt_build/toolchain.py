@@ -87,11 +87,14 @@ def obstacle() -> str:
         return f"the C compiler {toolchain.compiler[0]} was not found. Install it: apt-get install gcc"
     with tempfile.TemporaryDirectory() as directory:
         source = Path(directory, "probe.c")
-        source.write_text("#include <Python.h>\n", encoding="ascii")
-        try:
-            toolchain.link([source], [], source.with_suffix(".so"))
-        except (CompileError, OSError) as error:
-            return f"Python.h cannot be compiled. Install the headers: apt-get install python3-dev\n{error}"
+        broken = f"the C compiler {toolchain.compiler[0]} does not work. Check CC, or install libc6-dev"
+        no_headers = "Python.h cannot be compiled. Install the headers: apt-get install python3-dev"
+        for text, problem in (("int probe;\n", broken), ("#include <Python.h>\n", no_headers)):
+            source.write_text(text, encoding="ascii")
+            try:
+                toolchain.link([source], [], source.with_suffix(".so"))
+            except (CompileError, OSError) as error:
+                return f"{problem}\n{error}"
     return ""
 
 

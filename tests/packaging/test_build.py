@@ -137,6 +137,7 @@ def test_the_compilers_are_build_requirements_only_if_they_will_run(
     [
         ({"REDOUBT_MYPYC": "1", **NO_COMPILER}, "apt-get install gcc"),
         ({"REDOUBT_MYPYC": "1", **NO_HEADERS}, "apt-get install python3-dev"),
+        ({"REDOUBT_MYPYC": "1", "CC": "false"}, "the C compiler false does not work"),
         ({"REDOUBT_MYPYC": "yes"}, "REDOUBT_MYPYC must be 0, 1 or unset"),
     ],
 )

@@ -31,7 +31,10 @@ SENTINEL_PORT_NEEDS_CLUSTER: Final = "sentinel-port requires cluster-enabled yes
 EXTERNAL_PORT_NEEDS_CLUSTER: Final = "external-port requires cluster-enabled yes"
 # Error messages for Redis features that Redoubt lacks.
 UNSUPPORTED_DIRECTIVES: Final = {
-    "loadmodule": "Redoubt cannot load modules, and has JSON and Bloom built in. Remove the loadmodule line",
+    "loadmodule": (
+        "Redoubt cannot load modules, and has JSON, Bloom, search and vector sets built in. "
+        "Remove the loadmodule line"
+    ),
     "sentinel": f"sentinel directive while not in sentinel mode ({NO_SENTINEL})",
 }
 UNSUPPORTED_MODES: Final = {

@@ -518,7 +518,8 @@ class MasterLink(LinkOwner):
         pause_ms = self._pause_ms
         if self.replication.out_of_sync and self.stage in (RECEIVING, STREAMING):
             pause_ms = self._backoff.next_delay_ms(self.state.now_ms)
-            log.warning("Requesting a full sync from master %s in %d ms", self.name(), pause_ms)
+            if not self.stop_reason:
+                log.warning("Requesting a full sync from master %s in %d ms", self.name(), pause_ms)
         self.stage = IDLE
         self._retry_ms = self.state.now_ms + pause_ms
         self._pause_ms = min(max(2 * pause_ms, RETRY_MS_MIN), RETRY_MS_MAX)

@@ -30,6 +30,8 @@ CONTAINER_LIMITS: Final = (
 )
 PAGE_BYTES: Final = resource.getpagesize()
 _STATM: Final = "/proc/self/statm"
+# Resolved at import, before the server changes to `dir`.
+_EXECUTABLE: Final = os.path.abspath(sys.argv[0])
 
 
 class RunningProcess(ProcessHook):
@@ -40,7 +42,7 @@ class RunningProcess(ProcessHook):
         # Set once the runtime exists.
         self.busy: BusyService | None = None
         self.pid = os.getpid()
-        self.executable = os.path.abspath(sys.argv[0])
+        self.executable = _EXECUTABLE
         self.operating_system = f"{platform.system()} {platform.release()} {platform.machine()}"
         self.memory_total_bytes = PAGE_BYTES * os.sysconf("SC_PHYS_PAGES")
         self.resident_start_bytes = self.resident_bytes()

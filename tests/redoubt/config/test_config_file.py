@@ -102,7 +102,7 @@ def test_arguments_that_redis_refuses_are_refused(words: list[str], text: str) -
         (["s.conf"], "Use redis-sentinel or valkey-sentinel to monitor Redoubt"),
         (["--check-system"], "not supported. Redoubt logs warnings about system settings at startup"),
         (["--test-memory", "4096"], "not supported. Use memtester"),
-        (["--loadmodule", "/x.so"], "built in. Remove the loadmodule line"),
+        (["--loadmodule", "/x.so"], "search and vector sets built in. Remove the loadmodule line"),
         (["--reported-redis-version", "8.2"], "argument must be a version such as 7.2.4"),
         (["--cluster-announce-client-tls-port", "1"], "advertises the same address to clients and nodes"),
     ],

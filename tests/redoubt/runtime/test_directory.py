@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import os
+import sys
 from pathlib import Path
 
 import pytest
 
 from redoubt.resp.replies import OK, ErrorReply
+from testbed.ports import free_port
 from testbed.preloaded import server_process
-from testbed.processes import Connection, redis_process, until
+from testbed.processes import Connection, ServerProcess, redis_process, until
 
 pytestmark = pytest.mark.process
 
@@ -58,3 +61,12 @@ def test_the_directory_stays_while_the_append_only_file_is_written(tmp_path: Pat
         server.command += ["--dir", str(tmp_path)]
         server.start()
         assert server.connect().ask("GET", "k") == b"v"
+
+
+def test_info_resolves_a_relative_executable_before_changing_to_the_directory() -> None:
+    program = Path(sys.executable).with_name("redoubt-server")
+    server = ServerProcess([os.path.join(".", os.path.relpath(program))], (), free_port())
+    try:
+        assert f"executable:{program}\r\n".encode() in server.connect().ask("INFO", "server")
+    finally:
+        server.clean()

@@ -37,6 +37,7 @@ def test_the_lock_follows_appendonly_at_run_time():
         closing(second.connect()) as other,
     ):
         assert "Ignoring the AOF" in second.log() and "Ignoring the AOF" not in first.log()
+        assert "discards all writes that the AOF lacks" in second.log()
         assert b"another server uses the AOF" in other.ask("CONFIG", "SET", "appendonly", "yes").text
         assert b"aof_enabled:0" in other.ask("INFO", "persistence")
         one.ask("CONFIG", "SET", "appendonly", "no")

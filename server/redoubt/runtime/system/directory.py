@@ -40,4 +40,9 @@ def warn_of_unused_aof(config: Config) -> None:
     """Log a warning if the directory has an AOF that this start does not load."""
     path = f"{config.dir}/{config.appenddirname}/{config.appendfilename}.manifest"
     if config.appendonly == "no" and os.path.exists(path):
-        log.warning("Ignoring the AOF %s. To load its data, restart with appendonly yes.", path)
+        log.warning(
+            "Ignoring the AOF %s. To load its data, restart with appendonly yes, which discards all writes "
+            "that the AOF lacks. To replace the AOF with the current data instead, "
+            "run CONFIG SET appendonly yes.",
+            path,
+        )

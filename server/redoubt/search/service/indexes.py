@@ -127,7 +127,8 @@ class Indexes(KeyListener):
             try:
                 self._create(record, is_new)
             except CommandError as error:
-                log.warning("Index %r is kept but cannot be built: %s", name, error.text.decode("latin-1"))
+                reason = error.text.decode("latin-1")
+                log.warning("Index %r is kept but cannot be built: %s", name.decode(errors="replace"), reason)
 
     def _create(self, record: Record, is_new: bool) -> LiveIndex:
         self.require_libraries()

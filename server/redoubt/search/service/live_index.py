@@ -220,7 +220,7 @@ class LiveIndex:
                 yield from self.index.put(key, document)
         except Exception:
             # This code can run inside an unrelated write, which must still complete and replicate.
-            log.exception("Index %r could not index a key", self.name)
+            log.exception("Index %r could not index a key", self.name.decode(errors="replace"))
             self._deadlines.remove(key)
             self.index.failures = Failures(self.index.failures.count + 1, b"Internal error", key)
             with suppress(Exception):  # queries lose the old document even if a field then fails again
