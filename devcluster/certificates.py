@@ -24,7 +24,10 @@ def make_certificates(state: State, settings: Settings) -> None:
     """Write the CA, the serving and client certificates, and the token file."""
     pki = state.pki
     subject = ("-subj", "/CN=devcluster-ca")
-    _openssl(pki, "req", "-x509", *NEW_KEY, "-keyout", "ca.key", *subject, *VALIDITY, "-out", "ca.crt")
+    usage = ("-addext", "keyUsage=critical,keyCertSign")  # Python 3.13 and newer require it.
+    _openssl(
+        pki, "req", "-x509", *NEW_KEY, "-keyout", "ca.key", *subject, *usage, *VALIDITY, "-out", "ca.crt"
+    )
     names = ["DNS:kubernetes", "DNS:kubernetes.default", "DNS:kubernetes.default.svc", "DNS:localhost"]
     addresses = [settings.control_plane_address, settings.kubernetes_address, "127.0.0.1"]
     _sign(pki, "apiserver", "/CN=kube-apiserver", "serverAuth", [*names, *(f"IP:{a}" for a in addresses)])

@@ -23,7 +23,7 @@ class Authority:
         self.directory = directory
         self.name = name
         self.run("req", "-x509", *CURVE, "-nodes", "-keyout", f"{name}.key", "-out", f"{name}.crt",
-                 "-subj", f"/CN=authority {name}", *VALID)  # fmt: skip
+                 "-subj", f"/CN=authority {name}", "-addext", "keyUsage=keyCertSign", *VALID)  # fmt: skip
 
     def run(self, *words: str) -> None:
         """Run openssl in the directory."""

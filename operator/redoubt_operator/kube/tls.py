@@ -43,7 +43,7 @@ class ReloadingContext(ssl.SSLContext):
 
 
 def _read(configuration: Configuration) -> ssl.SSLContext:
-    """Load the files into a context in the same way as the Kubernetes client library."""
+    """Load the files into a context."""
     inline = getattr(configuration, "ca_cert_data", None)  # Added in version 37 of the library.
     context = ssl.create_default_context(cafile=configuration.ssl_ca_cert, cadata=inline)
     if configuration.cert_file:
@@ -51,6 +51,6 @@ def _read(configuration: Configuration) -> ssl.SSLContext:
     if not configuration.verify_ssl:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
-    if configuration.disable_strict_ssl_verification:
-        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    # Since 3.13, Python rejects CAs that kubectl accepts, such as a CA without the keyUsage extension.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context

@@ -33,6 +33,7 @@ def client_context(secret: Mapping[str, Any]) -> ssl.SSLContext:
         raise ValueError(f"Secret {secret['metadata']['name']} lacks {CERTIFICATE}, {KEY} or {CA_BUNDLE}")
     context = ssl.create_default_context(cadata=data[CA_BUNDLE].decode("ascii"))
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # ca.crt may hold only an intermediate CA.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Accept the same CAs as the members, on every Python.
     with _file_in_memory() as file:
         file.write(data[CERTIFICATE] + b"\n" + data[KEY])
         file.flush()

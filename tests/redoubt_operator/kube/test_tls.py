@@ -7,6 +7,7 @@ import shutil
 import socket
 import ssl
 import subprocess
+from base64 import b64encode
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -24,6 +25,8 @@ from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import PODS
 from redoubt_operator.runtime import watches
 from redoubt_operator.runtime.workqueue import Workqueue
+from redoubt_operator.servers.tls import client_context
+from tests.redoubt.authority import Authority
 from tests.redoubt_operator.fake_api import FakeApi, run
 
 
@@ -99,6 +102,35 @@ def test_the_ca_file_is_read_again_for_new_connections(account: Path) -> None:
         finally:
             await watches.close()
             await kube.close()
+
+    run(scenario())
+
+
+def test_a_ca_without_key_usage_is_accepted_as_by_kubectl(account, monkeypatch):
+    authority = Authority(account)
+    certificate(account, "ca")  # Replaces the CA with one that lacks the extension.
+    authority.sign("api", extensions="subjectAltName=IP:127.0.0.1")
+    create = ssl.create_default_context
+
+    def as_in_python_3_13(*arguments, **named):
+        context = create(*arguments, **named)
+        context.verify_flags |= ssl.VERIFY_X509_STRICT
+        return context
+
+    monkeypatch.setattr(ssl, "create_default_context", as_in_python_3_13)
+    files = {"ca.crt": "ca.crt", "tls.crt": "api.crt", "tls.key": "api.key"}
+    secret = {"data": {key: b64encode((account / name).read_bytes()) for key, name in files.items()}}
+
+    async def scenario() -> None:
+        api, kube = FakeApi(), await connect(None)
+        try:
+            async with serving(api, kube, account / "api.crt"), aiohttp.ClientSession() as session:
+                await ask(kube)
+                url = kube.configuration.host + PODS.path("ns")
+                await (await session.get(url, ssl=client_context(secret))).read()  # As for a member.
+        finally:
+            await kube.close()
+        assert len(api.requests) == 2
 
     run(scenario())
 
