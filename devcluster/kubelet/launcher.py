@@ -15,6 +15,7 @@ import platform
 import resource
 import signal
 import sys
+import warnings  # noqa: F401 - os.execvpe imports it, and the new root may lack the standard library
 from typing import Any, NoReturn
 
 CLONE_PARENT = 0x00008000
