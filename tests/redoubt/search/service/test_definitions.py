@@ -179,3 +179,28 @@ def test_a_field_without_its_library_is_refused_and_changes_nothing(client, monk
     for line in (f"FT.CREATE other SCHEMA f {field}", f"FT.ALTER {index} SCHEMA ADD f {field}"):
         assert client.ask(*line.split()).text.endswith(f"pip install {package}".encode())
     assert (client.ask("FT._LIST"), described(client)[b"attributes"]) == ([name], attributes)
+
+
+@pytest.mark.parametrize(
+    ("words", "before", "during"),
+    [
+        ((), "SAVE", "SAVE"),
+        (("--appendonly", "yes"), "PING", "BGREWRITEAOF"),
+        (("--appendonly", "yes", "--aof-use-rdb-preamble", "no"), "BGREWRITEAOF", "BGREWRITEAOF"),
+    ],
+)
+def test_a_stored_index_survives_a_run_without_its_library(monkeypatch, caplog, words, before, during):
+    first = Harness(*words)
+    client_of(first).pipeline("FT.CREATE places SCHEMA area GEOSHAPE FLAT name TAG", "HSET a name x", before)
+    first.advance(1000)
+    with monkeypatch.context() as patch:
+        patch.setitem(sys.modules, "shapely", None)
+        second = Harness(*words, files=first.files)
+        client = client_of(second)
+        assert client.run("FT.SEARCH places *").text.endswith(b"pip install shapely")
+        client.pipeline("HSET b name x", during)
+        second.advance(1000)
+    assert "Index 'places' is kept but cannot be built" in caplog.text
+    third = Harness(*words, files=second.files)
+    third.advance(1000)
+    assert client_of(third).run("FT.SEARCH places @name:{x} LIMIT 0 0") == [2]
