@@ -28,8 +28,10 @@ class ProcessHook:
         self.executable = ""
         self.operating_system = ""
         self.memory_total_bytes = 0
-        # The RSS before any data was loaded.
-        self.resident_start_bytes = 0
+
+    def startup_bytes(self) -> int:
+        """Return the part of the RSS that the process needs without data and clients."""
+        return 0
 
     def resident_bytes(self) -> int:
         """Return the current RSS."""

@@ -70,7 +70,7 @@ class IdleMemory:
     def measure_surplus(self, used_bytes: int) -> int:
         """Return the growth of the RSS that the dataset and the buffers do not explain."""
         process = self.state.process
-        return max(process.resident_bytes() - process.resident_start_bytes - used_bytes, 0)
+        return max(process.resident_bytes() - process.startup_bytes() - used_bytes, 0)
 
     def release(self, now_ms: int, dataset: int, buffers: int) -> None:
         """Run one time slice of a release."""

@@ -33,7 +33,7 @@ class MemoryReport:
         self.uncounted = self.replica_bytes + self.log_bytes + beyond
         self.link_bytes = 0 if state.cluster is None else state.cluster.link_bytes()
         self.script_bytes = dict(state.scripting.memory_stats())
-        self.start_bytes = state.process.resident_start_bytes
+        self.start_bytes = state.process.startup_bytes()
         self.resident_bytes = state.process.resident_bytes()
         self.dataset = self.parts.total()
         self.buffers = self.client_bytes + self.replica_bytes + self.backlog_bytes + self.log_bytes

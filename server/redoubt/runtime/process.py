@@ -45,16 +45,17 @@ class RunningProcess(ProcessHook):
         self.executable = _EXECUTABLE
         self.operating_system = f"{platform.system()} {platform.release()} {platform.machine()}"
         self.memory_total_bytes = PAGE_BYTES * os.sysconf("SC_PHYS_PAGES")
-        self.resident_start_bytes = self.resident_bytes()
+        self._start_resident, self._start_file_backed = _resident_set()
         self._free_pages = FreePages()
+
+    def startup_bytes(self) -> int:
+        """Return the RSS at startup, without the library pages that have been unmapped since."""
+        _, file_backed = _resident_set()
+        return self._start_resident - max(self._start_file_backed - file_backed, 0)
 
     def resident_bytes(self) -> int:
         """Return the resident set size. Without /proc, return its peak."""
-        try:
-            with open(_STATM, encoding="ascii") as file:
-                return int(file.read().split()[1]) * PAGE_BYTES
-        except OSError:
-            return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024
+        return _resident_set()[0]
 
     def release_memory(self) -> bool:
         self._free_pages.give_all()
@@ -104,6 +105,16 @@ class RunningProcess(ProcessHook):
 
     def secure_random_bytes(self, count: int) -> bytes:
         return os.urandom(count)
+
+
+def _resident_set() -> tuple[int, int]:
+    """Return the RSS and its file-backed part in bytes."""
+    try:
+        with open(_STATM, encoding="ascii") as file:
+            pages = file.read().split()
+    except OSError:
+        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024, 0
+    return int(pages[1]) * PAGE_BYTES, int(pages[2]) * PAGE_BYTES
 
 
 def container_limit_bytes(paths: tuple[Path, ...] = CONTAINER_LIMITS) -> int:

@@ -31,6 +31,13 @@ def test_memory_is_given_back_where_glibc_is() -> None:
 
 
 @pytest.mark.process
+def test_an_empty_server_does_not_appear_to_be_swapping() -> None:
+    with server_process() as server:
+        report = Connection(server.port).ask("INFO", "memory")
+        assert 0.99 <= float(report.split(b"mem_fragmentation_ratio:")[1].split()[0]) < 1.2
+
+
+@pytest.mark.process
 def test_after_a_flush_the_process_is_about_as_small_as_at_its_start() -> None:
     with server_process() as server:
         connection = Connection(server.port)
