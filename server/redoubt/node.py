@@ -128,6 +128,7 @@ from redoubt.interfaces import (
     OpenListener,
 )
 from redoubt.maintenance.dataset import Maintenance
+from redoubt.maintenance.memory.governor import Governor
 from redoubt.persist.aof.log import AppendLog
 from redoubt.persist.dump.file import DumpFile
 from redoubt.replication import commands as replication_commands  # noqa: F401
@@ -172,6 +173,8 @@ class Node(LifecycleHook):
     ) -> None:
         self.state = ServerState(config, random, now_ms)
         state = self.state
+        self.governor = Governor(state)
+        state.memory = self.governor
         self.dispatcher = CommandDispatcher(state, clock_us)
         state.dispatcher = self.dispatcher
         self.connections = ClientConnections(state, self.dispatcher)

@@ -37,6 +37,14 @@ class ProcessHook:
         """Return the current RSS."""
         return 0
 
+    def container_limit_bytes(self) -> int:
+        """Return the current memory limit of the process's cgroup, or 0 if there is none."""
+        return 0
+
+    def unreclaimable_bytes(self) -> int:
+        """Return the memory that counts toward the hard limit and that the kernel cannot reclaim."""
+        return 0
+
     def release_memory(self) -> bool:
         """Return the allocator's free memory to the system. Return whether the allocator supports that."""
         return False

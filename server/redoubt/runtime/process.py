@@ -57,6 +57,10 @@ class RunningProcess(ProcessHook):
         """Return the resident set size. Without /proc, return its peak."""
         return _resident_set()[0]
 
+    def unreclaimable_bytes(self) -> int:
+        resident, file_backed = _resident_set()
+        return resident - file_backed
+
     def release_memory(self) -> bool:
         self._free_pages.give_all()
         return self._free_pages.is_possible

@@ -19,6 +19,7 @@ from redoubt.data.storage.limits import Limits
 from redoubt.data.vectors.builder import GraphBuilder
 from redoubt.hooks.cluster import ClusterHook
 from redoubt.hooks.dataset import MaintenanceHook
+from redoubt.hooks.memory import MemoryBudget
 from redoubt.hooks.persistence import AppendLogHook
 from redoubt.hooks.process import ProcessHook
 from redoubt.hooks.search import SearchHook
@@ -112,6 +113,7 @@ class ServerState:
         self.log = AppendLogHook()
         self.lifecycle: LifecycleHook
         self.process = ProcessHook()
+        self.memory = MemoryBudget()
         self.slow_log: SlowLog
         self.large_commands = LargeCommands(config)
         self.meters: list[UsageMeter] = []  # see redoubt.clients.meters
@@ -283,6 +285,11 @@ class Session(Link):
     def execute(self, argv: list[bytes]) -> Reply:
         """Run a command with all checks and return its reply."""
         return self.state.dispatcher.execute(self, argv)
+
+    def require_growth(self, size_bytes: int) -> None:
+        """Refuse a client's write that would cross the hard memory limit. Call this before any change."""
+        if self.now_ms and not self.is_master_link:  # replicated and replayed commands have no time
+            self.state.memory.require_growth(size_bytes)
 
     def rewrite(self, *commands: list[bytes]) -> None:
         """Propagate these deterministic commands instead of the running command."""

@@ -59,6 +59,12 @@ ROWS: Final[list[Directive]] = [
         "disables this.",
     ),
     Directive(
+        "memory-limit",
+        Memory(0, UNSIGNED_MAX),
+        "Hard limit for the real memory of the process. The server also follows the limit of its cgroup, and "
+        "uses the lower value. 0 leaves only the cgroup's limit.",
+    ),
+    Directive(
         "replica-ignore-maxmemory",
         YesNo(),
         "Do not evict keys on a replica. The replica applies its master's evictions.",

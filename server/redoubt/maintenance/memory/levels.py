@@ -1,0 +1,32 @@
+"""The levels of real memory at which the server acts, as distances below the hard limit.
+
+The levels are one margin apart, so that each action has room to take effect before the next level. Writes
+have a higher level than reads, which is why a read cannot push the server into eviction.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+# A margin is this fraction (1/N) of the limit, and at least MARGIN_BYTES_MIN. That minimum covers what the
+# process can allocate between two measurements, and leaves the kernel room for the program's code pages.
+MARGIN_SHARE: Final = 32
+MARGIN_BYTES_MIN: Final = 8 << 20
+# In a tiny container, the minimum would leave nothing for data.
+MARGIN_SHARE_MIN: Final = 16
+
+
+class Levels:
+    """The levels for one hard limit, in bytes, from highest to lowest."""
+
+    def __init__(self, limit_bytes: int) -> None:
+        margin = min(max(limit_bytes // MARGIN_SHARE, MARGIN_BYTES_MIN), limit_bytes // MARGIN_SHARE_MIN)
+        self.margin = margin
+        # Even work that has begun stops: a script fails, and a replica stops applying its master's writes.
+        self.critical = limit_bytes - margin
+        # Writes wait for memory to be reclaimed. If none can be, the server evicts keys or refuses writes.
+        self.writes = limit_bytes - 2 * margin
+        # Work outside the dataset waits or fails.
+        self.work = limit_bytes - 3 * margin
+        # The server returns free pages and compacts the heap in the background.
+        self.reclaim = limit_bytes - 6 * margin
