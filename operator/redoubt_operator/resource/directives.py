@@ -2,7 +2,7 @@
 
 Managed mode depends on some directives, which the operator sets and a spec must not name
 (reserved_directives.py). Other directives are only better defaults for a Pod, and `spec.config` can override
-them. maxmemory derives from the memory limit.
+them. maxmemory and the replication buffers derive from the memory limit.
 
 CONFIG SET applies most directives. The rest need a restart and are therefore part of the Pod's revision.
 """
@@ -23,6 +23,15 @@ BUFFERS_BYTES: Final = 16 * MIB  # Client and replica buffers in normal operatio
 BUFFERS_SHARE: Final = 0.05  # Buffers grow with the size of the Pod.
 SNAPSHOT_OVERHEAD: Final = 0.25  # Old values that a forkless snapshot keeps, and fragmentation.
 MAXMEMORY_SMALLEST_BYTES: Final = 16 * MIB  # A tiny limit must not yield 0, which means unlimited.
+
+MEMORY_LIMIT: Final = "memory-limit"
+BACKLOG_SIZE: Final = "repl-backlog-size"
+OUTPUT_LIMIT: Final = "client-output-buffer-limit"
+# The backlog gets this fraction (1/N) of the memory that neither the process nor the dataset needs.
+BACKLOG_SHARE: Final = 5
+# The server's defaults, which the operator never lowers.
+BACKLOG_BYTES_MIN: Final = MIB
+REPLICA_OUTPUT_BYTES_MIN: Final = 256 * MIB
 
 _MANAGED: Final[tuple[tuple[str, str], ...]] = (
     ("port", str(PORT_CLIENT)),
@@ -90,10 +99,11 @@ def restart_directives(spec: ClusterSpec) -> dict[str, str]:
 def watched_directives(spec: ClusterSpec) -> tuple[str, ...]:
     """Return the directive names to read from each member with CONFIG GET.
 
-    maxmemory is always included, because a LimitRange may set a memory limit that the spec lacks.
+    The directives that follow the memory limit are always included, because a LimitRange may set a limit that
+    the spec lacks.
     """
     named = {HOST_NAME: ""} if advertises_hostnames(spec) else {}
-    named |= {EXTERNAL_PORT: "", EXTERNAL_ADDRESSES: ""}
+    named |= {EXTERNAL_PORT: "", EXTERNAL_ADDRESSES: "", MEMORY_LIMIT: "", BACKLOG_SIZE: "", OUTPUT_LIMIT: ""}
     if spec.tls.mode is not TlsMode.OFF:
         named[PARTIAL_CHAIN] = ""
     if spec.durability.is_synchronous:
@@ -122,6 +132,20 @@ def maxmemory_for(spec: ClusterSpec, limit: int) -> int:
     buffers = max(BUFFERS_BYTES, int(limit * BUFFERS_SHARE))
     for_data = int((limit - PROCESS_BYTES - buffers) / (1 + SNAPSHOT_OVERHEAD))
     return max(for_data, MAXMEMORY_SMALLEST_BYTES)
+
+
+def sized_directives(spec: ClusterSpec, limit: int) -> dict[str, str]:
+    """Return the hard limit and the sizes of the replication buffers for a container with this memory limit.
+
+    The buffer sizes are upper bounds, because the server keeps both buffers within its memory budget. A soft
+    limit would only disconnect a replica that is catching up.
+    """
+    headroom = limit - PROCESS_BYTES - maxmemory_for(spec, limit)
+    return {
+        MEMORY_LIMIT: str(limit),
+        BACKLOG_SIZE: str(max(headroom // BACKLOG_SHARE // MIB * MIB, BACKLOG_BYTES_MIN)),
+        OUTPUT_LIMIT: f"replica {max(headroom // MIB * MIB, REPLICA_OUTPUT_BYTES_MIN)} 0 0",
+    }
 
 
 def memory_limit_bytes(spec: ClusterSpec) -> int | None:

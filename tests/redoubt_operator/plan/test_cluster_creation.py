@@ -15,6 +15,7 @@ from redoubt_operator.model.actions import (
     DeletePod,
     Meet,
     RaiseLease,
+    SetConfig,
     SetConfigEpoch,
 )
 from redoubt_operator.model.observation import Container, ContainerState, Phase, Unknown
@@ -69,6 +70,8 @@ def test_epoch_role_and_slots_are_given_in_this_order_before_any_meet():
         SetConfigEpoch,
         AssignMaster,
         AddSlots,
+        SetConfig,
+        SetConfig,
     ]
     assert lane[2].config_epoch == 2
     assert lane[4].slots == (SlotRange(5461, 10921),)

@@ -12,6 +12,7 @@ from typing import Final
 from redoubt_operator.model.actions import SetConfig
 from redoubt_operator.model.names import member_host
 from redoubt_operator.model.observation import ClusterMeta, ConfigRefusal, Unknown
+from redoubt_operator.plan.config.container_limit import sized_for, with_sizes
 from redoubt_operator.plan.config.directive_values import is_applied
 from redoubt_operator.plan.config.ignored_directives import ignored_directive
 from redoubt_operator.plan.config.original_values import values_to_restore
@@ -67,13 +68,15 @@ def reconcile_live_config(
     differences: list[Difference] = []
     restored = values_to_restore(spec, view)
     for server in view.reachable_servers:
+        sized = sized_for(spec, server)
         wanted = _wanted(spec, server, view.seen.meta)
         found = [
             one
-            for one in _differences(server, restored | wanted)
+            for one in _differences(server, with_sizes(restored | wanted, sized))
             if one.directive in wanted or one.found is not None
         ]
-        differences += found
+        # Every restarted server lacks the sized directives for a moment, which is no fault of the spec.
+        differences += [one for one in found if one.directive not in sized or one.directive in restored]
         answered = {one.directives: one.text for one in view.seen.refusals if one.pod_uid == server.pod.uid}
         settable = tuple(
             (one.directive, one.wanted)

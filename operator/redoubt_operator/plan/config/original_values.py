@@ -6,8 +6,9 @@ records a member's value in `status.originalDirectives` when it first sets the d
 
 from redoubt_operator.model.names import config_map_name
 from redoubt_operator.model.observation import Unknown
+from redoubt_operator.plan.config.container_limit import sized_for, with_sizes
 from redoubt_operator.plan.config.directive_values import is_applied
-from redoubt_operator.plan.core.view import ClusterView
+from redoubt_operator.plan.core.view import ClusterView, Server
 from redoubt_operator.plan.manifests.objects import CONFIG_FILE
 from redoubt_operator.resource.directives import live_directives
 from redoubt_operator.resource.reserved_directives import WITHHELD
@@ -27,7 +28,7 @@ def original_values(spec: ClusterSpec, view: ClusterView) -> dict[str, str]:
     values |= {
         name: value
         for name, value in values_to_restore(spec, view).items()
-        if not _is_restored(view, name, value)
+        if not _is_restored(spec, view, name, value)
     }
     for name in sorted(spec.config.keys() - {*values, *WITHHELD, *SET_BY_TLS}):
         if name in live_directives(spec) and not _may_be_in_file(view, name):
@@ -40,11 +41,16 @@ def _recorded(view: ClusterView) -> dict[str, str]:
     return dict(view.seen.status.get("originalDirectives") or {})
 
 
-def _is_restored(view: ClusterView, name: str, value: str) -> bool:
+def _is_restored(spec: ClusterSpec, view: ClusterView, name: str, value: str) -> bool:
     return not _may_be_in_file(view, name) and all(
-        not isinstance(one.config, Unknown) and is_applied(name, value, one.config.get(name, value))
+        not isinstance(one.config, Unknown)
+        and is_applied(name, _restored_value(spec, one, name, value), one.config.get(name, value))
         for one in view.servers
     )
+
+
+def _restored_value(spec: ClusterSpec, server: Server, name: str, value: str) -> str:
+    return with_sizes({name: value}, sized_for(spec, server))[name]
 
 
 def _may_be_in_file(view: ClusterView, name: str) -> bool:

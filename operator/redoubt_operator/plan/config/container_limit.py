@@ -1,0 +1,36 @@
+"""Choose the directives that a member derives from the memory limit of its own container.
+
+These directives never reach redis.conf. An older image would not start with `memory-limit`, and each Pod has
+its own limit during a resize or under a LimitRange. A server that lacks `memory-limit` cannot shrink its
+replication buffers when memory runs out, so that server keeps its defaults.
+`live_config.py` sends the values.
+"""
+
+from redoubt_operator.model.observation import Unknown
+from redoubt_operator.plan.config.directive_values import is_applied
+from redoubt_operator.plan.core.view import Server
+from redoubt_operator.resource.directives import MEMORY_LIMIT, OUTPUT_LIMIT, sized_directives
+from redoubt_operator.resource.spec import ClusterSpec
+
+
+def sized_for(spec: ClusterSpec, server: Server) -> dict[str, str]:
+    """Return the member's sized directives, except for those that `spec.config` overrides."""
+    limit = server.pod.memory_limit_bytes
+    if limit is None or isinstance(server.config, Unknown) or MEMORY_LIMIT not in server.config:
+        return {}
+    sized = sized_directives(spec, limit)
+    wanted = {name: value for name, value in sized.items() if name not in spec.config}
+    # A spec that limits only other client classes still gets the replica class, after its own value applies.
+    own = spec.config.get(OUTPUT_LIMIT, "")
+    names_replicas = not {"replica", "slave"}.isdisjoint(own.lower().strip('"').split())
+    if not names_replicas and is_applied(OUTPUT_LIMIT, own, server.config.get(OUTPUT_LIMIT, "")):
+        wanted[OUTPUT_LIMIT] = sized[OUTPUT_LIMIT]
+    return wanted
+
+
+def with_sizes(values: dict[str, str], sized: dict[str, str]) -> dict[str, str]:
+    """Return `values` with the sized directives. The output limits of other client classes are kept."""
+    merged = values | sized
+    if OUTPUT_LIMIT in values and OUTPUT_LIMIT in sized:  # The last entry of a class wins.
+        merged[OUTPUT_LIMIT] = values[OUTPUT_LIMIT].strip('"') + " " + sized[OUTPUT_LIMIT]
+    return merged
