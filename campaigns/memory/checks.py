@@ -1,0 +1,100 @@
+"""Compare a shard with the model of its writes.
+
+`campaign.py` runs these checks after every phase. A phase also runs them between its own steps.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from campaigns.memory.client import Violation
+from campaigns.memory.dataset import Dataset, Series, variant_of
+from campaigns.memory.member import Member
+from campaigns.memory.shard import wait_until
+from redoubt.resp.replies import ErrorReply
+
+# A server must accept writes this soon after a tenth of its data was deleted.
+RECOVERY_S_MAX: Final = 60.0
+# Eviction runs in time slices, so eviction may continue after the last write.
+QUIET_S: Final = 0.3
+# An empty server uses less than this share of maxmemory.
+EMPTY: Final = 0.1
+
+
+def check_contents(data: Dataset) -> None:
+    """Check that both members have exactly the acknowledged entries, except for evicted ones."""
+    with no_evictions(data):
+        data.shard.wait_for_replica()
+        for series in data.series:
+            _check_series(data, series)
+        keys = sum(min(one.count, 1) if one.kind.shares_key else one.count for one in data.series)
+        for member in data.shard.members:
+            if (found := member.client.must("DBSIZE")) != keys:
+                raise Violation(f"{member.name} has {found} keys instead of {keys}")
+
+
+def check_recovery(data: Dataset) -> None:
+    """Check that the master accepts writes after some data was deleted."""
+    data.thin(0.1)
+    client = data.shard.master.client
+    wait_until(
+        lambda: not isinstance(client.ask("SET", "probe", 1), ErrorReply),
+        "the master accepts writes again",
+        RECOVERY_S_MAX,
+    )
+    client.must("DEL", "probe")
+
+
+def check_emptied(data: Dataset) -> None:
+    """Check that used_memory falls with the data, because the campaign relies on it to judge refusals."""
+    data.thin(1.0)
+    master = data.shard.master
+    wait_until(lambda: master.fullness() < EMPTY, "the empty master reports little memory", RECOVERY_S_MAX)
+
+
+@contextmanager
+def no_evictions(data: Dataset) -> Iterator[None]:
+    """Check that the reads in the block evict no key."""
+    master = data.shard.master
+    evicted = -1
+    while evicted != (evicted := master.counter("evicted_keys")) and data.settings.evicts:
+        time.sleep(QUIET_S)
+    yield
+    if count := master.counter("evicted_keys") - evicted:
+        raise Violation(f"reads evicted {count} keys")
+
+
+def _check_series(data: Dataset, series: Series) -> None:
+    kind, versions = series.kind, series.versions
+    master, replica = data.shard.members
+    # DBSIZE reveals a deleted key that has returned, but not a deleted element.
+    for batch in series.batches(iter(range(len(versions))) if kind.shares_key else series.present()):
+        reads = b"".join([kind.read(index, variant_of(index, versions[index])) for index in batch])
+        master.client.begin(reads)
+        replica.client.begin(reads)
+        on_master, on_replica = master.client.finish(), replica.client.finish()
+        _check_replies(master, series, batch, on_master, may_be_evicted=data.settings.evicts)
+        if on_replica != on_master:
+            _check_replies(replica, series, batch, on_replica, may_be_evicted=False)
+
+
+def _check_replies(
+    member: Member, series: Series, batch: list[int], raw: bytes, may_be_evicted: bool
+) -> None:
+    """Compare raw replies with the model, and remove evicted entries from the model."""
+    kind, versions = series.kind, series.versions
+    position = 0
+    for index in batch:
+        expected = kind.expected(variant_of(index, versions[index])) if versions[index] else kind.missing
+        if not raw.startswith(expected, position):
+            if not (may_be_evicted and raw.startswith(kind.missing, position)):
+                raise Violation(
+                    f"{member.name} returned {raw[position : position + 160]!r} for entry {index} of "
+                    f"{kind.name.decode()}, but the acknowledged write was {expected[:60]!r}"
+                )
+            versions[index] = 0
+            expected = kind.missing
+        position += len(expected)
