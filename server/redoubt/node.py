@@ -175,6 +175,7 @@ class Node(LifecycleHook):
         state = self.state
         self.governor = Governor(state)
         state.memory = self.governor
+        state.graph_builder.budget = self.governor
         self.dispatcher = CommandDispatcher(state, clock_us)
         state.dispatcher = self.dispatcher
         self.connections = ClientConnections(state, self.dispatcher)

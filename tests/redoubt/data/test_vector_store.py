@@ -56,9 +56,10 @@ class Bed:
         return self.effects.pop().job if self.effects else None
 
     def build(self, now_ms=0):
-        while job := self.next_job(now_ms):
-            job.run()
-            job.done("", now_ms)
+        while (job := self.next_job(now_ms)) or self.builder.compactions:
+            if job:
+                job.run()
+                job.done("", now_ms)
 
     def distances(self, query, ids):
         vectors = np.array([self.model[one] for one in ids], float).reshape(-1, len(query))

@@ -17,12 +17,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from redoubt.data.vector_sets import exported_graph
 from redoubt.data.vector_sets.filters import Filter
 from redoubt.data.vector_sets.shape import Q8, Element, Shape
 from redoubt.data.vector_sets.value import VectorSet
+from redoubt.data.work import finish
 from redoubt.persist.codec.checksum import crc64
 from redoubt.resp.replies import OK, CommandError, ErrorReply, encode_command
 from testbed.processes import ServerProcess, free_port, server_command, until
+from tests.redoubt.data.test_vector_memory import Budget
 from tests.redoubt.harness import Harness
 
 COUNT = 1200
@@ -89,12 +92,13 @@ def test_a_long_search_lets_other_clients_change_its_set(filled, change, expecte
     assert filled.replies() == [expected]
 
 
-def test_a_rebuild_lowers_the_used_memory_and_deletion_frees_the_set(filled):
+def test_removal_lowers_the_used_memory_and_deletion_frees_the_set(filled):
     keyspace = filled.session.db
     filled.harness.advance(100)
-    filled.pipeline(*(f"VREM v {number}" for number in range(10, COUNT)))
     before = keyspace.value_bytes
-    filled.harness.advance(100)
+    filled.pipeline(*(f"VREM v {number}" for number in range(10, COUNT)))
+    filled.harness.advance(200)
+    assert not keyspace.get(b"v").members.store.table.graphs
     assert keyspace.value_bytes == keyspace.get(b"v").members.size_bytes() < before / 2
     store = weakref.ref(keyspace.get(b"v").members.store)
     gc.disable()
@@ -103,6 +107,18 @@ def test_a_rebuild_lowers_the_used_memory_and_deletion_frees_the_set(filled):
         assert (keyspace.value_bytes, store()) == (0, None)
     finally:
         gc.enable()
+
+
+def test_a_snapshot_without_memory_for_the_links_has_all_vectors_and_a_chain(filled, monkeypatch):
+    monkeypatch.setattr(exported_graph, "UNCHECKED_BYTES", 0)
+    filled.session.state.graph_builder.budget = Budget(0)
+    filled.ask("VREM", "v", "2")
+    members = filled.session.db.get(b"v").members
+    graph = exported_graph.ExportedGraph(members, members.store.ids())
+    finish(graph.build())
+    assert [list(graph.pop(node)[0]) for node in (0, 1, 3, COUNT - 1)] == [[1], [0, 3], [1, 4], [COUNT - 2]]
+    assert filled.ask("RESTORE", "w", "0", filled.ask("DUMP", "v")) == OK
+    assert filled.ask("DEBUG", "DIGEST-VALUE", "w") == filled.ask("DEBUG", "DIGEST-VALUE", "v")
 
 
 @pytest.mark.parametrize(("sets", "elements"), [(200, 1), (1, 500)])

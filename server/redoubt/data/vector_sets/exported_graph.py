@@ -2,11 +2,13 @@
 
 Redis searches the stored links, and rejects a file unless every link is reciprocal. The links of faiss are
 directed, so this module adds their reverse links. Vectors without a graph are linked to their nearest
-predecessors within a block. A chain through all elements keeps the result connected.
+predecessors within a block. A chain through all elements keeps the result connected. If the links do
+not fit in the memory budget, a snapshot has only that chain.
 """
 
 from __future__ import annotations
 
+import logging
 from array import array
 from typing import Final
 
@@ -18,13 +20,18 @@ from redoubt.data.vector_sets.similarity import graph_links
 from redoubt.data.vectors.store import GRAPH_VECTORS_MIN
 from redoubt.data.work import Work
 
+log = logging.getLogger("redoubt")
+
 # Redis accepts layers 0 to 16.
 LAYERS_MAX: Final = 17
 NODES_PER_STEP: Final = 8
 # The decoded vectors of one block.
 BLOCK_BYTES_MAX: Final = 16 << 20
-# The array of one node's links in layer 0, without the links.
-NODE_BYTES: Final = 96
+# The array of one node's links in layer 0 and its dictionary entry, without the links.
+NODE_BYTES: Final = 192
+# The links may take this share of the available memory. Smaller links always fit.
+BUDGET_SHARE: Final = 1 / 2
+UNCHECKED_BYTES: Final = 1 << 20
 
 
 class ExportedGraph:
@@ -35,12 +42,38 @@ class ExportedGraph:
         self.ids = ids
         self.m = members.shape.m
         self.layers: list[dict[int, array[int]]] = [{} for _ in range(LAYERS_MAX)]
-
-    def size_bytes(self) -> int:
-        """Estimate the memory after `build`."""
-        return len(self.ids) * (NODE_BYTES + 8 * min(self.m, len(self.ids)))
+        self.size_bytes = len(ids) * (NODE_BYTES + 8 * min(self.m, len(ids)))  # an estimate for after `build`
+        self.is_chain = False
 
     def build(self) -> Work[None]:
+        store = self.members.store
+        budget, block_bytes = (
+            store.budget,
+            4 * store.options.dimensions * min(len(self.ids), GRAPH_VECTORS_MIN),
+        )
+        needed = self.size_bytes + min(block_bytes, BLOCK_BYTES_MAX)
+        if needed > UNCHECKED_BYTES and needed > BUDGET_SHARE * budget.available_bytes():
+            log.warning(
+                "The graph of a vector set with %d elements does not fit in the memory limit, so the "
+                "snapshot has all vectors but no usable graph. Only Redis needs that graph.", len(self.ids),
+            )  # fmt: skip
+            self.size_bytes, self.is_chain = 0, True
+            return
+        budget.reserve(needed)
+        try:
+            yield from self._link_all()
+        finally:
+            budget.reserve(-needed)
+
+    def pop(self, node: int) -> list[array[int]]:
+        """Remove and return a node's links, starting with layer 0."""
+        if self.is_chain:
+            rank = self.ids.rank(node)
+            return [array("I", [self.ids[near] for near in (rank - 2, rank) if 0 <= near < len(self.ids)])]
+        top = max(layer for layer, links in enumerate(self.layers) if node in links)
+        return [links.pop(node, array("I")) for links in self.layers[: top + 1]]
+
+    def _link_all(self) -> Work[None]:
         previous: list[int] = []
         for position, node in enumerate(self.ids, 1):
             self._link(0, node, previous)
@@ -62,11 +95,6 @@ class ExportedGraph:
         block_size = min(GRAPH_VECTORS_MIN, BLOCK_BYTES_MAX // (4 * self.members.shape.dimensions))
         for start in range(0, len(unlinked), block_size):
             yield from self._link_block(list(unlinked[start : start + block_size]))
-
-    def pop(self, node: int) -> list[array[int]]:
-        """Remove and return a node's links, starting with layer 0."""
-        top = max(layer for layer, links in enumerate(self.layers) if node in links)
-        return [links.pop(node, array("I")) for links in self.layers[: top + 1]]
 
     def _link_by_searching(self, nodes: BitMap) -> Work[None]:
         store, linked = self.members.store, self.ids - nodes

@@ -93,9 +93,9 @@ class Members:
         self.free_ids.add(member_id)
 
     def size_bytes(self) -> int:
-        """Return the allocated memory, plus the links that pending vectors are about to get."""
+        """Return the memory that counts toward maxmemory."""
         columns = sum(map(sys.getsizeof, (self.names, self.attributes, self.scales, self.serials)))
-        vectors = self.store.size_bytes() + self.store.pending_count() * (8 * self.shape.m + 16)
+        vectors = self.store.size_bytes()
         return SET_BYTES + columns + vectors + self.text_bytes + self.ids_by_name.size_bytes()
 
     def free_some(self, count: int) -> bool:

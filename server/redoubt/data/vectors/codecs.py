@@ -32,6 +32,7 @@ _QUANTIZERS: Final = {
     ElementType.UINT8: faiss.ScalarQuantizer.QT_8bit_direct,
 }
 _ONE: Final = np.ones((), np.float32)
+_FLOAT32_MAX: Final = np.finfo(np.float32).max
 # Rounding a unit vector to FLOAT16 changes its squared length by less than this.
 FLOAT16_ERROR_MAX: Final = 0.001
 # Stores with equal options share a codec. An application has only a few kinds of vectors.
@@ -89,6 +90,15 @@ class Codec:
         vectors = codes.view(np.float32)
         kernel(pointer(raw), pointer(query), pointer(vectors), pointer(rows), len(query), 1, len(rows))
         return self.distances(raw)
+
+    def ranking(self, left: Codes, right: Codes) -> Distances:
+        """Return a matrix of numbers that have the order of the distances between two groups of codes."""
+        ours, theirs = self.decode(left), self.decode(right)
+        with np.errstate(over="ignore", invalid="ignore"):
+            ranks: Distances = -2 * (ours @ theirs.T)
+            if self.is_euclidean:
+                ranks += np.einsum("ij,ij->i", ours, ours)[:, None] + np.einsum("ij,ij->i", theirs, theirs)
+        return np.fmin(ranks, _FLOAT32_MAX)  # also replaces NaN
 
     def distances(self, raw: Distances) -> Distances:
         if not self.is_euclidean:

@@ -1,4 +1,4 @@
-"""Moves a batch of vectors into a graph: from the buffer, and from graphs that have too many masked rows.
+"""Moves a batch of vectors from the buffer into a graph.
 
 The event loop copies the batch, the worker thread links it, and the event loop commits the result. Until the
 commit, the new rows are masked and searches find the vectors in their old place.
@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-import numpy as np
 from pyroaring import BitMap
 
 from redoubt.data.vectors.codecs import faiss
@@ -19,6 +18,8 @@ from redoubt.interfaces import ThreadJob
 
 # The commit of a batch occupies the event loop for about 0.2 ms.
 BATCH_VECTORS: Final = 96
+# A batch exists three times until its commit: in the buffer, in the job and in the graph.
+BATCH_BYTES_MAX: Final = 1 << 20
 # A query waits for the current call of faiss, which takes about 1 ms per vector. After each call, the worker
 # thread waits up to 5 ms for the GIL. Calls therefore start small, and grow while no query interrupts them.
 CALL_VECTORS_MIN: Final = 2
@@ -30,18 +31,23 @@ EF_CONSTRUCTION_MAX: Final = 4096
 class Insertion(ThreadJob):
     """One batch."""
 
-    def __init__(self, table: VectorTable, ef: int, on_done: Callable[[str, int], None]) -> None:
+    def __init__(
+        self, table: VectorTable, ef: int, spare_bytes: int, on_done: Callable[[str, int], None]
+    ) -> None:
         super().__init__()
         self.table = table
         self.ef = min(max(ef, 1), EF_CONSTRUCTION_MAX)
         self.on_done = on_done
-        table.moving = _next_batch(table)
-        located = list(table.locate(table.moving))
-        self.ids: list[int] = np.concatenate([ids for _, ids, _ in located]).tolist()
-        self.codes = np.concatenate([segment.codes.take(rows, 0) for segment, _, rows in located])
-        if not table.graphs or not table.graphs[-1].has_room():
-            table.graphs = [*table.graphs, Graph(table.codec)]
-        self.graph = table.graphs[-1]
+        batch = _next_batch(table)
+        ((_, ids, rows),) = table.locate(batch)
+        self.ids: list[int] = ids.tolist()
+        self.codes = table.buffer.codes.take(rows, 0)
+        with_room = (graph for graph in table.graphs if graph.has_room(spare_bytes))
+        self.graph = next(with_room, None) or Graph(table.codec)
+        self.graph.reserve(len(batch))  # the last allocation that can fail
+        if self.graph not in table.graphs:
+            table.graphs = [*table.graphs, self.graph]
+        table.moving = batch
         self.first_row = len(self.graph.ids)
         self.inserted_ids: list[int] = []
         self.rejected_ids: list[int] = []
@@ -52,7 +58,6 @@ class Insertion(ThreadJob):
         faiss.omp_set_num_threads(1)  # each thread has its own setting
         graph = self.graph
         graph.hnsw.efConstruction = self.ef
-        graph.reserve(len(self.ids))
         start = 0
         # The first call always runs, so that constant queries cannot starve the graph.
         while start < len(self.ids) and not (start and self.is_interrupted):
@@ -81,19 +86,18 @@ class Insertion(ThreadJob):
             if vector_id in table.moving:
                 table.move(vector_id, graph, row)
             else:
-                graph.masked_count += 1
+                graph.masked.add(row)
         for vector_id in table.moving & BitMap(self.rejected_ids):
             table.keep_unlinked(vector_id)
         graph.job = None
+        graph.reserve(0)
         table.moving = BitMap()
         table.drop_empty_graphs()
         self.on_done(error, now_ms)
 
 
 def _next_batch(table: VectorTable) -> BitMap:
-    """Share the batch between a rebuild and new vectors, so that neither starves."""
-    retired = next((graph for graph in table.graphs if graph.is_retired()), None)
-    batch = BitMap() if retired is None else retired.members[: BATCH_VECTORS // 2]
+    count = min(max(BATCH_BYTES_MAX // table.codec.code_bytes, 1), BATCH_VECTORS)
     if table.unlinked:
-        return batch | (table.buffer.members - table.unlinked)[: BATCH_VECTORS - len(batch)]
-    return batch | BitMap(table.buffer.ids[len(batch) - BATCH_VECTORS :])
+        return (table.buffer.members - table.unlinked)[:count]
+    return BitMap(table.buffer.ids[-count:])

@@ -1,7 +1,8 @@
 """The two places that can hold a vector: the flat buffer of a store, and an HNSW graph.
 
 Both keep codes in numbered rows. The buffer belongs to the event loop. A graph is shared with the worker
-thread: its codes can be read at any time, and its links only after `wait_until_idle`.
+thread: its codes can be read at any time, and its links only after `wait_until_idle`. Only the event loop
+resizes a graph's memory, between two jobs. Drop every view of a segment before the next pause or change.
 """
 
 from __future__ import annotations
@@ -15,17 +16,19 @@ import numpy as np
 from numpy.typing import NDArray
 from pyroaring import BitMap
 
-from redoubt.data.vectors.codecs import Codec, Codes, Operand, faiss, pointer
-from redoubt.data.vectors.shared_memory import SharedMemory
+from redoubt.data.vectors.codecs import Codec, Codes, Operand, pointer
+from redoubt.data.vectors.regions import Loan, Region
 from redoubt.data.work import Work
 from redoubt.interfaces import ThreadJob
 
-# The ID of a graph row whose vector was removed. faiss cannot remove a node, so searches skip the row.
+# The ID of a graph row whose vector was removed. Searches skip the row until `compaction` frees the row.
 MASKED: Final = -1
-# A full graph is followed by a new graph. This bounds the extra memory of growing or rebuilding one.
+# An unused link slot of faiss.
+NO_LINK: Final = -1
+# A full graph is followed by a new graph. This bounds the time for which a dissolved graph is missing.
 GRAPH_BYTES_MAX: Final = 512 << 20
-# A graph is rebuilt when more than this share of its rows is masked.
-MASKED_SHARE_MAX: Final = 1 / 3
+# A compaction copies the links, so a graph is also full when its links take this share of the memory budget.
+LINK_BUDGET_SHARE: Final = 1 / 4
 # The objects of an empty graph, mostly the state of faiss's random number generator.
 GRAPH_OBJECT_BYTES: Final = 8192
 # faiss needs at least two links per layer.
@@ -38,41 +41,43 @@ WAIT_S: Final = 0.0002
 
 
 class Buffer:
-    """Vectors without links, in rows without gaps. The allocator resizes a large buffer without copying."""
+    """Vectors without links, in rows without gaps."""
 
     __slots__ = ("code_bytes", "data", "ids", "members")
 
     def __init__(self, code_bytes: int) -> None:
         self.code_bytes = code_bytes
-        self.data = bytearray()
+        self.data = Region()
         self.ids = array("I")  # by row
         self.members = BitMap()
 
     @property
     def codes(self) -> Codes:
-        """A view, which must be dropped before the next change."""
-        return np.frombuffer(self.data, np.uint8).reshape(-1, self.code_bytes)
+        return self.data.view(np.uint8).reshape(-1, self.code_bytes)
 
     def append(self, vector_id: int, code: bytes) -> int:
         """Add a vector and return its row."""
-        self.data += code
+        end = self.data.size
+        self.data.resize(end + len(code))
+        self.data.memory[end : end + len(code)] = code
         self.ids.append(vector_id)
         self.members.add(vector_id)
         return len(self.ids) - 1
 
     def remove(self, row: int) -> int:
         """Replace a row with the last row, and return the ID of the vector that moved."""
-        size = self.code_bytes
+        size, memory, end = self.code_bytes, self.data.memory, self.data.size
         self.members.remove(self.ids[row])
         moved_id = self.ids[row] = self.ids[-1]
-        self.data[row * size : (row + 1) * size] = self.data[-size:]
-        del self.data[-size:], self.ids[-1]
+        memory[row * size : (row + 1) * size] = memory[end - size : end]
+        self.data.resize(end - size)
+        del self.ids[-1]
         if not self.ids:
             self.ids = array("I")
         return moved_id
 
     def size_bytes(self) -> int:
-        return sys.getsizeof(self.data) + sys.getsizeof(self.ids)
+        return self.data.size_bytes() + sys.getsizeof(self.ids)
 
 
 class Graph:
@@ -82,36 +87,66 @@ class Graph:
         self.codec = codec
         self.ids = array("i")  # by row
         self.members = BitMap()
-        self.codes: Codes = np.empty((0, codec.code_bytes), np.uint8)  # includes the spare rows
-        self.storage, _ = codec.new_storage()
-        self.index = codec.new_graph(self.storage, max(codec.options.m, LINKS_MIN))
-        self.hnsw = self.index.hnsw
+        self.masked = BitMap()  # rows
+        self.m = max(codec.options.m, LINKS_MIN)
+        self.storage, codes = codec.new_storage()
+        self.index = codec.new_graph(self.storage, self.m)
+        self.hnsw = hnsw = self.index.hnsw
+        self.code_loan = Loan(self.storage, codes, np.uint8)
+        # A row has 2 * m link slots for layer 0, and then m for each further layer.
+        self.link_loan = Loan(self.index, hnsw.neighbors, np.int32)
+        self.level_loan = Loan(self.index, hnsw.levels, np.int32)  # by row: the number of layers
+        self.offset_loan = Loan(self.index, hnsw.offsets, np.int64)
+        self.offset_loan.exchange(Region(8))
+        self.offsets()[0] = 0
         self.ef = 0
         self.link_bytes = 0
         self.top_layer = 0
-        self.masked_count = 0
         # The checksums of the codes that have enough copies. One zero vector is already too many: it can be
         # the nearest neighbor of all other vectors, which then get no further links.
         self.saturated = BitMap([crc32(codec.zero_code)])
-        # An insertion failed midway, so the links are unusable. The codes are intact.
+        # The links are unusable, because an insertion failed midway or the graph is dissolving.
         self.is_damaged = False
         self.job: ThreadJob | None = None
         self.waiting_count = 0
 
+    @property
+    def codes(self) -> Codes:
+        """The codes, and during a job also the reserved rows."""
+        return self.code_loan.view().reshape(-1, self.codec.code_bytes)
+
+    def offsets(self) -> NDArray[np.int64]:
+        """Return the first link slot of each row, and then the number of slots."""
+        return self.offset_loan.view()
+
     def mask(self, row: int) -> None:
         self.members.remove(self.ids[row])
         self.ids[row] = MASKED
-        self.masked_count += 1
+        self.masked.add(row)
 
-    def is_retired(self) -> bool:
-        """Return whether the remaining vectors should move to another graph."""
-        return self.is_damaged or self.masked_count > MASKED_SHARE_MAX * len(self.ids)
+    def masked_share(self) -> float:
+        return len(self.masked) / (len(self.ids) or 1)
 
-    def has_room(self) -> bool:
-        return not self.is_retired() and self.size_bytes() < GRAPH_BYTES_MAX
+    def has_room(self, spare_bytes: int) -> bool:
+        is_full = (
+            self.allocated_bytes() >= GRAPH_BYTES_MAX or self.link_bytes >= LINK_BUDGET_SHARE * spare_bytes
+        )
+        return not (self.is_damaged or is_full)
+
+    def allocated_bytes(self) -> int:
+        return len(self.ids) * (self.codec.code_bytes + self.ids.itemsize) + self.link_bytes
 
     def size_bytes(self) -> int:
-        return GRAPH_OBJECT_BYTES + self.codes.nbytes + self.link_bytes + sys.getsizeof(self.ids)
+        """Return the memory without the masked rows, which compactions keep to a few percent."""
+        return GRAPH_OBJECT_BYTES + int(self.allocated_bytes() * (1 - self.masked_share()))
+
+    def reserve(self, count: int) -> None:
+        """Leave room for exactly this many more rows, even if each of them is in all layers."""
+        slots_max = self.hnsw.cum_nb_neighbors(self.hnsw.assign_probas.size())
+        self.code_loan.reserve(count * self.codec.code_bytes)
+        self.link_loan.reserve(count * slots_max)
+        self.level_loan.reserve(count)
+        self.offset_loan.reserve(count)
 
     def wait_until_idle(self) -> Work[None]:
         """Interrupt the worker thread. The links can then be read until the caller's next pause."""
@@ -135,30 +170,12 @@ class Graph:
 
     def links(self, row: int) -> list[list[int]]:
         """Return the IDs of a row's neighbors in each of its layers, starting with layer 0."""
-        offsets, neighbors = self.hnsw.offsets, self.hnsw.neighbors
-        slots = faiss.rev_swig_ptr(neighbors.data(), neighbors.size())[offsets.at(row) : offsets.at(row + 1)]
-        ids = [self.ids[slot] if slot >= 0 else MASKED for slot in slots.tolist()]
-        m = max(self.codec.options.m, LINKS_MIN)
+        slots, m = self.link_loan.view()[slice(*self.offsets()[row : row + 2])], self.m
+        ids = [self.ids[slot] if slot != NO_LINK else MASKED for slot in slots.tolist()]
         layers = [ids[: 2 * m], *(ids[start : start + m] for start in range(2 * m, len(ids), m))]
         return [[neighbor for neighbor in layer if neighbor != MASKED] for layer in layers]
 
     # The worker thread calls the following methods.
-
-    def reserve(self, count: int) -> None:
-        """Make room for more rows. Otherwise faiss would move the codes while the event loop reads them."""
-        used, code_bytes = self.storage.ntotal, self.codec.code_bytes
-        if used + count <= len(self.codes):
-            return
-        capacity = used + count + used // 16
-        storage, memory = self.codec.new_storage()
-        memory.resize(capacity * code_bytes)
-        codes = np.asarray(SharedMemory(storage, memory)).reshape(capacity, code_bytes)
-        codes[:used] = self.codes[:used]
-        memory.resize(used * code_bytes)  # a C++ vector keeps its capacity
-        storage.ntotal = used
-        self.index.storage = storage
-        storage.thisown = True  # the assignment above takes the ownership from Python
-        self.storage, self.codes = storage, codes
 
     def accepts(self, code: Codes) -> bool:
         """Return False for a code with too many copies in the graph, and rarely for another code."""
@@ -166,11 +183,10 @@ class Graph:
 
     def count_copies(self, rows: range) -> None:
         """Find the saturated codes among new rows."""
-        offsets, neighbors, width = self.hnsw.offsets, self.hnsw.neighbors, self.hnsw.nb_neighbors(0)
-        slots = faiss.rev_swig_ptr(neighbors.data(), neighbors.size())
+        codes, offsets, slots, width = self.codes, self.offsets(), self.link_loan.view(), 2 * self.m
         for row in rows:
-            code, linked = self.codes[row].tobytes(), slots[offsets.at(row) :][:width].tolist()
-            copies = sum(self.codes[other].tobytes() == code for other in linked if other >= 0)
+            code, linked = codes[row].tobytes(), slots[offsets[row] :][:width].tolist()
+            copies = sum(codes[other].tobytes() == code for other in linked if other != NO_LINK)
             if copies >= COPY_LINKS_SHARE_MAX * width:
                 self.saturated.add(crc32(code))
 

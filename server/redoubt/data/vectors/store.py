@@ -15,6 +15,7 @@ from typing import Final
 
 from pyroaring import BitMap
 
+from redoubt.data.vectors import compaction
 from redoubt.data.vectors.builder import Buildable
 from redoubt.data.vectors.codecs import codec_for
 from redoubt.data.vectors.decoding import Vector
@@ -31,12 +32,16 @@ GRAPH_VECTORS_MIN: Final = 1024
 EXACT: Final = sys.maxsize
 # A reader that does not continue, such as a snapshot for a stalled replica, delays a job by this many ticks.
 POSTPONEMENTS_MAX: Final = 100
+# Beyond this share of masked rows, each new vector pays for some steps of the compaction. A replica cannot
+# refuse a write, so only this delay bounds the memory that maxmemory does not count.
+OVERDUE_SHARE: Final = 1 / 32
+STEPS_PER_WRITE: Final = 3
 
 
 class VectorStore(Buildable):
     """The vectors of one index field or one vector set. `decoding` produces valid vectors."""
 
-    __slots__ = ("ef_construction", "options", "postponements", "table")
+    __slots__ = ("compaction", "ef_construction", "options", "postponements", "table")
 
     def __init__(self, options: VectorOptions) -> None:
         super().__init__()
@@ -44,6 +49,7 @@ class VectorStore(Buildable):
         self.options = self.table.codec.options
         self.ef_construction = options.ef_construction
         self.postponements = 0
+        self.compaction: Work[None] | None = None
 
     def __len__(self) -> int:
         return len(self.table.members)
@@ -56,6 +62,8 @@ class VectorStore(Buildable):
         """Add or replace a vector. An unchanged vector keeps its place in the graph."""
         assert len(vector) == self.options.dimensions
         self.table.put(vector_id, self.table.codec.encode(vector))
+        if any(graph.masked_share() > OVERDUE_SHARE for graph in self.table.graphs):
+            self.compact(STEPS_PER_WRITE)
         self.request_building()
 
     def remove(self, vector_id: int) -> None:
@@ -86,19 +94,49 @@ class VectorStore(Buildable):
         return search.run(allowed, 0, epsilon)
 
     def size_bytes(self) -> int:
-        """Return the allocated memory. Graph building changes the result, also between writes."""
-        return self.table.size_bytes()
+        """Return the memory of the vectors, including the links that pending vectors are about to get."""
+        return self.table.size_bytes() + self.pending_count() * (8 * self.options.m + 20)
 
     def pending_count(self) -> int:
         table = self.table
         count = len(table.buffer.ids) - len(table.unlinked)
         if not table.graphs:
             return count if count >= GRAPH_VECTORS_MIN and self.options.algorithm is Algorithm.HNSW else 0
-        return count + sum(len(graph.members) for graph in table.graphs if graph.is_retired())
+        return count + sum(len(graph.members) for graph in table.graphs if graph.is_damaged)
 
     def next_job(self, on_done: Callable[[str, int], None]) -> ThreadJob | None:
-        if self.postponements < POSTPONEMENTS_MAX and any(graph.waiting_count for graph in self.table.graphs):
+        table = self.table
+        if self._has_compaction() or len(table.buffer.ids) == len(table.unlinked):
+            return None
+        if self.postponements < POSTPONEMENTS_MAX and any(graph.waiting_count for graph in table.graphs):
             self.postponements += 1
             return None
         self.postponements = 0
-        return Insertion(self.table, self.ef_construction, on_done)
+        return Insertion(table, self.ef_construction, self.budget.spare_bytes(), on_done)
+
+    def needs_compaction(self) -> bool:
+        return self.compaction is not None or any(map(compaction.is_due, self.table.graphs))
+
+    def compact(self, steps: int) -> bool:
+        if not self._has_compaction():
+            return False
+        assert self.compaction is not None
+        try:
+            for _ in range(steps):
+                next(self.compaction)
+        except (StopIteration, MemoryError):  # every step leaves a valid graph
+            self.compaction = None
+        return True
+
+    def _has_compaction(self) -> bool:
+        """Start a compaction if one is due and possible."""
+        self.compaction = self.compaction or self._next_compaction()
+        return self.compaction is not None
+
+    def _next_compaction(self) -> Work[None] | None:
+        for graph in sorted(filter(compaction.is_due, self.table.graphs), key=lambda one: -len(one.masked)):
+            if graph.job is not None:
+                graph.job.is_interrupted |= graph.masked_share() > OVERDUE_SHARE
+            elif (work := compaction.start(self.table, graph, self.budget)) is not None:
+                return work
+        return None

@@ -71,11 +71,13 @@ class VectorTable:
 
     def keep_unlinked(self, vector_id: int) -> None:
         """Keep a vector in the buffer until the vector changes."""
-        if vector_id not in self.buffer.members:
-            row = self.buffer.append(vector_id, self.code_of(vector_id).tobytes())
-            self._vacate(vector_id)
-            self.rows[vector_id] = row
         self.unlinked.add(vector_id)
+
+    def move_to_buffer(self, vector_id: int) -> None:
+        """Take a vector out of its graph."""
+        row = self.buffer.append(vector_id, self.code_of(vector_id).tobytes())
+        self._vacate(vector_id)
+        self.rows[vector_id] = row
 
     def segment_of(self, vector_id: int) -> Buffer | Graph:
         for graph in self.graphs:
