@@ -11,6 +11,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeAlias
 
+from redoubt.resp.replies import ErrorReply
+
 if TYPE_CHECKING:
     from pyroaring import BitMap
 
@@ -48,6 +50,7 @@ class Operation(ABC):
     timeout_ms: int | None = None  # None means search-timeout, and 0 means no timeout
     needs_complete_index = True  # False if the operation also runs during a backfill
     is_write = False  # the operation deletes documents
+    has_cursor = False  # FT.AGGREGATE with WITHCURSOR
 
     @abstractmethod
     def on_shard(self, view: ShardView) -> Work[Partial]:
@@ -57,6 +60,10 @@ class Operation(ABC):
     def merge(self, partials: list[Partial], ctx: Session) -> Work[Reply]:
         """Combine the parts, which are in no particular order."""
 
+    def has_follow_up(self, reply: Reply) -> bool:
+        """Return whether a blocked client needs `conclude` after this merged reply or error."""
+        return self.is_write and not isinstance(reply, ErrorReply)
+
     def conclude(self, ctx: Session, reply: Reply) -> Reply:
-        """Follow up on a successful merge. Like a command handler, this step may block the client."""
+        """Follow up on the merge. Like a command handler, this step may block the client."""
         return reply

@@ -38,6 +38,8 @@ class Budget(Protocol):
 
     def spare_bytes(self) -> int: ...
 
+    def require(self, size_bytes: int, work: str) -> None: ...
+
     def reserve(self, size_bytes: int) -> None: ...
 
 
@@ -50,8 +52,11 @@ class NoLimit:
     def spare_bytes(self) -> int:
         return sys.maxsize
 
-    def reserve(self, size_bytes: int) -> None:
+    def require(self, size_bytes: int, work: str) -> None:
         """Everything fits."""
+
+    def reserve(self, size_bytes: int) -> None:
+        """Nothing needs to be withheld."""
 
 
 class Buildable:

@@ -15,6 +15,7 @@ import numpy as np
 from numpy.typing import NDArray
 from pyroaring import BitMap
 
+from redoubt.data.vectors.builder import Budget
 from redoubt.data.vectors.codecs import Distances, Operand
 from redoubt.data.vectors.segments import MASKED, Graph
 from redoubt.data.vectors.table import VectorTable
@@ -32,14 +33,19 @@ EF_MAX: Final = 1024
 # The first beam width of a range search, and the factor by which each retry widens a beam.
 RANGE_EF: Final = 32
 WIDENING: Final = 4
+# One result as Python objects, including the dictionary entry that the caller makes in the same step.
+RESULT_BYTES: Final = 200
 
 
 class Search:
     """One search for the nearest `count` vectors whose distance is at most `radius`."""
 
-    __slots__ = ("count", "query", "radius", "table")
+    __slots__ = ("budget", "count", "query", "radius", "table")
 
-    def __init__(self, table: VectorTable, query: Operand, count: int, radius: float = math.inf) -> None:
+    def __init__(
+        self, table: VectorTable, budget: Budget, query: Operand, count: int, radius: float = math.inf
+    ) -> None:
+        self.budget = budget
         self.table = table
         self.query = query
         self.count = count
@@ -62,7 +68,7 @@ class Search:
         if len(parts) == 1:
             return parts[0]
         ids = [np.array(part[0], np.uint32) for part in parts]
-        return _as_lists(*self._best(ids, [np.array(part[1], np.float32) for part in parts]))
+        return self._as_lists(*self._best(ids, [np.array(part[1], np.float32) for part in parts]))
 
     def _search_graph(self, graph: Graph, wanted: BitMap, ef: int, epsilon: float) -> Work[Neighbors | None]:
         """Return the results among the graph's members, or None if brute force should find them."""
@@ -110,7 +116,7 @@ class Search:
                 best_ids, best_distances = self._best(ids, distances)
                 ids, distances, held = [best_ids], [best_distances], self.count
                 limit = min(limit, best_distances.item(-1))
-        return _as_lists(*self._best(ids, distances)) if ids else ([], [])
+        return self._as_lists(*self._best(ids, distances)) if ids else ([], [])
 
     def _best(
         self, id_parts: list[NDArray[np.uint32]], distance_parts: list[Distances]
@@ -124,6 +130,6 @@ class Search:
         order = np.lexsort((ids, distances))[: self.count]
         return ids[order], distances[order]
 
-
-def _as_lists(ids: NDArray[np.uint32], distances: Distances) -> Neighbors:
-    return ids.tolist(), distances.tolist()
+    def _as_lists(self, ids: NDArray[np.uint32], distances: Distances) -> Neighbors:
+        self.budget.require(RESULT_BYTES * len(ids), "the query")
+        return ids.tolist(), distances.tolist()

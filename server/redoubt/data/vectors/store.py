@@ -82,7 +82,7 @@ class VectorStore(Buildable):
     ) -> Work[Neighbors]:
         """Return the nearest `count` allowed vectors. A larger `ef` improves the recall of a graph."""
         assert len(vector) == self.options.dimensions
-        search = Search(self.table, self.table.codec.query(vector), min(count, len(self)))
+        search = Search(self.table, self.budget, self.table.codec.query(vector), min(count, len(self)))
         return search.run(allowed if search.count > 0 else BitMap(), ef)
 
     def within(
@@ -90,7 +90,7 @@ class VectorStore(Buildable):
     ) -> Work[Neighbors]:
         """Return the allowed vectors up to a distance. A larger `epsilon` improves the recall of a graph."""
         assert len(vector) == self.options.dimensions
-        search = Search(self.table, self.table.codec.query(vector), sys.maxsize, radius)
+        search = Search(self.table, self.budget, self.table.codec.query(vector), sys.maxsize, radius)
         return search.run(allowed, 0, epsilon)
 
     def size_bytes(self) -> int:

@@ -42,6 +42,14 @@ def build_query(argv: list[bytes], service: SearchService) -> Operation:
     return operation_of(argv, service.cursors, service.scheduler.clock_us)
 
 
+@operations.register(operations.CURSOR_LISTING, operations.CURSOR_PAGE)
+def build_cursor_operation(argv: list[bytes], service: SearchService) -> Operation:
+    """Parse another node's request for the keys or the rows of a cursor."""
+    from redoubt.search.service.cursor_reads import Listing, Page
+
+    return Listing(argv, service) if argv[0] == operations.CURSOR_LISTING else Page(argv, service)
+
+
 @command(
     "FT.SEARCH",
     "index:string query [NOCONTENT] [VERBATIM] [NOSTOPWORDS] [WITHSCORES] [EXPLAINSCORE] [WITHPAYLOADS] "
@@ -108,7 +116,12 @@ def build_query(argv: list[bytes], service: SearchService) -> Operation:
 )
 def ft_query(ctx: Session, argv: list[bytes]) -> Reply:
     service = service_of(ctx.state)
-    return service.run(ctx, operations.build(argv, service), argv)
+    operation = operations.build(argv, service)
+    if not operation.has_cursor:
+        return service.run(ctx, operation, argv)
+    from redoubt.search.service import cursor_reads
+
+    return cursor_reads.aggregate(service, ctx, operation, argv)
 
 
 container("FT.CURSOR", group="search", since="8.0.0", summary="Read or delete the cursor of an aggregation.")
@@ -127,10 +140,9 @@ container("FT.CURSOR", group="search", since="8.0.0", summary="Read or delete th
 def ft_cursor_read(ctx: Session, argv: list[bytes]) -> Reply:
     service = service_of(ctx.state)
     name = service.open(ctx, argv[2]).name
-    from redoubt.search.pipeline.aggregate import read_cursor
+    from redoubt.search.service import cursor_reads
 
-    # A timeout would lose the rows that the read has taken from the cursor.
-    return service.respond(ctx, read_cursor(ctx, service.cursors, name, argv), timeout_ms=0)
+    return cursor_reads.read(service, ctx, name, argv)
 
 
 @command(

@@ -65,11 +65,12 @@ class Aggregate(Operation):
         self.parameters = self.request.parameters(argv)
         self.index_name = argv[1]
         self.timeout_ms = self.request.timeout_ms
+        self.has_cursor = self.request.cursor is not None
         self._cursors = cursors
 
     def on_shard(self, view: ShardView) -> Work[Partial]:
         matches = yield from self.request.match(view, self.parameters, view.allowed)
-        loader = yield from self._loader(view, matches)
+        loader = yield from self.loader(view, matches)
         if matches.knn_count is not None:
             return [view.name, matches.knn_count, (yield from _export_neighbors(loader, matches.neighbors))]
         collector = yield from self._run_first_stage(loader, matches.ids, view.now_ms)
@@ -88,8 +89,7 @@ class Aggregate(Operation):
         else:
             table = yield from _nearest([row for partial in partials for row in partial[-1]], knn_count)
         total, rows = yield from run_stages(stages, table, seed)
-        if len(rows) > (limit := ctx.state.config.search_max_aggregate_results):
-            raise CommandError(b"LIMIT exceeds maximum of %d (search-max-aggregate-results)" % limit)
+        check_row_count(ctx, len(rows))
         if cursor is None:
             return (yield from rows_reply(total, rows, ctx.resp))
         reply = yield from rows_reply(total, rows[: cursor.count], ctx.resp)
@@ -97,7 +97,8 @@ class Aggregate(Operation):
             return [reply, (yield from self._cursors.open(ctx, name, cursor, total, rest))]
         return [reply, 0]
 
-    def _loader(self, view: ShardView, matches: Matches) -> Work[RowLoader]:
+    def loader(self, view: ShardView, matches: Matches) -> Work[RowLoader]:
+        """Return the loader for the rows of some matches."""
         sources: dict[bytes, Source] = {name: distances.get for name, distances in matches.distances.items()}
         if self.request.adds_scores:
             sources[SCORE] = Scores(matches.ids, (yield from matches.scores())).of
@@ -121,18 +122,10 @@ class Aggregate(Operation):
         return collector
 
 
-def read_cursor(ctx: Session, cursors: Cursors, name: bytes, argv: list[bytes]) -> Work[Reply]:
-    """Return the reply to FT.CURSOR READ. `name` is the name of the index."""
-    arguments = Arguments(argv, 3, b"FT.CURSOR READ")
-    cursor_id = arguments.integer()
-    cursor = cursors.find(ctx, name, cursor_id)
-    if cursor is None:
-        raise CommandError(b"Cursor not found, id: %d" % cursor_id)
-    options = cursor.options.updated(arguments)
-    arguments.end()
-    cursor.options = options
-    rows = cursors.take(cursor, ctx.state.now_ms)
-    return [(yield from rows_reply(cursor.total, rows, ctx.resp)), cursor_id if cursor.rows else 0]
+def check_row_count(ctx: Session, count: int) -> None:
+    """Raise CommandError if an aggregation has too many rows."""
+    if count > (limit := ctx.state.config.search_max_aggregate_results):
+        raise CommandError(b"LIMIT exceeds maximum of %d (search-max-aggregate-results)" % limit)
 
 
 def _export_neighbors(loader: RowLoader, neighbors: dict[int, float]) -> Work[list[Any]]:

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from redoubt.data.work import Work
 from redoubt.search.pipeline.meter import Meter
-from redoubt.search.pipeline.ordering import Best, SortKey, smallest, sort_key
+from redoubt.search.pipeline.ordering import Best, SortKey, smallest
 from redoubt.search.pipeline.plan import Arrangement, Grouping, Stage
 from redoubt.search.pipeline.reducers import Accumulator
 from redoubt.search.pipeline.values import OBJECT_BYTES, Row, Value, identity_of, import_row, size_of
@@ -81,17 +81,14 @@ class _Arranger(Collector):
         super().__init__()
         self._arrangement = arrangement
         self._best: Best[tuple[Row, int]] = Best(arrangement.end())  # Each row with its size.
-        # As in Redis, a descending sort also reverses the order of ties.
-        self._direction = -1 if arrangement.order and arrangement.order[-1][1] else 1
 
     def is_full(self) -> bool:
         return not self._arrangement.order and self.row_count >= self._best.count
 
     def add(self, row: Row) -> Work[None]:
         self.row_count += 1
-        keys = [sort_key(row.fields.get(name), descends) for name, descends in self._arrangement.order]
         size_bytes = row.size_bytes()
-        if self._best.offer((*keys, self._direction * row.position, row.key), (row, size_bytes)):
+        if self._best.offer(self._arrangement.sort_key(row), (row, size_bytes)):
             self.meter.hold(size_bytes)
             if self._best.is_crowded():
                 kept = yield from self._best.prune()

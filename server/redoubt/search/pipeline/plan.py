@@ -19,8 +19,9 @@ from redoubt.resp.replies import CommandError
 from redoubt.search.pipeline.arguments import FIELDS_MAX, INTEGER_MAX, Arguments
 from redoubt.search.pipeline.expressions.parser import MATCHED_TERMS, Expression, parse_expression
 from redoubt.search.pipeline.meter import Meter
+from redoubt.search.pipeline.ordering import SortKey, sort_key
 from redoubt.search.pipeline.reducers import Reducer, parse_reducer
-from redoubt.search.pipeline.values import Fields, size_of
+from redoubt.search.pipeline.values import Fields, Row, size_of
 
 # The steps for one row cannot pause.
 STEPS_MAX: Final = 128
@@ -55,6 +56,11 @@ class Arrangement:
         if self.count is None:
             return SORTED_ROWS_DEFAULT if self.order else INTEGER_MAX
         return min(self.offset + self.count, INTEGER_MAX)
+
+    def sort_key(self, row: Row) -> SortKey:
+        """Return a key that ends with the row's key. As in Redis, a descending sort also reverses ties."""
+        keys = [sort_key(row.fields.get(name), descends) for name, descends in self.order]
+        return (*keys, -row.position if self.order and self.order[-1][1] else row.position, row.key)
 
 
 @dataclass(slots=True)

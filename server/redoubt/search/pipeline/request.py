@@ -14,6 +14,7 @@ from pyroaring import BitMap
 
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError
+from redoubt.search import caches
 from redoubt.search.operation import ShardView
 from redoubt.search.pipeline.arguments import INTEGER_MAX, Arguments
 from redoubt.search.query import Matches, MatchOptions, explain, match, parse
@@ -119,6 +120,7 @@ class RequestCache(Generic[R]):
     def __init__(self, parse_request: Callable[[list[bytes]], R]) -> None:
         self._parse = parse_request
         self._requests: dict[tuple[bytes, ...], R] = {}
+        caches.register(self._requests.__len__, self._requests.clear)
 
     def get(self, argv: list[bytes]) -> R:
         """Return the parsed request, or raise CommandError."""

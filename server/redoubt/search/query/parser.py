@@ -13,6 +13,7 @@ from functools import lru_cache
 from typing import Final
 
 from redoubt.resp.replies import CommandError
+from redoubt.search import caches
 from redoubt.search.languages import shown
 from redoubt.search.query import syntax
 from redoubt.search.query.lexer import END, Tokens, unescaped
@@ -34,6 +35,9 @@ def parse(text: bytes, dialect: int) -> Query:
 @lru_cache(maxsize=256)
 def _cached(text: bytes, dialect: int) -> Query:
     return _Parser(text, dialect).query()
+
+
+caches.register(lambda: _cached.cache_info().currsize, _cached.cache_clear)
 
 
 class _Parser:

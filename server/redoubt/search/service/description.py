@@ -21,7 +21,10 @@ if TYPE_CHECKING:
 
 
 class Description(Operation):
-    """A partial is the shard's progress, its statistics, and the failures of the index and of each field."""
+    """A partial is the shard's progress, its statistics, and the failures of the index and of each field.
+
+    A fourth item follows if the index does not fit on the shard.
+    """
 
     needs_complete_index = False
 
@@ -39,6 +42,7 @@ class Description(Operation):
             live.progress(),
             [[name.encode(), value] for name, value in statistics.items()],
             [[name, one.count, one.last_error, one.last_key] for name, one in failures if one.count],
+            *([] if live.failure is None else [live.failure.text]),
         ]
 
     def merge(self, partials: list[Partial], ctx: Session) -> Work[Reply]:
@@ -47,7 +51,10 @@ class Description(Operation):
         definition = live.definition
         progress = sum(partial[0] for partial in partials) / len(partials)
         failures = [failure for partial in partials for failure in partial[2]]
-        errors = _errors(failures, None)
+        errors, misfits = _errors(failures, None), [partial[3] for partial in partials if partial[3:]]
+        errors[b"background indexing status"] = b"OOM failure" if misfits else b"OK"
+        if misfits:
+            errors[b"last indexing error"] = misfits[0]
         entries: dict[bytes, Any] = {
             b"index_name": live.name,
             b"index_options": list(definition.flags),
@@ -55,7 +62,7 @@ class Description(Operation):
             b"attributes": [_attribute(field, ctx.resp) for field in definition.fields],
             **_totals([partial[1] for partial in partials]),
             b"hash_indexing_failures": errors[b"indexing failures"],
-            b"indexing": int(progress < 1),
+            b"indexing": int(any(partial[0] < 1 and not partial[3:] for partial in partials)),
             b"percent_indexed": progress,
             b"stopwords_list": None if definition.stop_words is None else list(definition.stop_words),
             b"Index Errors": errors,

@@ -17,12 +17,12 @@ from typing import TYPE_CHECKING, Final
 from redoubt.build import install_advice
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.data.keyspace.listener import KeyListener
-from redoubt.data.keyspace.memory import used_memory
 from redoubt.data.keyspace.slot_tables import keys_in_slot
 from redoubt.data.vectors import libraries
 from redoubt.resp.replies import CommandError
 from redoubt.search.pipeline.cursors import Cursors
 from redoubt.search.schema import parse_definition
+from redoubt.search.service.backfill_memory import BackfillMemory, Failure
 from redoubt.search.service.catalog import INDEX, SYNONYMS, Catalog, Record
 
 if TYPE_CHECKING:
@@ -37,8 +37,6 @@ log = logging.getLogger("redoubt")
 
 LIBRARIES: Final = (*libraries.LIBRARIES, "Stemmer")
 NO_LIBRARIES: Final = "ERR search needs the module {}. {}, then restart the server"
-# A backfill pauses at this multiple of maxmemory. The margin lets a full server rebuild its indexes.
-BACKFILL_MEMORY_MAX: Final = 1.1
 # A server that learns of an index later than this ignores SKIPINITIALSCAN, because it may have missed writes.
 SKIPPED_SCAN_MS: Final = 1000
 # Measuring an index costs about as much as one step.
@@ -53,6 +51,7 @@ class Indexes(KeyListener):
         self.scheduler = scheduler
         self.catalog = Catalog()
         self.cursors = Cursors()
+        self.memory = BackfillMemory(state, self.all)
         self.by_database: defaultdict[int, dict[bytes, LiveIndex]] = defaultdict(dict)
         self._unbuilt: dict[tuple[int, bytes], None] = {}  # the indexes that the next tick creates
         self._is_updating = False
@@ -130,7 +129,7 @@ class Indexes(KeyListener):
                 reason = error.text.decode("latin-1")
                 log.warning("Index %r is kept but cannot be built: %s", name.decode(errors="replace"), reason)
 
-    def _create(self, record: Record, is_new: bool) -> LiveIndex:
+    def _create(self, record: Record, is_new: bool, failure: Failure | None = None) -> LiveIndex:
         self.require_libraries()
         from redoubt.search.service.live_index import LiveIndex
 
@@ -144,13 +143,16 @@ class Indexes(KeyListener):
         for keyspace in (live.keyspace, *live.keyspace.arriving):
             keyspace.listen(self)
         is_recent = is_new and record.version // 1000 >= self.state.now_ms - SKIPPED_SCAN_MS
-        if not (is_recent and live.definition.skips_initial_scan):
+        live.failure = failure
+        if failure is None and not (is_recent and live.definition.skips_initial_scan):
             live.backfill()
+            self.memory.began(live, is_new)
             self._wake()
         return live
 
     def _retire(self, live: LiveIndex) -> None:
         live.retire()
+        self.memory.ended(live)
         named = self.by_database[live.record.database]
         del named[live.name]
         if not named:
@@ -168,7 +170,7 @@ class Indexes(KeyListener):
     # Following the keys.
 
     def key_changed(self, database: int, key: bytes) -> None:
-        for live in self.by_database[database].values():
+        for live in self._maintained(database):
             if live.definition.covers(key):
                 live.note_change(key)
                 self.count_step(live)
@@ -188,14 +190,14 @@ class Indexes(KeyListener):
             self._rebuild(keyspace.database)
         elif keyspace.key_count:  # a slot import was aborted
             slots = occupied_slots(keyspace)
-            for live in self.by_database[keyspace.database].values():
+            for live in self._maintained(keyspace.database):
                 live.abandon_slots(slots)
             self._wake()
 
     def slot_deleted(self, database: int, slot: int) -> None:
         keyspace = self.state.keyspaces[database]
         keys = keys_in_slot(keyspace, slot, keyspace.key_count)
-        for live in self.by_database[database].values():
+        for live in self._maintained(database):
             covered = filter(live.definition.covers, keys)
             live.review(covered)
         self._wake()
@@ -203,6 +205,9 @@ class Indexes(KeyListener):
     def import_began(self, staging: Keyspace) -> None:
         if self.by_database[staging.database]:
             staging.listen(self)
+
+    def _maintained(self, database: int) -> list[LiveIndex]:
+        return [live for live in self.by_database[database].values() if live.failure is None]
 
     def _rebuild(self, database: int) -> None:
         for live in list(self.by_database[database].values()):
@@ -219,6 +224,9 @@ class Indexes(KeyListener):
             for database, name in unbuilt:
                 self._try_to_create(database, name, is_new=False)
         self.measure()
+        self.memory.tick()
+        self._fail_excess()
+        self._retry_failed()
         if self._lagging():
             self._wake()
 
@@ -227,10 +235,12 @@ class Indexes(KeyListener):
         with suppress(StopIteration):
             self.scheduler.advance(self._update())
 
-    def has_room(self) -> bool:
-        """Return whether a backfill may use more memory."""
-        limit = self.state.config.maxmemory
-        return not limit or used_memory(self.state.keyspaces) <= limit * BACKFILL_MEMORY_MAX
+    def may_scan(self, live: LiveIndex) -> bool:
+        """Return whether a scan may continue. A backfill waits for memory, or makes some index fail."""
+        if not live.is_backfilling:
+            return True
+        self._fail_excess()
+        return not live.is_retired and self.memory.has_room()
 
     def count_step(self, live: LiveIndex) -> None:
         """Measure an index after every few steps of indexing. Each tick measures all indexes."""
@@ -241,14 +251,36 @@ class Indexes(KeyListener):
     def measure(self) -> None:
         """Update the share of search in used_memory."""
         self._sizes = {live: live.size_bytes() for live in self.all()}
-        total = sum(self._sizes.values()) + self.catalog.size_bytes + self.cursors.size_bytes
+        total = sum(self._sizes.values()) + self.catalog.size_bytes
         self.state.keyspaces[0].search_bytes = total
 
     def measure_one(self, live: LiveIndex) -> None:
         """Update the share of one index, at a cost that does not depend on the number of indexes."""
+        if live.is_retired:
+            return
         size_bytes = live.size_bytes()
         self.state.keyspaces[0].search_bytes += size_bytes - self._sizes.get(live, 0)
         self._sizes[live] = size_bytes
+
+    def _fail_excess(self) -> None:
+        while (excess := self.memory.excess()) is not None:
+            live, failure = excess
+            log.warning("%s", failure.text.decode("latin-1"))
+            live.failure = failure  # for the queries that wait for this backfill
+            self._retire(live)
+            self._create(live.record, False, failure)
+            self.measure()
+
+    def _retry_failed(self) -> None:
+        failed = [live for live in self.all() if live.failure is not None]
+        for live in sorted(failed, key=lambda one: one.record.version):
+            if self.memory.fits_now(live):
+                log.info(
+                    "Index %r may fit in memory now, and is built again", live.name.decode(errors="replace")
+                )
+                self._retire(live)
+                self.memory.began(self._create(live.record, is_new=False), is_new=True)
+                return
 
     def _wake(self) -> None:
         if not self._is_updating:
@@ -259,19 +291,20 @@ class Indexes(KeyListener):
         self._is_updating = False
 
     def _lagging(self) -> list[LiveIndex]:
-        has_room = self.has_room()
-        return [live for live in self.all() if _steps_of(live, has_room)]
+        has_room = self.memory.has_room()
+        return [live for live in self.all() if _steps_of(live, has_room or not live.is_backfilling)]
 
     def _update(self) -> Work[None]:
         while lagging := self._lagging():
             for live in lagging:
-                has_room = self.has_room()
+                has_room = self.may_scan(live)
                 for _ in range(STEPS_PER_MEASUREMENT):
                     if not (steps := _steps_of(live, has_room)):
                         break
                     for step in steps:
                         step()
                     self.count_step(live)
+                    self._fail_excess()  # before a write can find the server full
                     yield
 
 

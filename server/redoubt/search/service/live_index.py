@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from redoubt.data.keyspace.database import Keyspace
     from redoubt.data.types.value import Value
     from redoubt.search.schema import Definition
+    from redoubt.search.service.backfill_memory import Failure
     from redoubt.search.service.catalog import Record
     from redoubt.state.server import ServerState
 
@@ -55,6 +56,8 @@ class LiveIndex:
         self.keyspace = state.keyspaces[record.database]
         self.index = Index(definition)
         self.is_retired = False  # dropped, or replaced by a rebuilt index
+        self.is_backfilling = False
+        self.failure: Failure | None = None  # set while the index is empty, because it did not fit
         self.uses = 0
         self.steps = 0
         self.changed: OrderedDict[bytes, None] = OrderedDict()
@@ -68,6 +71,7 @@ class LiveIndex:
         self._keys_to_scan = 0
         self._filter = None if definition.filter is None else DocumentFilter(definition)
         self._update: Work[None] | None = None  # of a large document, which takes several steps
+        self._empty_bytes = self.size_bytes()
 
     @property
     def is_building(self) -> bool:
@@ -75,7 +79,13 @@ class LiveIndex:
 
     def progress(self) -> float:
         """Return the completed fraction of the backfill, which is 1 only for a complete index."""
+        if self.failure is not None:
+            return 0.0
         return min(self._keys_scanned / max(self._keys_to_scan, 1), 0.99) if self._scans else 1.0
+
+    def bytes_per_key(self) -> float:
+        """Return the size so far for each key of the database that the backfill has seen."""
+        return (self.size_bytes() - self._empty_bytes) / max(self._keys_scanned, len(self.index), 1)
 
     def size_bytes(self) -> int:
         return self.index.size_bytes() + self._deadlines.size_bytes()
@@ -87,6 +97,7 @@ class LiveIndex:
     def retire(self) -> None:
         """Stop indexing. The unfinished work refers to this object, and would keep the index in memory."""
         self.is_retired = True
+        self.is_backfilling = False
         self._scans.clear()
         self._update = None
 
@@ -103,6 +114,7 @@ class LiveIndex:
             if keyspace.key_count or self._scans:  # an empty database can still receive the staged keys
                 self._keys_to_scan += keyspace.key_count
                 self._scans.append(self._covered_keys(keyspace))
+                self.is_backfilling = True
 
     def review(self, keys: Iterator[bytes | None]) -> None:
         """Read these keys again before the next query."""
@@ -197,6 +209,7 @@ class LiveIndex:
             return next(self._scans[0])
         except StopIteration:
             self._scans.popleft()
+            self.is_backfilling &= bool(self._scans)
             return None
 
     def _leftover_key(self) -> bytes | None:

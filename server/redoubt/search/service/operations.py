@@ -15,6 +15,12 @@ if TYPE_CHECKING:
     from redoubt.search.operation import Operation
     from redoubt.search.service.service import SearchService
 
+# The operations of a cursor, which only nodes send.
+CURSOR_LISTING: Final = b"CURSOR-LISTING"
+CURSOR_PAGE: Final = b"CURSOR-PAGE"
+# A coordinator recognizes a shard of an older release by this text.
+UNKNOWN_OPERATION: Final = b"ERR the command is not a search operation"
+
 Builder: TypeAlias = "Callable[[list[bytes], SearchService], Operation]"
 _BUILDERS: Final[dict[bytes, Builder]] = {}
 
@@ -33,6 +39,6 @@ def build(argv: list[bytes], service: SearchService) -> Operation:
     """Parse a command line. Raise CommandError if the line is invalid, or the search extra is missing."""
     builder = _BUILDERS.get(argv[0].upper())
     if builder is None:
-        raise CommandError(b"ERR the command is not a search operation")
+        raise CommandError(UNKNOWN_OPERATION)
     service.indexes.require_libraries()
     return builder(argv, service)

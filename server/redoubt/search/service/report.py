@@ -24,6 +24,7 @@ def search_fields(state: ServerState) -> info.Fields:
         ("search_total_num_docs_in_indexes", sum(len(live.index) for live in indexes)),
         ("search_used_memory_indexes", state.keyspaces[0].search_bytes),
         ("search_number_of_active_indexes_indexing", len(progress)),
+        ("search_number_of_failed_indexes", sum(live.failure is not None for live in indexes)),
         ("search_backfill_progress", f"{min(progress, default=1):.4f}"),
         ("search_pending_keys", sum(len(live.changed) for live in indexes)),
         ("search_pending_vectors", state.graph_builder.pending_count()),

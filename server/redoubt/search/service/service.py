@@ -16,10 +16,13 @@ from typing import TYPE_CHECKING, Final, TypeVar
 from redoubt.clients import blocking
 from redoubt.command_table.declare import DURATION_BITS_MAX
 from redoubt.command_table.gates import GATES_FROZEN
-from redoubt.data.work import Work, finish
+from redoubt.data.work import Work
+from redoubt.hooks.memory import SHED_CACHES, SHED_READERS
 from redoubt.hooks.search import SearchHook
 from redoubt.persist.replay.markers import catalog_ping
 from redoubt.resp.replies import NO_REPLY, OK, CommandError, ErrorReply, Reply
+from redoubt.search.caches import Caches
+from redoubt.search.footprint import require_room_for
 from redoubt.search.languages import shown
 from redoubt.search.operation import Operation, Partial, ShardView
 from redoubt.search.service.catalog import Catalog, Record, decode_records, encode_records
@@ -72,6 +75,9 @@ class SearchService(SearchHook):
         self.cursors = self.indexes.cursors
         self.router: Router | None = None
         self._informed_replicas: set[int] = set()
+        state.memory.add_holder(Caches(), SHED_CACHES)
+        state.memory.add_holder(self.scheduler, SHED_READERS)
+        state.memory.add_holder(self.cursors, SHED_READERS)
 
     @property
     def catalog(self) -> Catalog:
@@ -104,6 +110,17 @@ class SearchService(SearchHook):
         """Reply to a client with the result of any computation."""
         return self._start(ctx, self.limited(work, timeout_ms), partial(blocking.unblock, ctx))
 
+    def run_after(self, ctx: Session, work: Work[None], handler: Callable[[], Reply]) -> Reply:
+        """Run a computation, and then the rest of a command handler."""
+
+        def on_done(reply: Reply) -> None:
+            if isinstance(reply, ErrorReply):
+                blocking.unblock(ctx, reply)
+            else:
+                _resume(ctx, handler)
+
+        return NO_REPLY if self._start(ctx, work, on_done) is NO_REPLY else handler()
+
     def run_on_shard(
         self, database: int, operation: Operation, on_done: Callable[[Partial | ErrorReply], None]
     ) -> Job[Partial]:
@@ -117,22 +134,15 @@ class SearchService(SearchHook):
         return self.spawn(work(), on_done)
 
     def spawn(self, work: Work[T], on_done: Callable[[T | ErrorReply], None]) -> Job[T]:
-        """Run a computation in later time slices."""
-        return self.scheduler.spawn(work, on_done)
+        """Run a part of a query in later time slices."""
+        return self.scheduler.spawn(self._sendable(work), on_done, self.scheduler.new_footprint())
 
     def answer(self, ctx: Session, operation: Operation, reply: Reply) -> None:
         """Conclude the operation of a blocked client with the merged reply or an error."""
-        if operation.is_write and not isinstance(reply, ErrorReply):
-            blocking.remove_session(ctx)
-            ctx.is_blocked = False
-            try:
-                reply = operation.conclude(ctx, reply)
-            except CommandError as error:
-                reply = ErrorReply(error.text)
-            if reply is NO_REPLY:
-                return
-            blocking.block(ctx, Waiter(0))
-        blocking.unblock(ctx, reply)
+        if operation.has_follow_up(reply):
+            _resume(ctx, partial(operation.conclude, ctx, reply))
+        else:
+            blocking.unblock(ctx, reply)
 
     def limited(self, work: Work[T], timeout_ms: int | None, live: LiveIndex | None = None) -> Work[T]:
         """Fail a computation after its timeout, or when the index that it reads is retired."""
@@ -141,7 +151,7 @@ class SearchService(SearchHook):
 
         def check() -> None:
             if live is not None and live.is_retired:
-                raise CommandError(RETIRED % shown(live.name))
+                _require_usable(live)
             if limit_ms and self.scheduler.steady_ms() - began_ms > limit_ms:
                 self.counters.timeouts += 1
                 raise CommandError(TIMED_OUT)
@@ -149,15 +159,30 @@ class SearchService(SearchHook):
         return guarded(work, check)
 
     def _start(self, ctx: Session, work: Work[Reply], on_done: Callable[[Reply], None]) -> Reply:
-        if ctx.is_atomic:
-            return finish(work)
+        scheduler, work = self.scheduler, self._sendable(work)
+        footprint = scheduler.new_footprint()
         try:
-            self.scheduler.advance(work)
+            scheduler.advance(work, footprint)
+            while ctx.is_atomic:
+                scheduler.advance(work, footprint)
         except StopIteration as stop:
             reply: Reply = stop.value
             return reply
-        blocking.block(ctx, JobWaiter(self.spawn(work, on_done).cancel))
+        except CommandError:
+            work.close()
+            raise
+        blocking.block(ctx, JobWaiter(scheduler.spawn(work, on_done, footprint).cancel))
         return NO_REPLY
+
+    def _sendable(self, work: Work[T]) -> Work[T]:
+        """Fail a computation whose result cannot be encoded within the memory budget."""
+
+        def checked() -> Work[T]:
+            result = yield from work
+            require_room_for(self.state, result)
+            return result
+
+        return checked() if self.state.memory.limit_bytes else work
 
     def _run_alone(self, ctx: Session, live: LiveIndex, operation: Operation) -> Work[Reply]:
         wait_ms = self.state.config.search_build_wait
@@ -176,6 +201,8 @@ class SearchService(SearchHook):
 
     def _prepare(self, live: LiveIndex, operation: Operation, wait_ms: int) -> Work[ShardView]:
         """Bring an index up to date. The operation's timeout starts afterwards."""
+        if operation.needs_complete_index:
+            _require_usable(live)
         if not (live.is_complete() and live.is_current()):
             yield from self.limited(self._update(live, operation, wait_ms), 0, live)
         live.uses += 1
@@ -187,9 +214,10 @@ class SearchService(SearchHook):
         until_ms = self.scheduler.steady_ms() + wait_ms
         while True:
             while live.is_building and operation.needs_complete_index:
-                has_room = self.indexes.has_room()
+                has_room = self.indexes.may_scan(live)
+                _require_usable(live)
                 if not has_room or self.scheduler.steady_ms() >= until_ms:
-                    advice = b"Try again later" if has_room else b"Raise maxmemory or delete keys to continue"
+                    advice = b"Try again later" if has_room else b"The backfill waits for free memory"
                     raise CommandError(BUILDING % (shown(live.name), live.progress() * 100, advice))
                 live.scan_step()
                 self.indexes.count_step(live)
@@ -311,6 +339,26 @@ class SearchService(SearchHook):
 
     def import_began(self, staging: Keyspace) -> None:
         self.indexes.import_began(staging)
+
+
+def _require_usable(live: LiveIndex) -> None:
+    if live.failure is not None:
+        raise CommandError(b"OOM " + live.failure.text)
+    if live.is_retired:
+        raise CommandError(RETIRED % shown(live.name))
+
+
+def _resume(ctx: Session, handler: Callable[[], Reply]) -> None:
+    """Continue the command of a blocked client with a handler, which may block the client again."""
+    blocking.remove_session(ctx)
+    ctx.is_blocked = False
+    try:
+        reply = handler()
+    except CommandError as error:
+        reply = ErrorReply(error.text)
+    if reply is not NO_REPLY:
+        blocking.block(ctx, Waiter(0))
+        blocking.unblock(ctx, reply)
 
 
 def _decode_into(apply: Callable[[list[Record]], object], encoded: bytes) -> str:

@@ -13,7 +13,7 @@ from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.ports import dials_tls
 from redoubt.interfaces import LANE_BUS, Dial, Link, LinkOwner
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
-from redoubt.resp.replies import ErrorReply, ProtocolError, Reply, encode_command
+from redoubt.resp.replies import CommandError, ErrorReply, ProtocolError, Reply, encode_command
 from redoubt.search.sharding import wire
 from redoubt.search.sharding.wire import Outcome, Unavailable
 from redoubt.state.server import ServerState
@@ -156,8 +156,13 @@ class Connection(LinkOwner):
     def received(self, link: Link, data: bytes, now_ms: int) -> None:
         try:
             self._decoder.feed(data)
+            # A complete message is copied out of the buffer.
+            self.state.memory.require(len(self._decoder.buffer), wire.SHARD_RESULT)
             reply = self._decoder.next()
-            outcome = wire.decode_outcome(reply) if isinstance(reply, bytes) else None
+            outcome = wire.decode_outcome(reply, self.state.memory) if isinstance(reply, bytes) else None
+        except CommandError as error:
+            self.close(ErrorReply(error.text))
+            return
         except (ProtocolError, ValueError):
             reply = outcome = None
         if outcome is not None:

@@ -18,7 +18,9 @@ import msgpack
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.slots import format_ranges, ranges_of
 from redoubt.config.config import Config
+from redoubt.hooks.memory import UNCHECKED_BYTES, MemoryBudget
 from redoubt.resp.replies import ErrorReply, encode_command
+from redoubt.search.pipeline.values import OBJECT_BYTES
 
 # Raise the version when a message or the partial result of any operation changes its meaning.
 VERSION: Final = 1
@@ -40,6 +42,7 @@ QUERY_SETTINGS: Final = (
     "search_min_prefix",
     "search_max_prefix_expansions",
 )
+SHARD_RESULT: Final = "the result of another shard"
 # Enough to identify a shard, and short enough for an error message.
 RANGES_SHOWN_MAX: Final = 3
 
@@ -109,9 +112,10 @@ def encode_outcome(outcome: Outcome) -> bytes:
     return bytes(msgpack.packb([FAILED, outcome.text]))
 
 
-def decode_outcome(data: bytes) -> Outcome:
-    """Decode a reply. Raise ValueError if malformed."""
-    match msgpack.unpackb(data):
+def decode_outcome(data: bytes, memory: MemoryBudget) -> Outcome:
+    """Decode a reply. Raise ValueError if malformed, or CommandError if the result exceeds the budget."""
+    is_checked = memory.limit_bytes and len(data) > UNCHECKED_BYTES // OBJECT_BYTES
+    match msgpack.unpackb(data, list_hook=_Decoding(memory, len(data)).count if is_checked else None):
         case [status, result] if status == DONE:
             return Done(result, len(data))
         case [status, str(reason)] if status == UNAVAILABLE:
@@ -119,6 +123,23 @@ def decode_outcome(data: bytes) -> Outcome:
         case [status, bytes(text)] if status == FAILED:
             return ErrorReply(text)
     raise ValueError("expected a status and a result")
+
+
+class _Decoding:
+    """Checks the budget as a result is decoded. One byte of a message can become a whole object."""
+
+    def __init__(self, memory: MemoryBudget, size_bytes: int) -> None:
+        memory.require(size_bytes, SHARD_RESULT)
+        self._memory = memory
+        self._size_bytes = size_bytes
+        self._unchecked_bytes = 0
+
+    def count(self, items: list[Any]) -> list[Any]:
+        self._unchecked_bytes += OBJECT_BYTES * (1 + len(items))
+        if self._unchecked_bytes > UNCHECKED_BYTES:
+            self._memory.require(self._unchecked_bytes + self._size_bytes, SHARD_RESULT)
+            self._unchecked_bytes = 0
+        return items
 
 
 def cluster_down(obstacle: str) -> ErrorReply:

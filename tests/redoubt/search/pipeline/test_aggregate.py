@@ -123,13 +123,13 @@ def test_a_query_cannot_multiply_the_data_without_limit(query: str) -> None:
     assert "results exceed 268435456 bytes" in error_of(client, f"{query} 900 {copies}")
 
 
-def test_a_cursor_returns_every_row_once_despite_writes() -> None:
+def test_a_cursor_returns_every_remaining_document_once_despite_writes() -> None:
     client = shop()
     first, cursor = ask(client, CURSOR)
     client.pipeline("DEL d", "HSET f price 1", "FT.ALIASADD store shop")
     other = client.harness.connect()
     assert first == [5, ["__key", "e"], ["__key", "b"]]
-    assert ask(other, f"FT.CURSOR READ store {cursor}") == [[5, ["__key", "d"], ["__key", "a"]], cursor]
+    assert ask(other, f"FT.CURSOR READ store {cursor}") == [[5, ["__key", "a"]], cursor]
     assert ask(other, f"FT.CURSOR READ shop {cursor} COUNT 9") == [[5, ["__key", "c"]], 0]
     assert error_of(other, f"FT.CURSOR READ shop {cursor}") == f"Cursor not found, id: {cursor}"
     assert service_of(client.session.state).cursors.size_bytes == 0

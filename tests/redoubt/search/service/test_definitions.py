@@ -35,7 +35,7 @@ def test_info_describes_the_definition_and_counts_failures(client: SearchClient)
         b"identifier price attribute price type NUMERIC".split(),
     ]
     assert (info[b"num_docs"], info[b"hash_indexing_failures"], info[b"percent_indexed"]) == (1, 1, b"1")
-    assert info[b"Index Errors"][-1] == info[b"field statistics"][1][-1][-1] == b"item:2"
+    assert info[b"Index Errors"][-3] == info[b"field statistics"][1][-1][-1] == b"item:2"
 
 
 @pytest.mark.parametrize(

@@ -13,6 +13,7 @@ from redoubt.data.work import Work
 from redoubt.resp.replies import NO_REPLY, OK, PONG, ErrorReply, Reply
 from redoubt.search.loader import service_of
 from redoubt.search.operation import Operation, Partial, ShardView
+from redoubt.search.service.backfill_memory import RETRY_MS
 from redoubt.search.service.jobs import TIMED_OUT
 from redoubt.search.service.live_index import CHANGED_KEYS_MAX
 from redoubt.state.server import Session
@@ -103,15 +104,15 @@ def test_a_dropped_index_is_freed_without_the_garbage_collector(
     assert (index(), state.keyspaces[0].listeners, state.keyspaces[0].search_bytes) == (None, [], 0)
 
 
-def test_a_backfill_pauses_above_maxmemory(client: SearchClient) -> None:
+def test_a_backfill_fails_above_maxmemory_and_starts_again_with_room(client: SearchClient) -> None:
     keys = fill(client, 2000)
     client.harness.advance(200)
     client.ask("CONFIG", "SET", "maxmemory", used_bytes(client) + 5000)
     assert client.run(CREATE) == OK
     client.harness.advance(200)
-    assert b"Raise maxmemory" in client.run("FT.SEARCH items *").text
+    assert b"does not fit in maxmemory" in client.run("FT.SEARCH items *").text
     client.run("CONFIG SET maxmemory 0")
-    client.harness.advance(200)
+    client.harness.advance(RETRY_MS + 200)
     assert described(client)[b"num_docs"] == len(keys)
 
 
