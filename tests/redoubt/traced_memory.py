@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import tracemalloc
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -30,12 +31,14 @@ def budget_of(client: Client, budget_bytes: int, excess_bytes: int = 2 << 20) ->
     """Limit the server, and check afterwards that the peak was at most `excess_bytes` above the budget."""
     client.session.state.process = TracedProcess(budget_bytes)
     assert client.ask("CONFIG", "SET", "memory-limit", str(LIMIT_BYTES)) == OK
+    gc.disable()  # a failed command must free its memory at once
     tracemalloc.start()
     try:
         yield
         assert tracemalloc.get_traced_memory()[1] <= budget_bytes + excess_bytes
     finally:
         tracemalloc.stop()
+        gc.enable()
     assert client.ask("CONFIG", "SET", "memory-limit", "0") == OK
 
 

@@ -73,6 +73,7 @@ def test_a_cursor_skips_a_document_that_no_longer_matches_and_survives_a_rebuild
 def test_a_cursor_reads_more_than_the_budget_and_keeps_its_place_after_a_refusal() -> None:
     client = shop(500, 10_000)
     used = used_memory(client.session.state.keyspaces)
+    pages(client, "FT.AGGREGATE items * WITHCURSOR COUNT 400")  # imports the code before the measurement
     with budget_of(client, 2 * MIB):
         _, cursor = client.run("FT.AGGREGATE items * LOAD * WITHCURSOR COUNT 20")
         client.harness.advance(200)
@@ -82,6 +83,7 @@ def test_a_cursor_reads_more_than_the_budget_and_keeps_its_place_after_a_refusal
         while cursor:
             page, cursor = client.ask("FT.CURSOR", "READ", "items", cursor, "COUNT", 20)
             count += len(page) - 1
+            client.received = b""
         assert count == 500
 
 
