@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
+from contextlib import closing
 from random import Random, SystemRandom
 from typing import Final
 
@@ -29,8 +30,9 @@ from redoubt.runtime.files.leftovers import remove_leftovers
 from redoubt.runtime.loop import Runtime
 from redoubt.runtime.monotonic import clock_us
 from redoubt.runtime.net.sockets import ListenError
-from redoubt.runtime.process import RunningProcess, container_limit_bytes
+from redoubt.runtime.process import RunningProcess
 from redoubt.runtime.system import limits, logfile
+from redoubt.runtime.system.cgroup import Cgroup
 from redoubt.runtime.system.config_source import find_files, read_text
 from redoubt.runtime.system.directory import follow_dir, warn_of_unused_aof
 from redoubt.runtime.system.file_locks import lock_files
@@ -121,7 +123,8 @@ def serve(config: Config, is_scratch: bool) -> int:
     if is_daemon:
         daemonize()
     if config.maxmemory == 0 and config.maxmemory_container_percent:
-        config.maxmemory = container_limit_bytes() * config.maxmemory_container_percent // 100
+        with closing(Cgroup()) as cgroup:
+            config.maxmemory = cgroup.limit_bytes() * config.maxmemory_container_percent // 100
     log.write("Redoubt is starting: version=%s, build=%s, pid=%d", REDOUBT_VERSION, BUILD, os.getpid())
     if BUILD == "interpreted" and not is_scratch:
         log.warn("%s", INTERPRETED_WARNING)

@@ -173,7 +173,7 @@ class Node(LifecycleHook):
     ) -> None:
         self.state = ServerState(config, random, now_ms)
         state = self.state
-        self.governor = Governor(state)
+        self.governor = Governor(state, clock_us)
         state.memory = self.governor
         state.graph_builder.budget = self.governor
         self.dispatcher = CommandDispatcher(state, clock_us)
@@ -202,6 +202,7 @@ class Node(LifecycleHook):
         state.log = self.log
         self.maintenance = Maintenance(state, clock_us)
         state.maintenance = self.maintenance
+        self.governor.on_limit = self.maintenance.apply_limit
         state.search = DormantSearch(state)
         load_configured_users(state)
         state.limits.compression.clock_us = clock_us
@@ -217,6 +218,7 @@ class Node(LifecycleHook):
         state = self.state
         config = state.config
         state.now_ms = now_ms
+        self.governor.follow_limit()
         # Loading blocks replication until the replication ID and offset on disk are known.
         state.set_gate(GATE_LOADING, True)
         state.replication.start(now_ms)
@@ -270,6 +272,7 @@ class Node(LifecycleHook):
             link.owner.received(link, data, now_ms)
             if isinstance(link, Session):
                 self.clients.memory.received(link)
+            self.governor.note(len(data))
             if link.owner is not self.connections:  # the cluster bus or the replication stream
                 self.dispatcher.batch_end_us = 0
 
@@ -293,6 +296,7 @@ class Node(LifecycleHook):
         state = self.state
         state.now_ms = now_ms
         self.caught_up_ms = now_ms
+        self.governor.run_slice()
         if self.is_between_ticks(now_ms):
             blocking.time_out(state, now_ms)
             if self.maintenance.is_behind():
@@ -310,8 +314,9 @@ class Node(LifecycleHook):
             state.cluster.tick(now_ms)
         state.replication.tick(now_ms)
         self.clients.tick(now_ms)
+        self.governor.tick()
         self.maintenance.tick(now_ms)
-        self.was_behind = self.maintenance.is_behind()
+        self.was_behind = self.is_behind()
         if state.search.is_active:
             state.search.tick(now_ms)
         state.persistence.tick(now_ms)
@@ -332,9 +337,9 @@ class Node(LifecycleHook):
 
     def next_tick_ms(self) -> int:
         """Return the time of the next tick: in 100 ms, or sooner if a component needs that."""
-        if self.state.search.is_behind:
+        if self.state.search.is_behind or (self.governor.holds_writes and self.governor.reclaim is not None):
             return self.caught_up_ms
-        if self.maintenance.is_behind():
+        if self.is_behind():
             return self.caught_up_ms + CATCH_UP_MS
         return sooner(self._due_ms(), self.state.blocking.deadlines.earliest_ms)
 
@@ -345,8 +350,12 @@ class Node(LifecycleHook):
         # A busy component always asks for the next millisecond, so it counts as due once in each millisecond.
         if self.state.search.is_behind and (now_ms == self.ticked_ms or now_ms + 1 < self._due_ms()):
             return True
-        is_catching_up = self.was_behind and self.maintenance.is_behind()
+        is_catching_up = self.was_behind and self.is_behind()
         return is_catching_up and now_ms < self._due_ms() == self.ticked_ms + TICK_MS
+
+    def is_behind(self) -> bool:
+        """Return whether background work on the dataset or the heap needs another time slice."""
+        return self.governor.reclaim is not None or self.maintenance.is_behind()
 
     def _due_ms(self) -> int:
         state = self.state

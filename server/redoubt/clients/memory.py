@@ -1,8 +1,8 @@
 """Accounts for client memory, and evicts the largest clients above maxmemory-clients.
 
 `state.client_bytes` is the sum of `Session.occupied_bytes`. A client is measured in each round of
-`redoubt.clients.limits`, after a partial write, and after a large input. The sum counts against maxmemory,
-and INFO reports it without visiting the clients.
+`redoubt.clients.limits`, after a partial write, and after a large input. INFO reports the sum without
+visiting the clients. The sum counts against maxmemory, or against the memory budget if there is a hard limit.
 Replication links are excluded, so that a lagging replica cannot cause key evictions on its master.
 
 Replication links and CLIENT NO-EVICT clients are never evicted. Source: the Redis documentation of client
@@ -45,7 +45,7 @@ class ClientMemory:
 
     def received(self, session: Session) -> None:
         """Measure a client after input if its input buffer is large or its last measurement was."""
-        if not self.state.config.maxmemory_clients:
+        if not self.state.config.maxmemory_clients and not self.state.memory.limit_bytes:
             return
         if session.input_bytes() > INPUT_BYTES_NOTED or session.counted_bytes > INPUT_BYTES_NOTED:
             self.measure(session)
@@ -54,18 +54,31 @@ class ClientMemory:
     def evict(self) -> None:
         """Close the largest clients until the total is within the limit."""
         limit = self.state.config.clients_limit_bytes()
-        if not limit or self.state.client_bytes <= limit:
-            return
-        candidates = [session for session in self.state.sessions.values() if may_be_evicted(session)]
-        candidates.sort(key=_counted_bytes, reverse=True)
-        for session in candidates:
-            if self.state.client_bytes <= limit:
-                return
-            log.info("Evicting client: %s", client_line(session).decode("latin-1"))
-            self.state.client_bytes -= session.counted_bytes
-            session.counted_bytes = 0
-            self.state.statistics.evicted_clients += 1
-            self.state.close(session)
+        if limit and self.state.client_bytes > limit:
+            evict_largest(self.state, self.state.client_bytes - limit, 0)
+
+
+def evict_largest(state: ServerState, wanted_bytes: int, client_bytes_min: int) -> int:
+    """Close the largest clients above a size until they have freed `wanted_bytes`. Return what they held."""
+    freed_bytes = 0
+    if wanted_bytes <= 0 or state.client_bytes <= client_bytes_min:
+        return 0
+    candidates = [
+        session
+        for session in state.sessions.values()
+        if session.counted_bytes >= client_bytes_min and may_be_evicted(session)
+    ]
+    candidates.sort(key=_counted_bytes, reverse=True)
+    for session in candidates:
+        if freed_bytes >= wanted_bytes:
+            break
+        log.info("Evicting client: %s", client_line(session).decode("latin-1"))
+        freed_bytes += session.counted_bytes
+        state.client_bytes -= session.counted_bytes
+        session.counted_bytes = 0
+        state.statistics.evicted_clients += 1
+        state.close(session)
+    return freed_bytes
 
 
 def may_be_evicted(session: Session) -> bool:

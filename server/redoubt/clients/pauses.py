@@ -1,11 +1,12 @@
 """Postpones commands before they run, and retries them when the cause is gone.
 
-There are three causes:
+There are four causes:
 
 - A pause (CLIENT PAUSE, a switchover, a master without a majority) holds writes or all commands. Each pause
   has a reason as its name, and several can be active at once.
 - MIGRATE holds writes to the keys that it transfers.
 - A managed node holds commands for a limited time until it has a role.
+- Near the hard memory limit, writes wait until memory has been reclaimed.
 """
 
 from __future__ import annotations

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from redoubt.resp.replies import ErrorReply, Push, Pushes, Reply, encode
+from redoubt.command_table.declare import READONLY
+from redoubt.hooks.memory import GUARDED, UNCHECKED_BYTES, UNGUARDED
+from redoubt.resp.replies import CommandError, ErrorReply, Push, Pushes, Reply, encode
 from redoubt.state.server import REPLIES_ON, REPLIES_SKIP, REPLIES_SKIP_NEXT, ServerState, Session
 
 _encode: Final = encode  # Bound once, to avoid a global lookup per call.
@@ -24,7 +26,39 @@ def append_reply(ctx: Session, reply: Reply) -> int:
     """Encode a reply into the session's output and return its size in bytes."""
     if isinstance(reply, ErrorReply):
         count_error(ctx.state, reply)
-    return _encode(reply, ctx.resp, ctx.out)
+    if not ctx.state.memory.limit_bytes:
+        return _encode(reply, ctx.resp, ctx.out)
+    return _append_within_budget(ctx, reply)
+
+
+def _append_within_budget(ctx: Session, reply: Reply) -> int:
+    """Encode a reply unless it exceeds the memory budget, together with the copy that writing it makes.
+
+    The error takes the place of a read's reply. After a write, an error would be false, so the connection
+    closes.
+    """
+    memory, out = ctx.state.memory, ctx.out
+    first = len(out)
+    try:
+        memory.guard_state = GUARDED
+        size: int = _encode(reply, ctx.resp, out)
+        memory.guard_state = UNGUARDED
+        if size > UNCHECKED_BYTES:
+            memory.require(size, "the reply")
+        return size
+    except MemoryError:
+        memory.guard_state = UNGUARDED
+        text = memory.refusal("the reply").text
+    except CommandError as error:
+        text = error.text
+    finally:
+        memory.guard_state = UNGUARDED
+    del out[first:]
+    if ctx.row is not None and ctx.row.flags & READONLY:
+        return append_reply(ctx, ErrorReply(text))
+    ctx.state.statistics.output_limit_disconnections += 1
+    ctx.closes_after_flush = True
+    return 0
 
 
 def passes_reply_mode(ctx: Session, reply: Reply) -> bool:

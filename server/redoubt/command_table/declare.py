@@ -20,7 +20,7 @@ from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
 from redoubt.command_table import gates as gate
-from redoubt.command_table import keyspecs, renaming, usage
+from redoubt.command_table import keyspecs, renaming, stoppable, usage
 from redoubt.command_table.built_in_modules import VECTOR_SET_MODULE, module_of
 from redoubt.command_table.keyspecs import (
     ACCESS,
@@ -223,6 +223,8 @@ class Row:
         self.gates = 0
         # Whether the work grows with the data. If so, `redoubt.dispatch.slow_commands` times every call.
         self.is_timed = False
+        # Whether the handler may be stopped at any allocation. See `redoubt.dispatch.memory_guard`.
+        self.is_stoppable = False
         self.arity = 0
         self.argc_min = 0
         self.argc_max = ARGC_UNLIMITED
@@ -392,6 +394,7 @@ def _complete(row: Row, arity: int, categories: tuple[str, ...] | None) -> None:
     row.gates = _gates(row)
     complexity = row.documentation.complexity
     row.is_timed = not row.flags & FAST and (not complexity.startswith("O(1)") or "O(N" in complexity)
+    row.is_stoppable = stoppable.is_stoppable(row.name, row.documentation.group, row.flags & READONLY != 0)
     group_category = _CATEGORIES.get(row.documentation.group) or acl_category_of(row.documentation.group)
     chosen = set(categories if categories is not None else (group_category,) if group_category else ())
     row.categories = _with_implied_categories(row.flags, chosen)

@@ -227,6 +227,7 @@ def bitop(ctx: Session, argv: list[bytes]) -> Reply:
     if is_xor:
         operator = b"XOR"
     result = _combine(operator, [buffer_of(read_text(ctx, argv[index])) for index in range(3, len(argv))])
+    ctx.begin_writing()
     if result:
         ctx.overwrite(target, result)
         ctx.notify(EVENT_STRING, b"set", target)

@@ -140,6 +140,7 @@ def check_memory(ctx: Session, present_bytes: int, parts: list[SubFilter]) -> No
             raise CommandError(
                 b"OOM the Bloom filter needs %d more bytes, which would exceed maxmemory" % added
             )
+    ctx.require_growth(added)
 
 
 def _in_range(word: bytes, name: bytes, minimum: int, maximum: int) -> int:

@@ -35,7 +35,7 @@ from redoubt.data.keyspace.lfu import COUNTER_MAX
 from redoubt.data.types.array import SparseArray
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.value import Value
-from redoubt.persist.codec.constants import VERSION_ARRAYS, VERSION_WRITTEN
+from redoubt.persist.codec.constants import TYPE_MODULE, VERSION_ARRAYS, VERSION_WRITTEN
 from redoubt.persist.codec.formats import FORMATS, NEEDS_MODULES
 from redoubt.persist.rdb.payload import (
     BadPayload,
@@ -53,6 +53,9 @@ from redoubt.resp.replies import OK, CommandError, ErrorReply, Reply
 if TYPE_CHECKING:
     from redoubt.state.server import Session
 
+MODULE_TYPE_BYTE: Final = bytes([TYPE_MODULE])
+# The memory of a JSON document, a Bloom filter or a vector set while it loads, relative to its payload.
+MODULE_GROWTH: Final = 3
 BUSY_KEY: Final = b"BUSYKEY Target key name already exists."
 INVALID_TTL: Final = b"ERR Invalid TTL value, must be >= 0"
 UNTRUSTED: Final = b"ERR DUMP payload version or checksum are wrong"
@@ -141,7 +144,11 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
         return ErrorReply(INVALID_TTL)
     if ctx.is_master_link:
         payload = with_checksum(payload)
+    if payload[:1] == MODULE_TYPE_BYTE:  # Its libraries must not run under the guard of the allocator.
+        ctx.begin_writing()
+        ctx.require_growth(MODULE_GROWTH * len(payload))
     value = _value_of(ctx, payload)
+    ctx.begin_writing()
     if due_ms and not options.is_absolute:
         due_ms = min(due_ms + ctx.origin_ms(), INTEGER_MAX)
     if due_ms and due_ms <= ctx.now_ms and not ctx.is_master_link:

@@ -25,6 +25,7 @@ from redoubt.command_table.declare import (
 )
 from redoubt.commands.arguments import NOT_POSITIVE, Arguments, integer_between
 from redoubt.commands.lookup import WRONG_TYPE
+from redoubt.commands.reply_size import require_elements
 from redoubt.data.encodings.integers import INTEGER_MAX
 from redoubt.data.keyspace import fast_paths
 from redoubt.data.keyspace.fast_paths import NOT_HANDLED
@@ -113,6 +114,7 @@ def notify_popped(ctx: Session, key: bytes, is_deleted: bool, is_first: bool) ->
 
 def pop_many(ctx: Session, key: bytes, found: TextList, count: int, is_first: bool) -> list[bytes]:
     """Pop up to `count` elements, and delete the key if the list becomes empty."""
+    require_elements(ctx, found, count)
     if count >= found.total:
         texts = found.slice(0, found.total)
         if not is_first:

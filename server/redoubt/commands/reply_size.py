@@ -24,10 +24,16 @@ from redoubt.data.keyspace.memory import used_memory
 from redoubt.resp.replies import CommandError, Encoded, FlatMap, MapReply, Pairs, SetReply, SimpleString
 
 if TYPE_CHECKING:
+    from redoubt.data.types.value import Structure
     from redoubt.state.server import Session
 
 # The approximate RESP overhead per element: a header and two line endings.
 ELEMENT_BYTES: Final = 8
+# A returned element exists as an object, in the encoded reply and in the socket's buffer or the stream.
+ELEMENT_COPIES: Final = 3
+OBJECT_BYTES: Final = 64
+# A stream entry is several objects. Delivering it to a group adds a pending entry and an XCLAIM.
+STREAM_ENTRY_BYTES: Final = 1024
 REPLY_BYTES_UNCHECKED: Final = 64 * 1024
 # Limits sampling with repetition from smaller values. Each sample blocks the server for up to 1 us.
 RANDOM_COUNT_MAX: Final = 1_000_000
@@ -48,6 +54,13 @@ def check_reply_size(ctx: Session, size_bytes: int) -> int:
             b"ERR the reply would exceed %d bytes, which is more than the whole dataset" % limit
         )
     return limit
+
+
+def require_elements(ctx: Session, value: Structure, count: int, object_bytes: int = OBJECT_BYTES) -> None:
+    """Refuse a write that returns up to `count` elements of a value, if they would cross the hard limit."""
+    if count > 1 and ctx.state.memory.limit_bytes:
+        total = max(value.count(), 1)
+        ctx.require_growth(min(count, total) * (ELEMENT_COPIES * value.size_bytes() // total + object_bytes))
 
 
 def size_of(reply: object) -> int:

@@ -33,6 +33,7 @@ from redoubt.commands.reply_size import (
     REPLY_BYTES_UNCHECKED,
     check_random_count,
     check_reply_size,
+    require_elements,
 )
 from redoubt.data.keyspace import fast_paths
 from redoubt.data.keyspace.fast_paths import NOT_HANDLED
@@ -196,6 +197,7 @@ def spop(ctx: Session, argv: list[bytes]) -> Reply:
     found = writable_set(ctx, key)
     if found is None or count == 0:
         return SetReply([])
+    require_elements(ctx, found, count)
     if count >= found.count():
         members = found.members()
         ctx.elements = len(members)

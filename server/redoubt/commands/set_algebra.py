@@ -107,11 +107,13 @@ def _size(one: MemberSet) -> int:
 def _store(ctx: Session, key: bytes, members: list[bytes], event: bytes) -> int:
     """Replace `key` with the result, and return the size of the result."""
     if not members:
+        ctx.begin_writing()
         if ctx.db.delete(key):
             ctx.notify(EVENT_GENERIC, b"del", key)
         return 0
     created = MemberSet()
     created.fill_distinct(members, ctx.state.limits)
+    ctx.begin_writing()
     ctx.overwrite(key, created)
     ctx.notify(EVENT_SET, event, key)
     return len(members)

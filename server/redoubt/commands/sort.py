@@ -282,6 +282,7 @@ def _sorted_values(ctx: Session, key: bytes, options: SortOptions) -> list[bytes
 def _store(ctx: Session, key: bytes, values: list[bytes | None]) -> int:
     """Replace `key` with a list of the values, and return its length."""
     if not values:
+        ctx.begin_writing()
         if ctx.db.delete(key):
             ctx.rewrite([b"DEL", key])
             ctx.notify(EVENT_GENERIC, b"del", key)
@@ -290,6 +291,8 @@ def _store(ctx: Session, key: bytes, values: list[bytes | None]) -> int:
     created = TextList()
     texts = [value or b"" for value in values]
     created.push_many(texts, False, ctx.state.limits)
+    ctx.begin_writing()
+    ctx.require_growth(created.size_bytes())  # for the replication stream
     ctx.overwrite(key, created)
     ctx.elements = len(texts)
     rpush_argv = [b"RPUSH", key, *texts]

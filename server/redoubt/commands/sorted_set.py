@@ -38,6 +38,7 @@ from redoubt.commands.reply_size import (
     REPLY_BYTES_UNCHECKED,
     check_random_count,
     check_reply_size,
+    require_elements,
 )
 from redoubt.data.keyspace import fast_paths
 from redoubt.data.keyspace.fast_paths import NOT_HANDLED
@@ -425,6 +426,7 @@ def _pop(ctx: Session, argv: list[bytes], is_lowest: bool) -> Reply:
     if len(argv) == 2:
         member, score = pop_members(ctx, argv[1], found, 1, is_lowest)[0]
         return [member, score]
+    require_elements(ctx, found, count)
     first, past = _outermost(found, count, is_lowest)
     reply = Encoded(found.reply(first, past, not is_lowest, ctx.resp))
     remove_ranks(ctx, argv[1], found, first, past, b"zpopmin" if is_lowest else b"zpopmax")
@@ -433,6 +435,7 @@ def _pop(ctx: Session, argv: list[bytes], is_lowest: bool) -> Reply:
 
 def pop_members(ctx: Session, key: bytes, found: SortedSet, count: int, is_lowest: bool) -> Pairs:
     """Pop up to `count` members from one end, and return them outermost first."""
+    require_elements(ctx, found, count)
     first, past = _outermost(found, count, is_lowest)
     pairs = found.slice(first, past)
     remove_ranks(ctx, key, found, first, past, b"zpopmin" if is_lowest else b"zpopmax")

@@ -270,6 +270,8 @@ def store(ctx: Session, key: bytes, created: SortedSet, event: bytes, propagates
     `propagates_result` replaces the command with DEL and ZADD, for an option that older replicas lack.
     """
     size = created.count()
+    commands = zadd_commands(key, created.slice(0, size)) if propagates_result else []
+    ctx.begin_writing()
     if size:
         ctx.overwrite(key, created)
         ctx.notify(EVENT_SORTED_SET, event, key)
@@ -278,7 +280,7 @@ def store(ctx: Session, key: bytes, created: SortedSet, event: bytes, propagates
     else:
         return 0
     if propagates_result:
-        ctx.rewrite([b"DEL", key], *zadd_commands(key, created.slice(0, size)))
+        ctx.rewrite([b"DEL", key], *commands)
     return size
 
 

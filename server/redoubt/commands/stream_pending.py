@@ -26,6 +26,7 @@ from redoubt.command_table.declare import (
 )
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import Arguments, integer
+from redoubt.commands.reply_size import STREAM_ENTRY_BYTES, require_elements
 from redoubt.commands.stream_arguments import (
     c_string,
     group_of,
@@ -267,6 +268,7 @@ def xautoclaim(ctx: Session, argv: list[bytes]) -> Reply:
         else:
             raise arguments.syntax_error()
     stream, group = group_of(ctx, argv[1], argv[2])
+    require_elements(ctx, stream, min(count, group.pending.total), STREAM_ENTRY_BYTES)
     claim = Claim(ctx, argv, stream, group, just_ids)
     deleted: list[Reply] = []
     next_id = _claim_idle(claim, start, count, idle_ms_min, deleted)

@@ -23,7 +23,13 @@ from redoubt.clients import key_waits
 from redoubt.clients.key_waits import KeyWaiter
 from redoubt.command_table.declare import ACCESS, BLOCKING, READONLY, RO, STREAM, WRITE, command
 from redoubt.commands.arguments import Arguments
-from redoubt.commands.reply_size import ELEMENT_BYTES, REPLY_BYTES_UNCHECKED, check_reply_size
+from redoubt.commands.reply_size import (
+    ELEMENT_BYTES,
+    REPLY_BYTES_UNCHECKED,
+    STREAM_ENTRY_BYTES,
+    check_reply_size,
+    require_elements,
+)
 from redoubt.commands.stream_arguments import c_string, id_text, read_stream, strict_id
 from redoubt.commands.stream_group import add_consumer
 from redoubt.commands.stream_propagation import StreamEffects
@@ -119,7 +125,7 @@ class StreamRead:
             word = self.words[index]
             stream = read_stream(ctx, key)
             if self.is_xreadgroup:
-                self._group_of(key, stream)
+                self._require_memory(ctx, stream, self._group_of(key, stream), word)
             if word in (b"$", b"+"):
                 if self.is_xreadgroup:
                     raise CommandError(END_OF_GROUP % (word, word))
@@ -130,6 +136,16 @@ class StreamRead:
                 self.ids.append(ONLY_NEW)
             else:
                 self.ids.append(strict_id(word))
+
+    def _require_memory(self, ctx: Session, stream: Stream | None, group: Group, word: bytes) -> None:
+        """Refuse XREADGROUP before it changes any stream, if its entries would cross the hard limit."""
+        if stream is None or not ctx.state.memory.limit_bytes:
+            return
+        count = group.pending.total if word != b">" or self.claim_idle_ms >= 0 else 0
+        if word == b">" and stream.last_id > group.last_id:
+            count += stream.lag_of(group) or stream.length
+            ctx.require_growth(STREAM_ENTRY_BYTES)  # Even single entries make the pending list grow.
+        require_elements(ctx, stream, min(count, self.count or count), STREAM_ENTRY_BYTES)
 
     def attempt(self, ctx: Session) -> Reply:
         """Return the available entries, or NO_REPLY if there are none."""

@@ -98,6 +98,11 @@ def _require_length(ctx: Session, offset: int, length: int) -> None:
 
 def overwrite(ctx: Session, key: bytes, value: Text, offset: int, patch: bytes) -> GrowableText:
     """Write `patch` at `offset`, converting the value to a `GrowableText` if needed. Return the value."""
+    past = offset + len(patch)
+    if not isinstance(value, GrowableText):
+        ctx.require_growth(max(past, text_length(value)))
+    elif past > len(value.buffer):
+        ctx.require_growth(past - len(value.buffer))
     if isinstance(value, GrowableText):
         size_before = ctx.db.begin_change(key, value)
         value.overwrite(offset, patch)

@@ -207,6 +207,7 @@ class Config:
     maxmemory_clients: int = 0
     maxmemory_container_percent: int = 0
     memory_limit: int = 0
+    memory_limit_from_cgroup: bool = True
     replica_ignore_maxmemory: bool = True
     import_mode: bool = False
     active_expire_effort: int = 1

@@ -49,17 +49,18 @@ from redoubt.command_table.gates import (
     GATE_SYNCHRONOUS,
     GATE_TRACKING,
 )
-from redoubt.resp.replies import NO_REPLY, QUEUED, ErrorReply, Reply
+from redoubt.resp.replies import NO_REPLY, QUEUED, CommandError, ErrorReply, Reply
 from redoubt.state.clients import Transaction
 
 if TYPE_CHECKING:
-    from redoubt.state.server import Session
+    from redoubt.state.server import ServerState, Session
 
 # These gates trigger extra work for a client, and never refuse a command.
 BOOKKEEPING_GATES: Final = GATE_PUSHES | GATE_TRACKING | GATE_NO_TOUCH | GATE_SYNCHRONOUS
 NOAUTH: Final = ErrorReply(b"NOAUTH Authentication required.")
 NO_MULTI_ERROR: Final = ErrorReply(b"ERR Command not allowed inside a transaction")
 OOM: Final = ErrorReply(b"OOM command not allowed when used memory > 'maxmemory'.")
+OOM_BELOW_MAXMEMORY: Final = b" The memory limit of this server or of a replica allows only %d bytes of data."
 READ_ONLY: Final = ErrorReply(b"READONLY You can't write against a read only replica.")
 LOADING: Final = ErrorReply(b"LOADING Redis is loading the dataset in memory")
 AWAITING: Final = ErrorReply(b"LOADING Redoubt is waiting for its role")
@@ -158,6 +159,9 @@ def admit_as(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: int) 
     if gates & GATE_HELD and touches_held_keys(ctx, row, argv):
         pauses.postpone(ctx, argv)
         return NO_REPLY
+    if gates & GATE_MEMORY and ctx.state.memory.holds_writes and flags & DENYOOM and not ctx.is_atomic:
+        pauses.postpone(ctx, argv)
+        return NO_REPLY
     return None
 
 
@@ -180,10 +184,21 @@ def admit_exec(ctx: Session, row: Row, argv: list[bytes], transaction: Transacti
     if reply is None and gates & GATE_HELD and transaction_touches_held_keys(ctx, transaction):
         pauses.postpone(ctx, argv)
         return NO_REPLY
+    if reply is None and gates & GATE_MEMORY and flags & DENYOOM:
+        reply = transaction_size_refusal(ctx, transaction)
     if isinstance(reply, ErrorReply):
         row.rejected_calls += 1
         return reject_command(ctx, row, reply)
     return reply
+
+
+def transaction_size_refusal(ctx: Session, transaction: Transaction) -> ErrorReply | None:
+    """Refuse a transaction whose data and whose copy in the replication stream exceed the hard limit."""
+    try:
+        ctx.require_growth(2 * transaction.size_bytes)
+    except CommandError as error:
+        return ErrorReply(error.text)
+    return None
 
 
 def enqueue(ctx: Session, row: Row, argv: list[bytes], transaction: Transaction) -> Reply:
@@ -219,7 +234,7 @@ def admit_asking(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
 def write_refusal(ctx: Session, gates: int, flags: int) -> ErrorReply | None:
     """Check the conditions that stop writes: maxmemory, disk errors, min-replicas and the replica role."""
     if gates & GATE_MEMORY and flags & DENYOOM and not ctx.state.maintenance.has_room():
-        return OOM
+        return memory_refusal(ctx.state)
     if gates & GATE_DISK:
         error = ctx.state.persistence.disk_refusal()
         return ErrorReply(LOG_ERROR % error.encode()) if error else DISK
@@ -228,6 +243,15 @@ def write_refusal(ctx: Session, gates: int, flags: int) -> ErrorReply | None:
     if gates & GATE_REPLICA:
         return READ_ONLY
     return None
+
+
+def memory_refusal(state: ServerState) -> ErrorReply:
+    """Return the error for a write to a full dataset. Clients match on its beginning, which is Redis's."""
+    limit = state.memory.dataset_limit_bytes
+    if not limit:
+        return OOM
+    state.statistics.limit_refusals += 1
+    return ErrorReply(OOM.text + OOM_BELOW_MAXMEMORY % limit)
 
 
 def quorum_refusal(ctx: Session, row: Row, argv: list[bytes], flags: int) -> Reply:

@@ -32,8 +32,10 @@ from redoubt.command_table.declare import (
 from redoubt.command_table.gates import GATE_NO_TOUCH, GATE_SYNCHRONOUS, GATE_TRACKING, MONITORED
 from redoubt.dispatch.admission import admit
 from redoubt.dispatch.command_time import CommandTime
+from redoubt.dispatch.memory_guard import run_guarded
 from redoubt.dispatch.readmission import readmit
 from redoubt.dispatch.slow_commands import NEVER_US, SlowCommands
+from redoubt.hooks.memory import UNGUARDED
 from redoubt.resp.replies import CommandError, ErrorReply, Reply
 from redoubt.state.server import Dispatcher, ServerState, Session, UsageMeter, Waiter
 
@@ -153,12 +155,15 @@ class CommandDispatcher(Dispatcher):
         changes = ctx.db.changes
         try:
             if not row.flags & WRITE:
-                reply = row.run(ctx, argv)
+                is_guarded = row.is_stoppable and self.state.memory.limit_bytes != 0
+                reply = run_guarded(ctx, row, argv) if is_guarded else row.run(ctx, argv)
                 if isinstance(reply, ErrorReply):
                     row.failed_calls += 1
                 return reply
             if self.state.replication.is_replica and ctx.now_ms:  # the master's commands have no time
                 reply = self.run_on_replica(ctx, row, argv)
+            elif row.is_stoppable and self.state.memory.limit_bytes:
+                reply = run_guarded(ctx, row, argv)
             else:
                 reply = row.run(ctx, argv)
             if isinstance(reply, ErrorReply):
@@ -218,6 +223,7 @@ class CommandDispatcher(Dispatcher):
         state, replication = self.state, self.state.replication
         if not state.may_expire():
             return False
+        state.memory.guard_state = UNGUARDED  # The read has become a change, which must not stop halfway.
         state.statistics.expired_keys += 1
         state.events.notify(database, EVENT_EXPIRED, b"expired", key)
         if replication.is_feeding:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import authentication, blocking, held_input, meters, monitors, pubsub, tracking, watches
 from redoubt.clients.replies import append_reply, count_error, passes_reply_mode, send_reply
+from redoubt.clients.transaction import reject_command
 from redoubt.data.keyspace.pipeline_prefetch import prefetch_pipeline
 from redoubt.interfaces import Link, LinkOwner
 from redoubt.resp.bulks import take_joined
@@ -31,7 +32,7 @@ from redoubt.resp.replies import (
     encoded_integer,
     is_integer,
 )
-from redoubt.resp.requests import RequestParser
+from redoubt.resp.requests import DroppedRequest, RequestParser
 from redoubt.state.server import REPLIES_ON, ServerState, Session
 
 if TYPE_CHECKING:
@@ -39,6 +40,8 @@ if TYPE_CHECKING:
 
 # A pipeline is interrupted when its replies in one iteration exceed this. The rest runs after the flush.
 TURN_OUTPUT_BYTES_MAX: Final = 4 * 1024 * 1024
+# While the memory budget is used up, this replaces both the limit above and UNSENT_BYTES_PAUSE.
+TIGHT_OUTPUT_BYTES_MAX: Final = 128 * 1024
 # A pipeline is also interrupted after this many commands, or this many bytes of inline commands and empty
 # requests, so that no client keeps the others waiting for more than a few milliseconds.
 TURN_COMMANDS_MAX: Final = 4096
@@ -54,6 +57,8 @@ JOINED_PIECE_BYTES_MAX: Final = 2048
 UNSENT_BYTES_PAUSE: Final = 64 * 1024 * 1024
 # `redoubt.clients.held_input` handles a client with more input than this.
 BLOCKED_INPUT_BYTES_MAX: Final = 1024 * 1024
+# Beside the received pieces, a request becomes arguments or a value, and part of the replication stream.
+REQUEST_COPIES: Final = 2
 NO_CALL: Final[list[bytes]] = []
 _take_joined: Final = take_joined  # Bound once, to avoid a global lookup per call.
 
@@ -93,6 +98,7 @@ class ClientConnections(LinkOwner):
             self.drain(link)
         if parser.gathered_bytes > BLOCKED_INPUT_BYTES_MAX:
             held_input.limit(link)
+            limit_request(link)
 
     def drained(self, link: Link, now_ms: int) -> None:
         """Resume a client that has read its replies."""
@@ -127,6 +133,7 @@ class ClientConnections(LinkOwner):
         out = ctx.out
         is_joined = not out
         count = out_bytes = 0
+        out_bytes_max = TIGHT_OUTPUT_BYTES_MAX if state.memory.is_tight else TURN_OUTPUT_BYTES_MAX
         latest: list[bytes] = NO_CALL
         dispatcher.begin_batch()
         ctx.now_ms = 0 if ctx.is_import_source else state.now_ms
@@ -161,11 +168,14 @@ class ClientConnections(LinkOwner):
                     note_large(ctx, argv, reply, size)
                 if ctx.is_blocked or ctx.closes_after_flush or ctx.is_closed:
                     break
-                if out_bytes > TURN_OUTPUT_BYTES_MAX or count >= TURN_COMMANDS_MAX or ctx.is_interrupted:
+                if out_bytes > out_bytes_max or count >= TURN_COMMANDS_MAX or ctx.is_interrupted:
                     interrupt(ctx)
                     break
         except ProtocolError as error:
             self.close_with_error(ctx, error.text)
+        except DroppedRequest:
+            send_reply(ctx, reject_command(ctx, None, ErrorReply(state.memory.refusal("the request").text)))
+            interrupt(ctx)
         state.statistics.commands_processed += count
         dispatcher.end_batch(ctx, latest)
         state.current = None
@@ -176,6 +186,7 @@ class ClientConnections(LinkOwner):
             ctx.release_pushes()
         if out and not ctx.is_dirty:
             state.mark_dirty(ctx)
+        state.memory.note(out_bytes)
 
     def close_with_error(self, ctx: Session, text: bytes) -> None:
         """Send a protocol error, then close the connection."""
@@ -203,6 +214,8 @@ class ClientConnections(LinkOwner):
         state.resumable = []
         limit = state.config.clients_limit_bytes()
         pause_bytes = min(UNSENT_BYTES_PAUSE, limit // 2) if limit else UNSENT_BYTES_PAUSE
+        if state.memory.is_tight:
+            pause_bytes = TIGHT_OUTPUT_BYTES_MAX
         for ctx in ready:
             if ctx.is_closed or ctx.is_blocked:
                 continue
@@ -242,6 +255,15 @@ def interrupt(ctx: Session) -> None:
     ctx.is_interrupted = True
     ctx.is_paused = True
     ctx.state.resumable.append(ctx)
+
+
+def limit_request(ctx: Session) -> None:
+    """Drop a large, incomplete request that would cross the hard memory limit."""
+    parser = ctx.parser
+    if parser.arguments_missing and not ctx.is_closed:
+        size = parser.gathered_bytes + parser.big_missing
+        if parser.is_dropping or not ctx.state.memory.fits_growth(parser.big_missing + REQUEST_COPIES * size):
+            parser.drop_request()
 
 
 def note_large(ctx: Session, argv: list[bytes], reply: Reply, size: int) -> None:

@@ -69,6 +69,10 @@ class ScriptingHook:
         """Return the BUSY error for clients while a script runs too long."""
         raise AssertionError
 
+    def limit_memory(self, headroom_bytes: int) -> None:
+        """Keep the Lua interpreters from growing by more than the process may."""
+        raise AssertionError
+
     def memory_stats(self) -> list[tuple[str, int]]:
         """Return the scripting fields of INFO memory."""
         raise AssertionError

@@ -14,15 +14,29 @@ from typing import Final
 
 from mypy_extensions import mypyc_attr
 
+from redoubt.resp.replies import CommandError
+
 # The available memory without a hard limit.
 UNLIMITED_BYTES: Final = 1 << 60
 # Smaller work need not ask. The margins below the limit cover it.
 UNCHECKED_BYTES: Final = 256 * 1024
+# The header and the line endings of an argument.
+WORD_FRAME_BYTES: Final = 8
 
 # The order in which holders give up memory. Only then does the server evict keys or refuse writes.
 SHED_CACHES: Final = 0  # can be recomputed, so no client notices
 SHED_READERS: Final = 1  # cursors and queries, which fail
 SHED_BUFFERS: Final = 2  # the backlog and observers, which then need a full sync
+
+# The results of `MemoryBudget.pressure`, which are also the values of a metric.
+NO_PRESSURE: Final = 0
+RECLAIMING: Final = 1
+LIMITING: Final = 2
+
+# Values of `MemoryBudget.guard_state`. They equal those in `redoubt.data.native.heap`.
+UNGUARDED: Final = 0
+GUARDED: Final = 1
+REFUSED: Final = 3
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -47,6 +61,49 @@ class MemoryBudget:
         # The total of `reserve`: memory that is promised but not yet allocated.
         self.reserved_bytes = 0
         self.holders: list[list[MemoryHolder]] = [[] for _ in range(SHED_BUFFERS + 1)]
+        # The latest measurement, and the highest.
+        self.real_bytes = 0
+        self.peak_bytes = 0
+        # Input and growth count down from this amount. The caller that takes it below 0 must call `check`.
+        self.unmeasured_bytes_left = UNLIMITED_BYTES
+        # Whether the budget was used up at the latest measurement.
+        self.is_tight = False
+        # Whether writes must wait until memory has been reclaimed.
+        self.holds_writes = False
+        # A limit of the dataset below maxmemory, or 0. The hard limit of a replica can impose it too.
+        self.dataset_limit_bytes = 0
+        # The largest dataset that this server could hold, for its master. 0 if unknown or unlimited.
+        self.capacity_bytes = 0
+        # Whether the allocator may refuse the running work. See `redoubt.data.native.heap`.
+        self.guard_state = UNGUARDED
+
+    def note(self, size_bytes: int) -> None:
+        """Account for input or output between two commands, and measure if enough has accumulated."""
+        self.unmeasured_bytes_left -= size_bytes
+        if self.unmeasured_bytes_left < 0:
+            self.check()
+
+    def check(self) -> None:
+        """Measure real memory and act on it. Values may move, so this must run between commands."""
+        self.unmeasured_bytes_left = UNLIMITED_BYTES
+
+    def make_way(self) -> bool:
+        """Like `check`, for a script or a transaction, which cannot wait. Return whether it may write."""
+        return True
+
+    def reclaim_now(self) -> None:
+        """Reclaim memory for a command that does not fit, and block the server meanwhile."""
+
+    def apply_dataset_limit(self) -> None:
+        """Combine this server's limit of the dataset with the capacity of its replicas."""
+
+    def pressure(self) -> int:
+        """Return NO_PRESSURE, RECLAIMING or LIMITING."""
+        return NO_PRESSURE
+
+    def refusal(self, work: str) -> CommandError:
+        """Count and return the error for work that does not fit."""
+        raise AssertionError
 
     def available_bytes(self) -> int:
         """Return what work outside the dataset may allocate now. Measuring takes a few microseconds."""
@@ -69,6 +126,10 @@ class MemoryBudget:
         `Session.require_growth` does that.
         """
 
+    def fits_growth(self, size_bytes: int) -> bool:
+        """Return whether `require_growth` would succeed."""
+        return True
+
     def reserve(self, size_bytes: int) -> None:
         """Withhold memory for work that allocates it later, as in a thread. A negative size returns it."""
         self.reserved_bytes += size_bytes
@@ -76,3 +137,11 @@ class MemoryBudget:
     def add_holder(self, holder: MemoryHolder, order: int) -> None:
         """Register a holder for the life of the server. `order` is a SHED_* constant."""
         self.holders[order].append(holder)
+
+
+def request_bytes(argv: list[bytes]) -> int:
+    """Return the size of a command in the protocol, approximately."""
+    size = 0
+    for word in argv:
+        size += len(word) + WORD_FRAME_BYTES
+    return size

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 from mypy_extensions import mypyc_attr
 
 if TYPE_CHECKING:
+    from redoubt.hooks.memory import MemoryBudget
     from redoubt.interfaces import Link
     from redoubt.resp.replies import Reply
 
@@ -44,6 +45,15 @@ class ProcessHook:
     def unreclaimable_bytes(self) -> int:
         """Return the memory that counts toward the hard limit and that the kernel cannot reclaim."""
         return 0
+
+    def govern(self, limit_bytes: int, counts_cgroup: bool) -> None:
+        """Prepare for a hard limit, or for none. With `counts_cgroup`, the rest of the cgroup counts too."""
+
+    def guard(self, budget: MemoryBudget, ceiling_bytes: int) -> None:
+        """Make allocations fail above this much unreclaimable memory while `budget.guard_state` is set."""
+
+    def allow_huge_pages(self, is_allowed: bool) -> None:
+        """Allow or forbid new huge pages, which would fill the gaps that were returned to the system."""
 
     def release_memory(self) -> bool:
         """Return the allocator's free memory to the system. Return whether the allocator supports that."""

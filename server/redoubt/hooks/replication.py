@@ -150,6 +150,13 @@ class ReplicationHook:
     def tick(self, now_ms: int) -> None:
         """Send pings and acknowledgments, apply timeouts, and advance full syncs."""
 
+    def follow_memory(self) -> None:
+        """On a replica, stop or resume applying writes as the memory budget says, and report the capacity."""
+
+    def replica_capacity_bytes(self) -> int:
+        """Return the largest dataset that all replicas can hold, or 0 if none has a limit."""
+        return 0
+
     def backlog_bytes(self) -> int:
         """Return the memory used by the backlog."""
         return 0

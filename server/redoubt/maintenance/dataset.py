@@ -20,6 +20,7 @@ from redoubt.data.keyspace.eviction import Evictor
 from redoubt.data.keyspace.memory import release_slice, used_memory
 from redoubt.data.keyspace.slot_tables import continue_absorb
 from redoubt.hooks.dataset import MaintenanceHook
+from redoubt.hooks.memory import UNGUARDED
 from redoubt.maintenance.field_expiry import FIELDS_PER_ACCESS, FieldExpiry
 from redoubt.maintenance.idle_memory import IdleMemory
 from redoubt.maintenance.local_writes import LocalWrites
@@ -79,11 +80,22 @@ class Maintenance(MaintenanceHook):
             config.maxmemory, config.maxmemory_policy, config.lfu_log_factor, config.lfu_decay_time
         )
         self.evictor.set_effort(config.maxmemory_eviction_tenacity, config.maxmemory_samples)
+        self.apply_limit()
         self.evictor.is_behind = self.evictor.limit_bytes > 0  # forces an early tick to check the limit
-        self.state.set_gate(GATE_MEMORY, config.maxmemory > 0)
         return ""
 
+    def apply_limit(self) -> None:
+        """Limit the dataset by maxmemory, or by less if a hard limit requires that."""
+        state = self.state
+        maxmemory, lowered = state.config.maxmemory, state.memory.dataset_limit_bytes
+        self.evictor.limit_bytes = min(maxmemory, lowered) if maxmemory and lowered else maxmemory or lowered
+        is_limited = self.evictor.limit_bytes > 0 or state.memory.limit_bytes > 0
+        if is_limited != bool(state.gates & GATE_MEMORY):
+            state.set_gate(GATE_MEMORY, is_limited)
+
     def has_room(self) -> bool:
+        if self.state.memory.unmeasured_bytes_left < 0:
+            self.state.memory.check()
         if self.state.replication.is_replica:
             if self.state.config.replica_ignore_maxmemory:
                 return True  # the master evicts for its replicas
@@ -95,8 +107,13 @@ class Maintenance(MaintenanceHook):
             return self.fits()
         if not self.exceeded_since_ms and not self.evictor.is_behind and not self.evictor.ceiling_bytes:
             # The usual case. The whole backlog is an upper bound for the part that counts.
-            buffer_bytes = self.state.client_bytes + self.state.replication.backlog_bytes()
-            if used_memory(self.state.keyspaces) + buffer_bytes <= self.evictor.limit_bytes:
+            buffer_bytes = 0
+            if not self.state.memory.limit_bytes:
+                buffer_bytes = self.state.client_bytes + self.state.replication.backlog_bytes()
+            if (
+                not self.evictor.limit_bytes
+                or used_memory(self.state.keyspaces) + buffer_bytes <= self.evictor.limit_bytes
+            ):
                 return True
         return self.make_room(self.state.now_ms, is_for_command=True)
 
@@ -106,7 +123,8 @@ class Maintenance(MaintenanceHook):
     def make_room(self, now_ms: int, is_for_command: bool) -> bool:
         """Evict keys if maxmemory is exceeded, and report the duration to the latency monitor."""
         self.evictor.buffer_bytes = counted_buffer_bytes(self.state)
-        self.evictor.note_measured(self.state.client_bytes - self.client_bytes)
+        if not self.state.memory.limit_bytes:
+            self.evictor.note_measured(self.state.client_bytes - self.client_bytes)
         self.client_bytes = self.state.client_bytes
         begun_us = self.state.latency.begin()
         has_room = self.evictor.make_room(now_ms, is_for_command)
@@ -186,11 +204,13 @@ class Maintenance(MaintenanceHook):
     ) -> bool:
         if not 0 < found.next_due_ms() < now_ms or not self.state.may_expire():
             return False
+        guard_state, self.state.memory.guard_state = self.state.memory.guard_state, UNGUARDED
         hidden = [field for field in named if found.is_hidden(field, now_ms)]
         if hidden:
             self.fields.remove(keyspace, key, found, list(dict.fromkeys(hidden)))
         if found.count():
             self.fields.expire_due(keyspace, key, found, now_ms, FIELDS_PER_ACCESS)
+        self.state.memory.guard_state = guard_state
         return found.count() == 0
 
     def before_local_write(self, keyspace: Keyspace, row: Row, argv: list[bytes], now_ms: int) -> None:
@@ -202,6 +222,8 @@ class Maintenance(MaintenanceHook):
     def key_evicted(self, database: int, key: bytes) -> None:
         """Count, notify and propagate an eviction."""
         self.state.statistics.evicted_keys += 1
+        if self.evictor.limit_bytes != self.state.config.maxmemory:
+            self.state.statistics.limit_evicted_keys += 1
         if self.state.search.is_active:
             self.state.search.key_evicted(database, key)
         self.state.dispatcher.sample_next_command()
@@ -211,5 +233,10 @@ class Maintenance(MaintenanceHook):
 
 
 def counted_buffer_bytes(state: ServerState) -> int:
-    """Return the buffers that count against maxmemory: clients, and the backlog up to its configured size."""
+    """Return the buffers that count against maxmemory: clients, and the backlog up to its configured size.
+
+    Under a hard limit, buffers come out of the memory budget instead, so that a reader never evicts a key.
+    """
+    if state.memory.limit_bytes:
+        return 0
     return state.client_bytes + min(state.replication.backlog_bytes(), state.config.repl_backlog_size)

@@ -34,6 +34,7 @@ from redoubt.replication.coordinator import Replication
 from redoubt.replication.master import WaitForAof
 from redoubt.replication.master_link import SENT_PING, SENT_PSYNC, SENT_REPLCONF, STREAMING, MasterLink
 from redoubt.replication.peer import ONLINE, Peer
+from redoubt.replication.replica_capacity import note_capacity
 from redoubt.resp.replies import NO_REPLY, OK, CommandError, Reply, SimpleString
 
 if TYPE_CHECKING:
@@ -296,6 +297,7 @@ def replconf(ctx: Session, argv: list[bytes]) -> Reply:
             if ctx.is_replica:
                 is_logging = len(argv) > at + 3 and argv[at + 2].lower() == b"fack"
                 durable = integer(argv[at + 3]) if is_logging else -1
+                note_capacity(replication.master.peer_for(ctx), argv)
                 replication.master.acknowledge(ctx, integer(value), durable)
                 if replication.synchronous.is_on:
                     _confirm(replication, replication.master.peer_for(ctx), argv)

@@ -27,6 +27,7 @@ from redoubt.replication.master_link import STREAMING, MasterLink
 from redoubt.replication.older_replicas import OlderReplicas
 from redoubt.replication.out_of_sync import accept_dataset, lose_sync, note_marked_files
 from redoubt.replication.replica import Replica
+from redoubt.replication.replica_capacity import lowest_capacity
 from redoubt.replication.stream import NO_REPLID, ReplicationStream
 from redoubt.replication.synchronous import Synchronous
 from redoubt.resp.replies import encode_command
@@ -159,6 +160,13 @@ class Replication(ReplicationHook):
 
     def replica_count(self) -> int:
         return self.master.online_count()
+
+    def follow_memory(self) -> None:
+        if self.link is not None:
+            self.link.follow_memory()
+
+    def replica_capacity_bytes(self) -> int:
+        return 0 if self.is_replica else lowest_capacity(self.master.peers)
 
     def unsent_bytes(self) -> int:
         return self.master.unsent_bytes()

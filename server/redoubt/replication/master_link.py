@@ -30,6 +30,7 @@ from redoubt.persist.replay.errors import describe_failure, first_unknown, is_ha
 from redoubt.persist.replay.markers import SPECIAL, announced_epoch, catalog_records, is_timestamp
 from redoubt.replication.diverged import DivergedSave
 from redoubt.replication.out_of_sync import ResyncBackoff, lose_sync
+from redoubt.replication.replica_capacity import capacity_words
 from redoubt.replication.sync_receiver import SyncReceiver
 from redoubt.resp.replies import ErrorReply, ProtocolError, encode_command
 from redoubt.resp.requests import RequestParser
@@ -157,9 +158,16 @@ class MasterLink(LinkOwner):
         words = [b"REPLCONF", b"ACK", b"%d" % self.replication.offset]
         if self.state.log.is_on:
             words += [b"FACK", b"%d" % max(self.state.log.synced_offset, 0)]
+        words += capacity_words(self.state)
         if self.replication.quorum is not None:
             words += self.replication.quorum.confirmation()
         self._request(*words)
+
+    def follow_memory(self) -> None:
+        """Stop reading the stream while writes must wait for memory. The master then slows them."""
+        if self.stage == STREAMING and self.session is not None:
+            self.session.is_paused = self.state.memory.holds_writes
+            self.acknowledge()
 
     # Link callbacks.
 
@@ -394,6 +402,7 @@ class MasterLink(LinkOwner):
         self.stage = STREAMING
         self._pause_ms = 0
         self._begin_stream()
+        session.is_paused = self.state.memory.holds_writes
         session.database = self._databases.selected
         if session.database < len(self.state.keyspaces):  # otherwise no command runs before the next SELECT
             session.db = self.state.keyspaces[session.database]

@@ -76,6 +76,7 @@ class Peer:
         self.probe_offset = -1
         self.ack_offset = 0
         self.ack_ms = 0
+        self.capacity_bytes = 0  # see `redoubt.replication.replica_capacity`
         self.durable_offset = -1  # the fsynced offset of the replica's AOF
         # The last confirmation of a member of a synchronous shard.
         self.member_id = ""

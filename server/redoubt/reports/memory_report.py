@@ -2,8 +2,8 @@
 
 `used` is Redis's used_memory: the dataset plus the buffers of clients, replicas, the backlog and the AOF.
 maxmemory is compared with `used` minus `uncounted` (mem_not_counted_for_evict). `uncounted` covers replica
-buffers, the AOF buffer, and backlog growth beyond its size for a lagging replica. The RSS beyond `used` is
-the interpreter's startup memory and fragmentation.
+buffers, the AOF buffer, and backlog growth beyond its size for a lagging replica. Under a hard memory limit,
+it covers all buffers. The RSS beyond `used` is the interpreter's startup memory and fragmentation.
 """
 
 from __future__ import annotations
@@ -30,6 +30,8 @@ class MemoryReport:
         log = state.log
         self.log_bytes = log.writer.pending_bytes if isinstance(log, AppendLog) else 0
         beyond = max(self.backlog_bytes - state.config.repl_backlog_size, 0)
+        if state.memory.limit_bytes:
+            beyond = self.backlog_bytes + self.client_bytes
         self.uncounted = self.replica_bytes + self.log_bytes + beyond
         self.link_bytes = 0 if state.cluster is None else state.cluster.link_bytes()
         self.script_bytes = dict(state.scripting.memory_stats())

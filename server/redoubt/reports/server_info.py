@@ -19,6 +19,7 @@ from redoubt.command_table.built_in_modules import MODULE_VERSION, MODULES
 from redoubt.command_table.declare import DURATION_BITS_MAX, Row, all_rows
 from redoubt.config.kinds import format_percentile
 from redoubt.reports import info
+from redoubt.reports.memory_limit import limit_fields
 from redoubt.reports.memory_report import MemoryReport, human
 from redoubt.state.clients import CHANNEL, PATTERN, SHARD_CHANNEL
 from redoubt.version import REDOUBT_VERSION
@@ -167,6 +168,7 @@ def memory(state: ServerState) -> Fields:
         ("maxmemory", config.maxmemory),
         ("maxmemory_human", human(config.maxmemory)),
         ("maxmemory_policy", config.maxmemory_policy),
+        *limit_fields(state),
         ("allocator_frag_ratio", f"{report.fragmentation_ratio():.2f}"),
         ("allocator_frag_bytes", fragmentation),
         ("allocator_rss_ratio", "1.00"),

@@ -39,6 +39,10 @@ TAKEN: Final[list[bytes]] = []
 _read_batch: Final = read_batch
 
 
+class DroppedRequest(Exception):
+    """The request that `RequestParser.drop_request` discarded has ended. Parsing can continue."""
+
+
 class RequestParser:
     """The request parser of one connection."""
 
@@ -68,6 +72,7 @@ class RequestParser:
         # `next` returns None once inline commands and empty requests have used up this many bytes. They are
         # slow to parse, and an empty request returns no command that the caller could count.
         self.inline_bytes_left = UNLIMITED
+        self.is_dropping = False
 
     def feed(self, data: bytes) -> None:
         """Append received bytes to the input."""
@@ -87,7 +92,7 @@ class RequestParser:
         """Collect a large bulk string from `data[start:]` without copying. Keep the rest as the input."""
         taken = min(len(data) - start, self.big_missing)
         body_end = start + min(taken, self.big_missing - 2)
-        if body_end > start:
+        if body_end > start and not self.is_dropping:
             is_whole = start == 0 and body_end == len(data)
             self.big_parts.append(data if is_whole else memoryview(data)[start:body_end])
         self.big_missing -= taken
@@ -98,6 +103,14 @@ class RequestParser:
             self.trimmed_bytes += len(data)
             self.buffer = b""
             self.position = 0
+
+    def drop_request(self) -> None:
+        """Discard what has arrived of an incomplete request. `next` raises DroppedRequest at its end."""
+        self.is_dropping = True
+        self.argv = []
+        self.gathered_bytes = 0
+        if self.big_missing > 0 or self.big_parts:
+            self.big_parts = [b""]
 
     def pending_bytes(self) -> int:
         """Return an upper bound for the bytes received but not yet returned as commands."""
@@ -159,6 +172,9 @@ class RequestParser:
             argv = self.argv
             self.argv = []
             self.gathered_bytes = 0
+            if self.is_dropping:
+                self.is_dropping = False
+                raise DroppedRequest
             return argv
 
     def begin_array(self) -> bool:
@@ -256,6 +272,7 @@ class RequestParser:
         self.bulk_length = length
         if length >= BIG_BULK_BYTES and len(self.buffer) - self.position < length + 2:
             self.big_missing = length + 2
+            self.big_parts = [b""] if self.is_dropping else []
             self.collect_big(self.buffer, self.position)
         return True
 

@@ -141,8 +141,8 @@ class Runtime(Reactor):
         service.begin(is_daemon)
 
     def may_copy_pages(self) -> bool:
-        """Return whether heap pages may be collapsed now. They may not while a child shares them."""
-        if not self.config.huge_pages or self.children.running:
+        """Return whether heap pages may be collapsed: not while a child shares them, or under pressure."""
+        if not self.config.huge_pages or self.children.running or self.node.governor.reclaim is not None:
             return False
         counts = self.statistics
         return self.demand.allows_copying(counts.commands_processed, counts.loop_turns, self.clock.now_ms())

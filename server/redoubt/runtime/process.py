@@ -1,6 +1,6 @@
 """Implements `ProcessHook`: memory and CPU usage, system information, and I/O during scripts.
 
-Memory usage comes from /proc, or from getrusage on systems without /proc. Sources: proc(5), getrusage(2).
+`redoubt.runtime.system.real_memory` measures the memory. Source: getrusage(2).
 """
 
 from __future__ import annotations
@@ -10,26 +10,22 @@ import platform
 import resource
 import sys
 import time
-from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from redoubt.cluster.model.ports import dials_tls
+from redoubt.data.native import heap
 from redoubt.hooks.process import ProcessHook
 from redoubt.interfaces import Link
 from redoubt.runtime.busy.blocking_request import send_blocking_request
 from redoubt.runtime.system.free_pages import FreePages
+from redoubt.runtime.system.real_memory import RealMemory
 
 if TYPE_CHECKING:
+    from redoubt.hooks.memory import MemoryBudget
     from redoubt.resp.replies import Reply
     from redoubt.runtime.busy.clients import BusyService
 
-# The files with a container's memory limit: cgroup v2, then v1.
-CONTAINER_LIMITS: Final = (
-    Path("/sys/fs/cgroup/memory.max"),
-    Path("/sys/fs/cgroup/memory/memory.limit_in_bytes"),
-)
 PAGE_BYTES: Final = resource.getpagesize()
-_STATM: Final = "/proc/self/statm"
 # Resolved at import, before the server changes to `dir`.
 _EXECUTABLE: Final = os.path.abspath(sys.argv[0])
 
@@ -45,23 +41,36 @@ class RunningProcess(ProcessHook):
         self.executable = _EXECUTABLE
         self.operating_system = f"{platform.system()} {platform.release()} {platform.machine()}"
         self.memory_total_bytes = PAGE_BYTES * os.sysconf("SC_PHYS_PAGES")
-        self._start_resident, self._start_file_backed = _resident_set()
+        self._memory = RealMemory()
+        self._start_resident, self._start_file_backed = self._memory.resident_set()
         self._free_pages = FreePages()
 
     def startup_bytes(self) -> int:
         """Return the RSS at startup, without the library pages that have been unmapped since."""
-        _, file_backed = _resident_set()
+        _, file_backed = self._memory.resident_set()
         return self._start_resident - max(self._start_file_backed - file_backed, 0)
 
     def resident_bytes(self) -> int:
         """Return the resident set size. Without /proc, return its peak."""
-        return _resident_set()[0]
+        return self._memory.resident_set()[0]
 
     def unreclaimable_bytes(self) -> int:
-        resident, file_backed = _resident_set()
-        return resident - file_backed
+        return self._memory.unreclaimable_bytes()
+
+    def container_limit_bytes(self) -> int:
+        return self._memory.cgroup.limit_bytes()
+
+    def govern(self, limit_bytes: int, counts_cgroup: bool) -> None:
+        self._memory.govern(limit_bytes, counts_cgroup)
+
+    def guard(self, budget: MemoryBudget, ceiling_bytes: int) -> None:
+        self._memory.guard(budget, ceiling_bytes)
+
+    def allow_huge_pages(self, is_allowed: bool) -> None:
+        self._memory.allow_huge_pages(is_allowed)
 
     def release_memory(self) -> bool:
+        heap.release_pages(0, sys.maxsize)
         self._free_pages.give_all()
         return self._free_pages.is_possible
 
@@ -109,29 +118,3 @@ class RunningProcess(ProcessHook):
 
     def secure_random_bytes(self, count: int) -> bytes:
         return os.urandom(count)
-
-
-def _resident_set() -> tuple[int, int]:
-    """Return the RSS and its file-backed part in bytes."""
-    try:
-        with open(_STATM, encoding="ascii") as file:
-            pages = file.read().split()
-    except OSError:
-        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024, 0
-    return int(pages[1]) * PAGE_BYTES, int(pages[2]) * PAGE_BYTES
-
-
-def container_limit_bytes(paths: tuple[Path, ...] = CONTAINER_LIMITS) -> int:
-    """Return the container's memory limit, or 0 if there is none.
-
-    A limit of at least the machine's memory counts as none, because cgroup v1 reports "no limit" as a huge
-    number.
-    """
-    total = PAGE_BYTES * os.sysconf("SC_PHYS_PAGES")
-    for path in paths:
-        try:
-            text = path.read_text(encoding="ascii").strip()
-        except OSError:
-            continue
-        return int(text) if text.isdigit() and int(text) < total else 0
-    return 0

@@ -3,7 +3,7 @@
 A script is an atomic unit. Its effects are propagated together, and the script itself is never propagated.
 Its commands run in a separate session that has the caller's user and database but no gates. The engine checks
 the gate conditions itself and returns the error texts for scripts. A script may therefore read while writes
-are rejected, and a script that has written is not stopped by maxmemory.
+are rejected, and a script that has written is not stopped by maxmemory. Only the hard memory limit stops it.
 
 The server has one thread, so the interpreter calls `tick` about once a millisecond. Every 100 ms, `tick`
 serves the cluster bus and the health port. After `busy-reply-threshold`, `tick` also serves other clients,
@@ -45,7 +45,8 @@ from redoubt.command_table.gates import (
     GATE_STALE,
 )
 from redoubt.data.encodings.integers import parse_integer
-from redoubt.dispatch.admission import DISK, MASTER_DOWN, NO_REPLICAS, OOM, READ_ONLY
+from redoubt.dispatch.admission import DISK, MASTER_DOWN, NO_REPLICAS, READ_ONLY, memory_refusal
+from redoubt.hooks.memory import UNLIMITED_BYTES, request_bytes
 from redoubt.resp.replies import CommandError, ErrorReply, Reply
 from redoubt.resp.requests import RequestParser
 from redoubt.scripting.run import (
@@ -107,6 +108,8 @@ class ScriptEngine:
         self.is_cluster_mode = state.config.is_cluster_mode
         self.run: ScriptRun | None = None
         self.loading_since_ms = -1
+        # What the process may still allocate below its hard limit, as last measured.
+        self.headroom_bytes = UNLIMITED_BYTES
         self._session: Session | None = None
 
     # The life cycle of a run.
@@ -158,7 +161,7 @@ class ScriptEngine:
         if flags & FLAG_COMPATIBLE:
             return MASTER_DOWN if gates & GATE_STALE else None
         if run.is_out_of_memory and not flags & (FLAG_ALLOW_OOM | FLAG_NO_WRITES):
-            return OOM
+            return memory_refusal(self.state)
         if not flags & FLAG_NO_WRITES:
             if gates & GATE_DISK:
                 return DISK
@@ -198,6 +201,9 @@ class ScriptEngine:
             row.rejected_calls += 1
             return refusal
         if row.flags & WRITE:
+            if self.state.memory.limit_bytes and not self.has_memory_for(session, row, argv):
+                row.rejected_calls += 1
+                return ErrorReply(self.state.memory.refusal("the script").text)
             run.has_written = True
         caller = self.state.current
         if caller is not None and caller.tracking is not None:
@@ -206,6 +212,15 @@ class ScriptEngine:
         if run.replication_flags & REPLICATE_REPLICAS and not is_no_touch:
             return self.state.dispatcher.call(session, row, argv)
         return self.call_with_overrides(run, session, row, argv, is_no_touch)
+
+    def has_memory_for(self, session: Session, row: Row, argv: list[bytes]) -> bool:
+        """Return whether a write stays below the hard limit, which stops even a script that has written."""
+        memory = self.state.memory
+        memory.unmeasured_bytes_left -= request_bytes(argv)
+        if memory.unmeasured_bytes_left >= 0 or memory.make_way() or not session.is_refusable():
+            return True
+        memory.unmeasured_bytes_left = -1  # A script that ignores the error is checked again at once.
+        return not row.flags & DENYOOM
 
     def call_refusal(self, run: ScriptRun, session: Session, row: Row, argv: list[bytes]) -> Reply:
         """Return the error that prevents the script from running this command, or None."""
@@ -261,7 +276,7 @@ class ScriptEngine:
             and not run.has_written
             and not run.flags & FLAG_ALLOW_OOM
         ):
-            return OOM
+            return memory_refusal(self.state)
         return None
 
     def is_permitted(self, run: ScriptRun, row: Row, argv: list[bytes]) -> bool:

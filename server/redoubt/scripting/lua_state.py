@@ -6,9 +6,17 @@ cannot see each other's state.
 
 from __future__ import annotations
 
+from typing import Final
+
+from redoubt.hooks.memory import UNLIMITED_BYTES
 from redoubt.scripting.api import RedisFunctions, Registrar
 from redoubt.scripting.engine import ScriptEngine
 from redoubt.scripting.interpreter import Interpreter
+
+# A Lua value may be copied into a command or a reply, and from there into the replication stream.
+COPIES: Final = 3
+# Ordinary scripts still run on a server that has no headroom left.
+WORKING_BYTES_MIN: Final = 2 << 20
 
 
 class LuaState:
@@ -18,14 +26,15 @@ class LuaState:
         self.engine = engine
         self.register = register
         self.current: Interpreter | None = None
+        # The memory of the interpreter when no script was running.
+        self._resting_bytes = 0
 
     def interpreter(self) -> Interpreter:
         """Return the interpreter, and create it if there is none."""
         current = self.current
         if current is None:
             functions = RedisFunctions(self.engine, self.register)
-            memory_max = self.engine.state.config.lua_memory_limit
-            current = Interpreter(functions, memory_max, self.register is not None)
+            current = Interpreter(functions, self._memory_max(), self.register is not None)
             self.current = current
         return current
 
@@ -35,9 +44,20 @@ class LuaState:
             self.current.close()
         self.current = None
 
-    def limit_memory(self, memory_max: int) -> None:
+    def limit_memory(self) -> None:
+        """Apply lua-memory-limit and the headroom of the process."""
         if self.current is not None:
-            self.current.limit_memory(memory_max)
+            if self.engine.run is None:
+                self._resting_bytes = self.current.memory_bytes()
+            self.current.limit_memory(self._memory_max())
+
+    def _memory_max(self) -> int:
+        configured = self.engine.state.config.lua_memory_limit
+        if self.engine.headroom_bytes == UNLIMITED_BYTES:
+            return configured
+        allowed = self.memory_bytes() + self.engine.headroom_bytes // COPIES
+        allowed = max(allowed, self._resting_bytes + WORKING_BYTES_MIN)
+        return min(allowed, configured) if configured else allowed
 
     def memory_bytes(self) -> int:
         return 0 if self.current is None else self.current.memory_bytes()

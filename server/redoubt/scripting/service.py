@@ -30,9 +30,13 @@ class Scripting(ScriptingHook):
         state.config.on_change("lua-memory-limit", self.apply_memory_limit)
 
     def apply_memory_limit(self) -> str:
-        self.scripts.lua.limit_memory(self.state.config.lua_memory_limit)
-        self.libraries.lua.limit_memory(self.state.config.lua_memory_limit)
+        self.limit_memory(self.engine.headroom_bytes)
         return ""
+
+    def limit_memory(self, headroom_bytes: int) -> None:
+        self.engine.headroom_bytes = headroom_bytes
+        self.scripts.lua.limit_memory()
+        self.libraries.lua.limit_memory()
 
     def busy_refusal(self) -> ErrorReply:
         return self.engine.busy_refusal()

@@ -19,7 +19,7 @@ from redoubt.data.storage.limits import Limits
 from redoubt.data.vectors.builder import GraphBuilder
 from redoubt.hooks.cluster import ClusterHook
 from redoubt.hooks.dataset import MaintenanceHook
-from redoubt.hooks.memory import MemoryBudget
+from redoubt.hooks.memory import UNGUARDED, MemoryBudget
 from redoubt.hooks.persistence import AppendLogHook
 from redoubt.hooks.process import ProcessHook
 from redoubt.hooks.search import SearchHook
@@ -288,8 +288,16 @@ class Session(Link):
 
     def require_growth(self, size_bytes: int) -> None:
         """Refuse a client's write that would cross the hard memory limit. Call this before any change."""
-        if self.now_ms and not self.is_master_link:  # replicated and replayed commands have no time
-            self.state.memory.require_growth(size_bytes)
+        if not self.state.memory.fits_growth(size_bytes) and self.is_refusable():
+            raise self.state.memory.refusal("the command")
+
+    def is_refusable(self) -> bool:
+        """Return whether a command may be refused for lack of memory. A replicated one may not."""
+        return not self.is_master_link and (self.now_ms != 0 or self.is_import_source)
+
+    def begin_writing(self) -> None:
+        """End the part of a command that may be stopped. See `redoubt.dispatch.memory_guard`."""
+        self.state.memory.guard_state = UNGUARDED
 
     def rewrite(self, *commands: list[bytes]) -> None:
         """Propagate these deterministic commands instead of the running command."""

@@ -41,6 +41,11 @@ class Statistics:
         self.evicted_keys = 0
         self.evicted_clients = 0
         self.evicted_scripts = 0
+        # What the hard memory limit has caused. The evictions are also included in `evicted_keys`.
+        self.compacted_bytes = 0
+        self.limit_evicted_keys = 0
+        self.limit_refusals = 0
+        self.limit_wait_ms = 0
         # All entries that the slow log has received, including those that it has dropped since.
         self.slow_commands = 0
         self.slow_commands_us = 0

@@ -141,6 +141,7 @@ class Side:
             (values.number_count(self.form.EXPIRIES), values.number_count(self.form.FREQUENCIES)),
             self.form.first_expiring(values),
             values.objects().count(OBJECT),
+            self.form.move_entries(values).count(OBJECT),
         )
 
 

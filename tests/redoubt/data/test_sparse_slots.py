@@ -45,6 +45,7 @@ def test_writes_match_the_twin_and_a_dict(steps: list[tuple[int, int, bytes]]) -
             len(model),
             twin.slice_count(),
         )
+    assert not slots.move_slices(0, slots.slice_count()) and not twin.move_slices(0, twin.slice_count())
     clone = slots.copy()
     slots.drop_last(270)
     assert clone.scan(0, INDEX_MAX, 9999) == sorted(model.items())

@@ -1,4 +1,4 @@
-"""What the process knows of its memory: the container's limit, and giving memory back."""
+"""The process gives memory back, and stays within the limit that its maxmemory was derived from."""
 
 from __future__ import annotations
 
@@ -8,22 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from redoubt.runtime.process import RunningProcess, container_limit_bytes
+from redoubt.runtime.process import RunningProcess
 from redoubt_operator.resource.directives import maxmemory_for
 from redoubt_operator.resource.spec import read_spec
 from testbed.processes import Connection, server_process, until
-
-
-@pytest.mark.parametrize(
-    ("text", "limit"), [("268435456\n", 268_435_456), ("max\n", 0), ("9223372036854771712\n", 0)]
-)
-def test_the_limit_of_the_container_is_read(tmp_path: Path, text: str, limit: int) -> None:
-    (tmp_path / "memory.max").write_text(text)
-    assert container_limit_bytes((tmp_path / "absent", tmp_path / "memory.max")) == limit
-
-
-def test_without_a_container_there_is_no_limit(tmp_path: Path) -> None:
-    assert container_limit_bytes((tmp_path / "absent",)) == 0
 
 
 def test_memory_is_given_back_where_glibc_is() -> None:

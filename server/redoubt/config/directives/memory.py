@@ -65,6 +65,12 @@ ROWS: Final[list[Directive]] = [
         "uses the lower value. 0 leaves only the cgroup's limit.",
     ),
     Directive(
+        "memory-limit-from-cgroup",
+        YesNo(),
+        "Use the memory limit of the server's cgroup as a hard limit, and count the other processes in that "
+        "cgroup toward it.",
+    ),
+    Directive(
         "replica-ignore-maxmemory",
         YesNo(),
         "Do not evict keys on a replica. The replica applies its master's evictions.",

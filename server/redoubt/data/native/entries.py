@@ -260,3 +260,8 @@ def scan_entries(
 def append_keys(values: Entries[V], matcher: Matcher | None, keys: list[bytes]) -> None:
     """Append the matching keys to `keys`, in LRU order."""
     keys += values if matcher is None else matcher.select(list(values))
+
+
+def move_entries(values: Entries[V]) -> list[object]:
+    """Move the bucket's blocks out of closed slabs. Return the values that may own more blocks."""
+    return list(values.objects())

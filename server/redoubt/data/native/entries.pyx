@@ -24,7 +24,6 @@ cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.float cimport PyFloat_AS_DOUBLE, PyFloat_CheckExact, PyFloat_FromDouble
 from cpython.long cimport PyLong_AsLongLongAndOverflow, PyLong_CheckExact, PyLong_FromLongLong
-from cpython.mem cimport PyMem_RawFree, PyMem_RawMalloc
 from cpython.object cimport PyObject, PyObject_Hash
 from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport INT64_MAX, INT64_MIN, UINT16_MAX, int64_t, uint8_t, uint16_t, uint32_t, uint64_t
@@ -59,6 +58,7 @@ from redoubt.data.native.entry_format cimport (
     write_offset,
 )
 from redoubt.data.native.glob_match cimport Matcher
+from redoubt.data.native.heap cimport allocate_buffer, free_buffer, moved_buffer, moved_object
 
 cdef extern from *:
     int __builtin_clzl(unsigned long value) nogil
@@ -165,7 +165,7 @@ cdef class Entries:
                     Py_DECREF(<object>read_pointer(entry + key_offset(entry)))
                 if (entry[0] & KIND_MASK) == REFERENCE:
                     Py_DECREF(<object>read_pointer(entry + key_offset(entry) + entry[1]))
-        PyMem_RawFree(self.buffer)
+        free_buffer(self.buffer)
 
     cdef inline uint8_t *offset_at(self, uint32_t position) noexcept nogil:
         return self.buffer + self.capacity + OFFSET_BYTES * <size_t>position
@@ -218,7 +218,7 @@ cdef class Entries:
         size = size_class(index_size + size) - index_size
         if size > OFFSET_MAX or capacity > UINT16_MAX:
             raise MemoryError
-        buffer = <uint8_t *>PyMem_RawMalloc(index_size + size)
+        buffer = <uint8_t *>allocate_buffer(index_size + size)
         if buffer == NULL:
             raise MemoryError
         if self.buffer != NULL:
@@ -236,7 +236,7 @@ cdef class Entries:
             else:
                 memmove(buffer + capacity, self.offset_at(0), self.count * OFFSET_BYTES)
                 memmove(buffer + index_size, self.entries(), self.used)
-            PyMem_RawFree(self.buffer)
+            free_buffer(self.buffer)
         self.buffer = buffer
         self.capacity = capacity
         self.size = size
@@ -365,7 +365,7 @@ cdef class Entries:
         self.removed += INDEX_BYTES + length
         cdef size_t live = self.live_bytes()
         if self.count == 0:
-            PyMem_RawFree(self.buffer)
+            free_buffer(self.buffer)
             self.buffer = NULL
             self.capacity = self.size = 0
             self.reset()
@@ -542,6 +542,7 @@ cdef class Entries:
 
 
 include "entries_c_api.pxi"
+include "entry_moves.pxi"
 include "entry_numbers.pxi"
 include "entry_operations.pxi"
 include "entry_scan.pxi"

@@ -104,6 +104,10 @@ class ScoreIndex:
         members = self.members[0 if is_lowest else -1]
         return members[:count] if is_lowest else members[max(len(members) - count, 0) :]
 
+    def move_rows(self, first: int, count: int) -> bool:
+        """Move the blocks of `count` rows out of closed slabs. Return whether more rows follow."""
+        return False
+
     def free_rows(self, rows: int) -> bool:
         """Free some rows of a discarded index, and return whether any rows remain."""
         kept = max(len(self.scores) - rows, 0)

@@ -14,13 +14,14 @@ unused. A member of 255 bytes or more is a separate object, to which the row hol
 
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from cpython.mem cimport PyMem_RawFree, PyMem_RawMalloc, PyMem_RawRealloc
+from cpython.mem cimport PyMem_Free, PyMem_Realloc
 from cpython.object cimport PyObject
 from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport uint8_t, uint32_t
 from libc.string cimport memcpy, memmove
 
 from redoubt.data.native.allocation cimport move_to_mapping, prefetch_range, size_class
+from redoubt.data.native.heap cimport allocate_buffer, free_buffer, moved_buffer, moved_object
 from redoubt.data.native.score_reply cimport (
     PAIR_FRAME_BYTES_MAX,
     compare_texts,
@@ -63,8 +64,8 @@ cdef class ScoreIndex:
         cdef Py_ssize_t number
         for number in range(self.row_count):
             self.release(&self.rows[number], 0, self.rows[number].count)
-            PyMem_RawFree(self.rows[number].buffer)
-        PyMem_RawFree(self.rows)
+            free_buffer(self.rows[number].buffer)
+        PyMem_Free(self.rows)
 
     cdef void release(self, Row *row, uint32_t first, uint32_t past):
         # Release the references of the long members in a range that is about to be removed.
@@ -83,7 +84,7 @@ cdef class ScoreIndex:
         cdef size_t total
         capacity = (capacity + 7) & ~7
         total = size_class(INDEX_BYTES * <size_t>capacity + size)
-        result.buffer = <uint8_t *>PyMem_RawMalloc(total)
+        result.buffer = <uint8_t *>allocate_buffer(total)
         if result.buffer == NULL:
             raise MemoryError
         result.count = result.used = result.gap_bytes = 0
@@ -97,7 +98,7 @@ cdef class ScoreIndex:
             else:
                 _copy_without_gaps(&result, row)
             self.buffer_bytes -= INDEX_BYTES * <size_t>row.capacity + row.size
-            PyMem_RawFree(row.buffer)
+            free_buffer(row.buffer)
         self.buffer_bytes += total
         row[0] = result
         return 0
@@ -106,11 +107,11 @@ cdef class ScoreIndex:
         # Insert an empty row before row `number`.
         cdef Row *rows
         if self.row_count == self.row_capacity:
-            rows = <Row *>PyMem_RawRealloc(self.rows, (2 * self.row_capacity + 1) * sizeof(Row))
+            rows = <Row *>PyMem_Realloc(self.rows, (2 * self.row_capacity + 1) * sizeof(Row))
             if rows == NULL:
                 raise MemoryError
             self.row_capacity = 2 * self.row_capacity + 1
-            self.rows = <Row *>move_to_mapping(rows, self.row_capacity * sizeof(Row), PyMem_RawRealloc)
+            self.rows = <Row *>move_to_mapping(rows, self.row_capacity * sizeof(Row), PyMem_Realloc)
         memmove(self.rows + number + 1, self.rows + number, (self.row_count - number) * sizeof(Row))
         self.row_count += 1
         self.rows[number] = Row(NULL, 0, 0, 0, 0, 0, 0, 0)
@@ -120,7 +121,7 @@ cdef class ScoreIndex:
     cdef void delete_row(self, Py_ssize_t number) noexcept:
         # Free a row whose references have been released or stolen.
         self.buffer_bytes -= INDEX_BYTES * <size_t>self.rows[number].capacity + self.rows[number].size
-        PyMem_RawFree(self.rows[number].buffer)
+        free_buffer(self.rows[number].buffer)
         self.row_count -= 1
         self.is_summed = False
         memmove(self.rows + number, self.rows + number + 1, (self.row_count - number) * sizeof(Row))
@@ -383,6 +384,23 @@ cdef class ScoreIndex:
         cdef uint32_t first = 0 if is_lowest else row.count - found
         cdef uint32_t position
         return [_text_of(_member_at(row, position)) for position in range(first, first + found)]
+
+    def move_rows(self, Py_ssize_t first, Py_ssize_t count):
+        cdef Row *row
+        cdef PyObject *moved
+        cdef uint8_t *member
+        cdef Py_ssize_t number
+        cdef uint32_t position
+        self.rows = <Row *>moved_buffer(self.rows)
+        for number in range(max(first, 0), min(first + count, self.row_count)):
+            row = &self.rows[number]
+            row.buffer = <uint8_t *>moved_buffer(row.buffer)
+            for position in range(row.count if self.has_long_members else 0):
+                member = _member_at(row, position)
+                if member[0] == LONG_MEMBER:
+                    moved = moved_object(_read_pointer(member))
+                    memcpy(member + 1, &moved, POINTER_BYTES)
+        return first + count < self.row_count
 
     def free_rows(self, Py_ssize_t rows):
         cdef Row *row

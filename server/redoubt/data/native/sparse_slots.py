@@ -36,6 +36,10 @@ class Slots:
         """Return the highest used index plus one."""
         return self._indexes[-1][-1] + 1 if self.count else 0
 
+    def move_slices(self, first: int, count: int) -> bool:
+        """Move the blocks of `count` slices out of closed slabs. Return whether more slices follow."""
+        return False
+
     def slice_count(self) -> int:
         return len(self._indexes)
 

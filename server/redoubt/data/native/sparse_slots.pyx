@@ -11,6 +11,8 @@ from cpython.ref cimport Py_XDECREF, Py_XINCREF
 from libc.stdint cimport UINT64_MAX
 from libc.string cimport memmove
 
+from redoubt.data.native.heap cimport moved_buffer, moved_object
+
 include "slot_words.pxi"
 
 cdef extern from "Python.h":
@@ -122,6 +124,19 @@ cdef class Slots:
             return 0
         cdef Slice *part = self.slices + self.used - 1
         return part.elements[part.count - 1].index + 1
+
+    def move_slices(self, Py_ssize_t first, Py_ssize_t count):
+        cdef Slice *part
+        cdef Py_ssize_t number
+        cdef int at
+        self.slices = <Slice *>moved_buffer(self.slices)
+        for number in range(max(first, 0), min(first + count, self.used)):
+            part = self.slices + number
+            part.elements = <Element *>moved_buffer(part.elements)
+            for at in range(part.count):
+                if _is_object(part.elements[at].word):
+                    part.elements[at].word = <uint64_t>moved_object(<PyObject *>part.elements[at].word)
+        return first + count < self.used
 
     def slice_count(self):
         return self.used

@@ -31,6 +31,8 @@ from redoubt.data.types.value import INLINE_MAX, INLINE_SORTED_SET, STRUCTURE_BY
 PAIR: Final = 2
 # Pops usually come in series, so prefetch the table entries of this many members at once.
 POPS_FETCHED: Final = 16
+# A removed member takes several times its stored size as objects, so a long range is removed in parts.
+REMOVED_AT_ONCE: Final = 4096
 
 # A member follows its score, so it is usually the last argument.
 LAST_ARGUMENT: Final = -1
@@ -213,9 +215,12 @@ class SortedSet(Structure):
         if self.score_index is None or self.table is None:
             self.packed = _packed_cut(self.packed, first, past)
             return
-        for member, score in self.score_index.cut(first, past):
-            self.table.remove(member)
-            self._notify_removed(member, score)
+        while past > first:
+            start = max(first, past - REMOVED_AT_ONCE)
+            for member, score in self.score_index.cut(start, past):
+                self.table.remove(member)
+                self._notify_removed(member, score)
+            past = start
 
     def pop(self, is_lowest: bool) -> tuple[bytes, float]:
         """Remove and return the member with the lowest or highest score. The set must not be empty."""

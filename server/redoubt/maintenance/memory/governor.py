@@ -1,53 +1,307 @@
-"""Implements the memory budget by comparing the real memory of the process with its hard limit."""
+"""Keeps real memory below the hard limit, and gives up the least valuable memory first.
+
+The overhead is the real memory that the dataset does not explain: gaps in the heap, buffers and running work.
+When the overhead has grown, a pass reclaims memory in the background (`redoubt.maintenance.memory.reclaim`).
+If writers outrun the pass and reach `Levels.writes`, they wait for it. They get no error, because their data
+may well fit. If the pass then ends above that level, the governor escalates:
+
+1. The holders shed their memory, and the clients with the largest buffers are disconnected. Another pass
+   follows, to return what they held.
+2. Only the dataset is left. `dataset_limit_bytes` then takes the place of maxmemory, so the eviction policy
+   evicts keys or refuses writes. That limit rises again at each tick, as far as real memory allows.
+
+A replica can neither evict nor refuse. It waits like a writer, and reports `capacity_bytes` to its master,
+which limits the dataset for both. As a last resort, the replica stops applying writes and keeps its copy.
+
+Decision 0042 gives the reasons.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import logging
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
 
-from redoubt.hooks.memory import UNCHECKED_BYTES, UNLIMITED_BYTES, MemoryBudget
+from redoubt.clients import pauses
+from redoubt.clients.memory import evict_largest
+from redoubt.data.keyspace.memory import used_memory
+from redoubt.hooks.memory import (
+    LIMITING,
+    NO_PRESSURE,
+    RECLAIMING,
+    SHED_BUFFERS,
+    SHED_CACHES,
+    SHED_READERS,
+    UNLIMITED_BYTES,
+)
+from redoubt.maintenance.memory.budget import Budget
 from redoubt.maintenance.memory.levels import Levels
-from redoubt.resp.replies import CommandError
+from redoubt.maintenance.memory.reclaim import Reclaim
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
 
+log = logging.getLogger("redoubt")
 
-class Governor(MemoryBudget):
-    """The memory budget of one server."""
+# Without pressure, the pause after a pass is this multiple of its duration, which bounds its share of the
+# CPU.
+PAUSE_FACTOR: Final = 100
+PAUSE_MS_MIN: Final = 1000
+# The buffers of a closed connection are freed in a later iteration. Until then, a pass proves nothing.
+SHEDDING_MS: Final = 50
+# How long a large command may wait for a pass, during which the server does nothing else.
+BLOCKING_US_MAX: Final = 500_000
+# Disconnecting a client with smaller buffers would gain nothing.
+LARGE_CLIENT_BYTES: Final = 32 * 1024
 
-    def __init__(self, state: ServerState) -> None:
-        super().__init__()
-        self.state = state
-        self.levels = Levels(0)
-        state.config.on_change("memory-limit", self.follow_limit)
+
+class Governor(Budget):
+    """Acts on the real memory of one server."""
+
+    def __init__(self, state: ServerState, clock_us: Callable[[], int]) -> None:
+        super().__init__(state, clock_us)
+        # Called when `limit_bytes` or `dataset_limit_bytes` has changed.
+        self.on_limit: Callable[[], object] | None = None
+        self.reclaim: Reclaim | None = None
+        # The dataset limit that this server's own memory imposes, or 0.
+        self._own_limit_bytes = 0
+        # The lowest overhead and the lowest real memory since the last pass ended.
+        self._settled_overhead = 0
+        self._settled_bytes = 0
+        self._quiet_until_ms = 0
+        self._shedding_until_ms = 0
+        self._holding_since_ms = 0
+        for name in ("memory-limit", "memory-limit-from-cgroup"):
+            state.config.on_change(name, self.follow_limit)
         self.follow_limit()
 
     def follow_limit(self) -> str:
         """Adopt the lower of the directive and the cgroup's limit."""
-        limits = [self.state.config.memory_limit, self.state.process.container_limit_bytes()]
-        self.limit_bytes = min([limit for limit in limits if limit], default=0)
-        self.levels = Levels(self.limit_bytes)
+        config, process = self.state.config, self.state.process
+        of_cgroup = process.container_limit_bytes() if config.memory_limit_from_cgroup else 0
+        limit = _lower(config.memory_limit, of_cgroup)
+        if limit != self.limit_bytes:
+            log.info("The memory limit is %d bytes", limit)
+            self.limit_bytes = limit
+            self.levels = Levels(limit)
+            self._own_limit_bytes = self._settled_bytes = self._quiet_until_ms = 0
+            self._settled_overhead = process.startup_bytes()
+            self.capacity_bytes = max(self.levels.work - process.startup_bytes(), 1) if limit else 0
+            self.unmeasured_bytes_left = 0 if limit else UNLIMITED_BYTES
+            self.is_tight = False
+            self._release_writes()
+            if self.on_limit is not None:
+                self.on_limit()
+        process.govern(limit, counts_cgroup=limit > 0 and limit == of_cgroup)
         return ""
 
-    def available_bytes(self) -> int:
+    def tick(self) -> None:
+        """Follow the limit, raise the limits of the dataset, and start a pass if one is due."""
+        self.follow_limit()
+        if self.limit_bytes:
+            self.check()
+            taken = self.real_bytes + self.reserved_bytes
+            self._relax(taken)
+            if taken > self.levels.reclaim and self.state.now_ms >= self._quiet_until_ms:
+                self._begin_pass()
+        else:
+            self.state.scripting.limit_memory(UNLIMITED_BYTES)
+        self.state.process.guard(self, max(self.levels.work - self.reserved_bytes, 0))
+        self.state.process.allow_huge_pages(not self.limit_bytes or self.real_bytes <= self.levels.reclaim)
+        self.apply_dataset_limit()
+
+    def check(self) -> None:
         if not self.limit_bytes:
-            return UNLIMITED_BYTES
-        return max(0, self.levels.work - self.state.process.unreclaimable_bytes() - self.reserved_bytes)
+            self.unmeasured_bytes_left = UNLIMITED_BYTES
+            return
+        levels = self.levels
+        taken = self.measure()
+        self._settled_bytes = min(self._settled_bytes, taken)
+        if taken > levels.critical - levels.margin // 2:
+            # Making the writers wait does not stop the buffers of clients from growing.
+            self._note_shed(evict_largest(self.state, taken - levels.writes, LARGE_CLIENT_BYTES))
+        if taken > self._holding_level():
+            self._hold_writes()
+        elif self._has_overhead_grown(taken):
+            self._begin_pass()
+        if self.reclaim is not None and taken > levels.reclaim:
+            self.run_slice()
+        self.state.scripting.limit_memory(max(levels.writes - taken, 0))
 
-    def spare_bytes(self) -> int:
+    def make_way(self) -> bool:
+        self.check()
+        reclaim = self.reclaim
+        while self.holds_writes and reclaim is not None and reclaim is self.reclaim:
+            self.run_slice()
+        return self.real_bytes + self.reserved_bytes <= self.levels.writes
+
+    def reclaim_now(self) -> None:
+        overhead = self.measure() - used_memory(self.state.keyspaces)
+        if self.reclaim is None and overhead - self._settled_overhead < self.levels.margin // 4:
+            return  # A client that repeats an oversized command must not block the server each time.
+        self._begin_pass()
+        reclaim, until_us = self.reclaim, self.clock_us() + BLOCKING_US_MAX
+        while reclaim is not None and reclaim is self.reclaim and self.clock_us() < until_us:
+            self.run_slice()
+
+    def run_slice(self) -> None:
+        """Continue the running pass, and let the writers go as soon as they have room."""
+        reclaim = self.reclaim
+        if reclaim is None:
+            return
+        if not reclaim.run_slice():
+            self._end_pass(reclaim)
+        elif self.limit_bytes:
+            taken = self.measure()
+            if taken > self.levels.critical:
+                reclaim.is_compacting = False  # Copies fill pages before the originals' slabs are empty.
+            elif taken < self.levels.writes - self.levels.margin // 2:
+                self._release_writes()
+
+    def pressure(self) -> int:
+        limit = self.dataset_limit_bytes
+        if self.holds_writes or 0 < limit < used_memory(self.state.keyspaces) + self.levels.margin // 4:
+            return LIMITING
+        return NO_PRESSURE if self.reclaim is None else RECLAIMING
+
+    # Passes.
+
+    def _has_overhead_grown(self, taken: int) -> bool:
+        """Return whether a background pass would gain enough. Far below the limit, passes are rare."""
+        overhead = taken - used_memory(self.state.keyspaces)
+        self._settled_overhead = min(self._settled_overhead, overhead)
+        growth = overhead - self._settled_overhead
+        if taken > self.levels.reclaim:
+            return growth > self.levels.margin
+        return growth > 2 * self.levels.margin and self.state.now_ms >= self._quiet_until_ms
+
+    def _begin_pass(self) -> None:
+        if self.reclaim is None:
+            self.reclaim = Reclaim(self.state, self.clock_us, max(self.levels.margin // 4, 1))
+
+    def _end_pass(self, reclaim: Reclaim) -> None:
+        self.reclaim = None
+        now_ms, levels = self.state.now_ms, self.levels
+        self._quiet_until_ms = now_ms + max(PAUSE_MS_MIN, PAUSE_FACTOR * reclaim.spent_us // 1000)
         if not self.limit_bytes:
-            return UNLIMITED_BYTES
-        dataset = self.state.config.maxmemory or self.limit_bytes // 2
-        return max(self.levels.margin, self.levels.work - dataset - self.state.process.startup_bytes())
+            return
+        taken = self.measure()
+        is_short = self.holds_writes and taken > levels.writes - levels.margin // 4
+        if is_short and now_ms >= self._shedding_until_ms:
+            self._shed(taken - levels.work)
+        if is_short and now_ms < self._shedding_until_ms:
+            self._begin_pass()
+            return
+        self._settled_overhead = taken - used_memory(self.state.keyspaces)
+        if self._is_snapshot_to_blame(taken):
+            self._relax(taken)
+            return
+        self._settled_bytes = taken
+        if taken > levels.work:
+            self.capacity_bytes = self._capacity(taken)
+            self.state.replication.follow_memory()
+        if is_short:
+            self._limit_dataset(taken)
+        self._relax(taken)
 
-    def require(self, size_bytes: int, work: str) -> None:
-        if size_bytes > UNCHECKED_BYTES and size_bytes > self.available_bytes():
-            raise self.refusal(size_bytes, work)
+    # Writers.
 
-    def require_growth(self, size_bytes: int) -> None:
-        if size_bytes > UNCHECKED_BYTES and size_bytes > self.available_bytes() + self.levels.margin:
-            raise self.refusal(size_bytes, "the command")
+    def _holding_level(self) -> int:
+        """Return the level above which writes wait. A pass that gained nothing is not repeated at once."""
+        levels = self.levels
+        return min(max(levels.writes, self._settled_bytes + levels.margin // 4), levels.critical)
 
-    def refusal(self, size_bytes: int, work: str) -> CommandError:
-        text = f"OOM {work} needs {size_bytes} bytes, which exceeds the memory limit of {self.limit_bytes}"
-        return CommandError(text.encode())
+    def _hold_writes(self) -> None:
+        if self.holds_writes:
+            return
+        self._begin_pass()
+        self.holds_writes = True
+        self._holding_since_ms = self.state.now_ms
+        self.state.replication.follow_memory()
+
+    def _must_keep_waiting(self, taken: int) -> bool:
+        """Return whether writes wait although no pass runs. A master's policy handles all other cases."""
+        if taken > self.levels.critical and self.state.replication.is_replica:
+            return True
+        return taken > self.levels.writes and self._is_snapshot_to_blame(taken)
+
+    def _release_writes(self) -> None:
+        if self.holds_writes:
+            self.holds_writes = False
+            self.state.statistics.limit_wait_ms += self.state.now_ms - self._holding_since_ms
+            pauses.retry_postponed(self.state)
+            self.state.replication.follow_memory()
+
+    # Escalation.
+
+    def _shed(self, wanted_bytes: int) -> None:
+        """Take memory from the holders and the clients, the least valuable first."""
+        shed_bytes = 0
+        for order in (SHED_CACHES, SHED_READERS, SHED_BUFFERS):
+            for holder in self.holders[order]:
+                held = holder.held_bytes()
+                if held and shed_bytes < wanted_bytes:
+                    holder.shed(wanted_bytes - shed_bytes)
+                    shed_bytes += held - holder.held_bytes()
+            if order == SHED_READERS:
+                shed_bytes += evict_largest(self.state, wanted_bytes - shed_bytes, LARGE_CLIENT_BYTES)
+        self._note_shed(shed_bytes)
+
+    def _note_shed(self, size_bytes: int) -> None:
+        if size_bytes > self.levels.margin // 8:
+            self._shedding_until_ms = self.state.now_ms + SHEDDING_MS
+
+    def _is_snapshot_to_blame(self, taken: int) -> bool:
+        """Return whether the end of a snapshot would bring relief. Writers wait for that, and no key goes."""
+        keyspaces = self.state.keyspaces
+        if taken <= self.levels.work or not any(keyspace.snapshots for keyspace in keyspaces):
+            return False
+        return used_memory(keyspaces) + self.state.process.startup_bytes() < self.levels.reclaim
+
+    def _limit_dataset(self, taken: int) -> None:
+        if not self._own_limit_bytes:
+            log.warning(
+                "Real memory (%d bytes) is near the memory limit (%d bytes) with %d bytes of data. Raise the "
+                "limit or lower maxmemory.", taken, self.limit_bytes, used_memory(self.state.keyspaces),
+            )  # fmt: skip
+        self._own_limit_bytes = self._fitting_dataset(taken)
+        self.apply_dataset_limit()
+
+    def _fitting_dataset(self, taken: int) -> int:
+        """Return the size that the dataset may have. A cache also leaves room for other work."""
+        levels = self.levels
+        is_evicting = self.state.config.maxmemory_policy.startswith("allkeys")
+        target = (levels.work if is_evicting else levels.writes) - levels.margin // 2
+        return max(used_memory(self.state.keyspaces) + target - taken, 1)
+
+    def _capacity(self, taken: int) -> int:
+        """Return the dataset that would fit without this server's readers, whom a master must not pay for."""
+        readers = self.state.client_bytes + self.reserved_bytes
+        for holders in self.holders:
+            readers += sum([holder.held_bytes() for holder in holders])
+        target = self.levels.writes - self.levels.margin // 2
+        return max(used_memory(self.state.keyspaces) + target - taken + readers, 1)
+
+    def _relax(self, taken: int) -> None:
+        """Raise the limits of the dataset. Only a pass may lower them, because gaps look like used memory."""
+        self.capacity_bytes = max(self.capacity_bytes, self._capacity(taken))
+        if self._own_limit_bytes:
+            fitting = max(self._own_limit_bytes, self._fitting_dataset(taken))
+            self._own_limit_bytes = fitting if taken > self.levels.reclaim else 0
+        if self.reclaim is None and not self._must_keep_waiting(taken):
+            self._release_writes()
+
+    def apply_dataset_limit(self) -> None:
+        state = self.state
+        limit = _lower(self._own_limit_bytes, state.replication.replica_capacity_bytes())
+        if 0 < state.config.maxmemory <= limit:
+            limit = 0
+        if limit != self.dataset_limit_bytes:
+            self.dataset_limit_bytes = limit
+            if self.on_limit is not None:
+                self.on_limit()
+
+
+def _lower(limit: int, other: int) -> int:
+    """Return the lower of two limits, where 0 means none."""
+    return min(limit, other) if limit and other else limit or other

@@ -10,7 +10,7 @@ from typing import Final
 
 # A margin is this fraction (1/N) of the limit, and at least MARGIN_BYTES_MIN. That minimum covers what the
 # process can allocate between two measurements, and leaves the kernel room for the program's code pages.
-MARGIN_SHARE: Final = 32
+MARGIN_SHARE: Final = 40
 MARGIN_BYTES_MIN: Final = 8 << 20
 # In a tiny container, the minimum would leave nothing for data.
 MARGIN_SHARE_MIN: Final = 16
@@ -22,11 +22,11 @@ class Levels:
     def __init__(self, limit_bytes: int) -> None:
         margin = min(max(limit_bytes // MARGIN_SHARE, MARGIN_BYTES_MIN), limit_bytes // MARGIN_SHARE_MIN)
         self.margin = margin
-        # Even work that has begun stops: a script fails, and a replica stops applying its master's writes.
+        # Even work that cannot be refused stops: a replica no longer applies its master's writes.
         self.critical = limit_bytes - margin
         # Writes wait for memory to be reclaimed. If none can be, the server evicts keys or refuses writes.
         self.writes = limit_bytes - 2 * margin
         # Work outside the dataset waits or fails.
         self.work = limit_bytes - 3 * margin
-        # The server returns free pages and compacts the heap in the background.
+        # The server reclaims memory eagerly, and also between the commands of a pipeline.
         self.reclaim = limit_bytes - 6 * margin

@@ -1,0 +1,98 @@
+"""Follows the hard limit, measures real memory, and answers whether a piece of work fits.
+
+A measurement reads /proc and takes about 3 us. It runs at each tick, for each request to the budget, and
+after a certain amount of input. That amount shrinks as memory nears the limit.
+
+`redoubt.maintenance.memory.governor` subclasses `Budget`, and adds what the server does under pressure.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
+
+from redoubt.data.keyspace.memory import used_memory
+from redoubt.hooks.memory import UNCHECKED_BYTES, UNLIMITED_BYTES, MemoryBudget
+from redoubt.maintenance.memory.levels import Levels
+from redoubt.maintenance.memory.reclaim import release_steps
+from redoubt.resp.replies import CommandError
+
+if TYPE_CHECKING:
+    from redoubt.state.server import ServerState
+
+# The most memory that one byte of a request can turn into, as when XADD creates many tiny streams.
+AMPLIFICATION_MAX: Final = 64
+# How long a request that does not fit may block the server while free pages are returned.
+RELEASE_US_MAX: Final = 50_000
+
+
+class Budget(MemoryBudget):
+    """The memory budget of one server."""
+
+    def __init__(self, state: ServerState, clock_us: Callable[[], int]) -> None:
+        super().__init__()
+        self.state = state
+        self.clock_us = clock_us
+        self.levels = Levels(0)
+
+    def measure(self) -> int:
+        """Return the real memory, including reservations, and update everything that follows from it."""
+        levels = self.levels
+        self.real_bytes = self.state.process.unreclaimable_bytes()
+        self.peak_bytes = max(self.peak_bytes, self.real_bytes)
+        taken = self.real_bytes + self.reserved_bytes
+        self.is_tight = taken > levels.work
+        self.unmeasured_bytes_left = max(levels.writes - taken, levels.margin) // AMPLIFICATION_MAX
+        return taken
+
+    def available_bytes(self) -> int:
+        return max(0, self.levels.work - self.measure()) if self.limit_bytes else UNLIMITED_BYTES
+
+    def spare_bytes(self) -> int:
+        if not self.limit_bytes:
+            return UNLIMITED_BYTES
+        dataset = self.state.config.maxmemory or self.limit_bytes // 2
+        return max(self.levels.margin, self.levels.work - dataset - self.state.process.startup_bytes())
+
+    def require(self, size_bytes: int, work: str) -> None:
+        if size_bytes > UNCHECKED_BYTES and size_bytes > self.available_bytes():
+            self.release_now()
+            if size_bytes > self.available_bytes():
+                raise self.refusal(work)
+        self.unmeasured_bytes_left -= size_bytes
+
+    def require_growth(self, size_bytes: int) -> None:
+        if not self.fits_growth(size_bytes):
+            raise self.refusal("the command")
+
+    def fits_growth(self, size_bytes: int) -> bool:
+        if not self.limit_bytes:
+            return True
+        if size_bytes <= UNCHECKED_BYTES:
+            self.unmeasured_bytes_left -= size_bytes
+            if self.unmeasured_bytes_left < 0:
+                self.measure()
+                self.unmeasured_bytes_left = -1  # The next chance to call `check` must not be missed.
+            return self.real_bytes <= self.levels.critical - self.levels.margin // 2
+        if self._growth_room() < size_bytes < self.levels.writes:
+            self.reclaim_now()
+        self.unmeasured_bytes_left -= size_bytes
+        return size_bytes <= self._growth_room()
+
+    def refusal(self, work: str) -> CommandError:
+        self.state.statistics.limit_refusals += 1
+        return CommandError(
+            b"OOM %b does not fit in the memory limit (%d bytes)" % (work.encode(), self.limit_bytes)
+        )
+
+    def _growth_room(self) -> int:
+        # A new Bloom filter counts as data at once, but becomes real memory only as its pages are written.
+        promised = used_memory(self.state.keyspaces) + self.reserved_bytes
+        return self.levels.writes - max(self.measure(), promised)
+
+    def release_now(self) -> None:
+        """Return free pages to the system. Nothing moves, so this may run in the middle of any command."""
+        until_us = self.clock_us() + RELEASE_US_MAX
+        for _ in release_steps(self.state, self.clock_us):
+            if self.clock_us() > until_us:
+                break

@@ -1,0 +1,86 @@
+"""One pass that returns unused memory to the system, in time slices and without losing anything.
+
+The cheapest step comes first:
+
+1. Finish freeing deleted data, and return the pages that hold nothing.
+2. Compact the heap, if its gaps are worth a walk over all data.
+3. Return the pages that the compaction has emptied.
+
+`redoubt.maintenance.memory.governor` decides when a pass runs, and what follows if the pass is not enough.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Final
+
+from redoubt.data.keyspace.compaction import Compaction
+from redoubt.data.keyspace.memory import release_slice
+from redoubt.data.native import heap
+
+if TYPE_CHECKING:
+    from redoubt.state.server import ServerState
+
+SLICE_US: Final = 500
+# Ends a slice in a simulation, whose clock stands still.
+STEPS_PER_SLICE_MAX: Final = 4096
+# The work between two reads of the clock. Returning the pages of one slab takes up to 20 us.
+SLABS_RELEASED: Final = 16
+SLABS_VISITED: Final = 1024
+
+
+class Reclaim:
+    """A running pass."""
+
+    def __init__(self, state: ServerState, clock_us: Callable[[], int], gain_bytes_min: int) -> None:
+        """The heap is compacted only if that promises at least `gain_bytes_min`."""
+        self.state = state
+        self.clock_us = clock_us
+        self.gain_bytes_min = gain_bytes_min
+        self.spent_us = 0
+        # Set while values move. Clearing it ends the walk early, which returns the gain so far.
+        self.is_compacting = False
+        self._steps = self._all_steps()
+
+    def run_slice(self) -> bool:
+        """Work for one time slice. Return whether more remains."""
+        begun_us = self.clock_us()
+        moved_before = heap.moved_bytes()
+        has_more = False
+        for count, _ in enumerate(self._steps):
+            if count == STEPS_PER_SLICE_MAX or self.clock_us() - begun_us >= SLICE_US:
+                has_more = True
+                break
+        self.spent_us += self.clock_us() - begun_us
+        self.state.statistics.compacted_bytes += heap.moved_bytes() - moved_before
+        return has_more
+
+    def _all_steps(self) -> Iterator[None]:
+        yield from release_steps(self.state, self.clock_us)
+        yield from _for_all_slabs(heap.count_slabs, SLABS_VISITED)
+        if heap.sparse_bytes() < self.gain_bytes_min:
+            return
+        yield from _for_all_slabs(heap.choose_sparse, SLABS_VISITED)
+        self.is_compacting = True
+        compaction = Compaction(self.state.keyspaces)
+        while self.is_compacting and compaction.step():
+            yield
+        self.is_compacting = False
+        yield from _for_all_slabs(heap.reopen_slabs, SLABS_VISITED)
+        yield from _for_all_slabs(heap.release_pages, SLABS_RELEASED)
+
+
+def release_steps(state: ServerState, clock_us: Callable[[], int]) -> Iterator[None]:
+    """Free deleted data and return free pages. This moves nothing, so it may run inside a command."""
+    while release_slice(state.keyspaces, clock_us):
+        yield
+    yield from _for_all_slabs(heap.release_pages, SLABS_RELEASED)
+    while state.process.release_memory_slice():
+        yield
+
+
+def _for_all_slabs(visit: Callable[[int, int], int], count: int) -> Iterator[None]:
+    position = visit(0, count)
+    while position:
+        yield
+        position = visit(position, count)

@@ -1,0 +1,84 @@
+"""Measures the memory that counts toward a hard limit, and sets up the process for such a limit.
+
+The process's own anonymous memory comes from /proc/self/statm, which is cheap enough to read between
+commands. The rest of the cgroup takes ten times as long to read, so that happens once per tick.
+
+Sources: proc(5), getrusage(2), prctl(2).
+"""
+
+from __future__ import annotations
+
+import ctypes
+import logging
+import os
+import resource
+from typing import TYPE_CHECKING, Final
+
+from redoubt.build import BUILD
+from redoubt.data.native import heap
+from redoubt.runtime.system.cgroup import Cgroup
+from redoubt.runtime.system.limits import PR_SET_THP_DISABLE
+
+if TYPE_CHECKING:
+    from redoubt.hooks.memory import MemoryBudget
+
+log = logging.getLogger("redoubt")
+
+PAGE_BYTES: Final = resource.getpagesize()
+STATM: Final = "/proc/self/statm"
+STATM_BYTES_MAX: Final = 128
+PR_GET_THP_DISABLE: Final = 42
+
+
+class RealMemory:
+    """The memory of this process and of its cgroup."""
+
+    def __init__(self) -> None:
+        self.cgroup = Cgroup()
+        # The unreclaimable memory of the cgroup beyond this process's own, if the cgroup's limit applies.
+        self._others_bytes = 0
+        self._is_governed = False
+        self._has_disabled_huge_pages = False
+        try:
+            self._statm = os.open(STATM, os.O_RDONLY | os.O_CLOEXEC)
+        except OSError:
+            self._statm = -1
+
+    def resident_set(self) -> tuple[int, int]:
+        """Return the RSS and its file-backed part in bytes. Without /proc, return the peak RSS and 0."""
+        if self._statm < 0:
+            return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024, 0
+        pages = os.pread(self._statm, STATM_BYTES_MAX, 0).split()
+        return int(pages[1]) * PAGE_BYTES, int(pages[2]) * PAGE_BYTES
+
+    def unreclaimable_bytes(self) -> int:
+        resident, file_backed = self.resident_set()
+        return resident - file_backed + self._others_bytes
+
+    def govern(self, limit_bytes: int, counts_cgroup: bool) -> None:
+        """Use the slab heap while there is a limit, and measure the rest of the cgroup."""
+        if (limit_bytes > 0) != self._is_governed:
+            self._is_governed = limit_bytes > 0
+            if heap.enable(self._is_governed) != self._is_governed and BUILD == "compiled":
+                log.warning(
+                    "Cannot reserve address space for the heap, so memory cannot be compacted. Remove the "
+                    "address space limit ('ulimit -v'), and set vm.overcommit_memory to 1."
+                )
+        self._others_bytes = 0
+        if counts_cgroup:
+            self._others_bytes = max(self.cgroup.unreclaimable_bytes() - self.unreclaimable_bytes(), 0)
+
+    def guard(self, budget: MemoryBudget, ceiling_bytes: int) -> None:
+        is_on = self._is_governed and self._statm >= 0
+        heap.guard(
+            budget, "guard_state", self._statm, max(ceiling_bytes - self._others_bytes, 1) if is_on else 0
+        )
+
+    def allow_huge_pages(self, is_allowed: bool) -> None:
+        """Keep khugepaged from filling released pages, unless huge pages are disabled anyway."""
+        if is_allowed != self._has_disabled_huge_pages:
+            return
+        system = ctypes.CDLL(None)
+        if is_allowed or not system.prctl(PR_GET_THP_DISABLE, 0, 0, 0, 0):
+            system.prctl(PR_SET_THP_DISABLE, int(not is_allowed), 0, 0, 0)
+            self._has_disabled_huge_pages = not is_allowed

@@ -1,0 +1,113 @@
+"""A compaction leaves every type of value as it was, and empties the sparse slabs."""
+
+import pytest
+
+from redoubt.data.keyspace import compaction as compaction_module
+from redoubt.data.keyspace.compaction import Compaction
+from redoubt.data.keyspace.memory import used_memory
+from redoubt.data.native import heap
+from redoubt.data.storage.sizes import PACKED
+from redoubt.resp.replies import ErrorReply
+from tests.redoubt.data.test_heap import ALL, close_sparse_slabs, reopen, slabs  # noqa: F401 - a fixture
+from tests.redoubt.harness import Harness
+from tests.redoubt.twins import is_compiled
+from tests.redoubt.value_types.samples import SAMPLES, on_key
+
+STAYING_TYPES = (b"vectorset", b"trietype0")
+MOVING = [
+    sample
+    for sample in SAMPLES
+    if sample.type not in STAYING_TYPES and not sample.create[0][0].startswith("TAPE")
+]
+CLUSTER = ("--cluster-enabled", "yes", "--cluster-require-full-coverage", "no")
+
+
+def compact(harness, between=lambda: None):
+    close_sparse_slabs()
+    compaction = Compaction(harness.node.state.keyspaces)
+    while compaction.step():
+        between()
+    reopen()
+
+
+def sparse_bytes():
+    heap.count_slabs(0, ALL)
+    return heap.sparse_bytes()
+
+
+def sparse_server(sample, total_bytes):
+    """Fill a server with copies of a sample, and delete three quarters of them."""
+    harness = Harness("--enable-debug-command", "yes")
+    client = harness.connect()
+    for name, value in sample.directives.items():
+        client.ask("CONFIG", "SET", name, value)
+    keys = []
+    while len(keys) < 4 or (used_memory(harness.node.state.keyspaces) < total_bytes and len(keys) < 400):
+        keys.append(b"key:%d" % len(keys))
+        for words in sample.create:
+            assert not isinstance(client.ask(*on_key(keys[-1], words)), ErrorReply)
+    client.ask("DEL", *(key for number, key in enumerate(keys) if number % 4))
+    harness.advance(300)
+    return harness, client, keys[::4]
+
+
+@pytest.mark.parametrize("sample", MOVING, ids=lambda sample: sample.name)
+def test_a_value_is_the_same_after_it_has_moved_and_can_still_change(sample):
+    harness, client, keys = sparse_server(sample, 1 << 20 if PACKED else 0)
+    digest, used = client.ask("DEBUG", "DIGEST-VALUE", *keys), used_memory(harness.node.state.keyspaces)
+    compact(harness)
+    assert client.ask("DEBUG", "DIGEST-VALUE", *keys) == digest
+    assert used_memory(harness.node.state.keyspaces) == used
+    for key in keys:
+        assert not isinstance(client.ask(*on_key(key, sample.change)), ErrorReply)
+    assert client.ask("DEBUG", "RELOAD") is not None and client.ask("DBSIZE") == len(keys)
+
+
+FILLINGS = {
+    "short strings": "redis.call('SET', KEYS[1]..i, string.rep('x', 90))",
+    "long strings": "redis.call('SET', KEYS[1]..i, string.rep('x', 300))",
+    "long keys": "redis.call('SET', KEYS[1]..i..string.rep('k', 300), 1)",
+    "growable strings": "redis.call('SETRANGE', KEYS[1]..i, 300, 'x')",
+    "hashes": "local v = string.rep('x', 60) redis.call('HSET', KEYS[1]..i, 1, v, 2, v, 3, v, 4, v, 5, v)",
+    "lists": "redis.call('RPUSH', KEYS[1]..i, string.rep('x', 300))",
+    "documents": "redis.call('JSON.SET', KEYS[1]..i, '$', '\"'..string.rep('x', 300)..'\"')",
+    "one hash": "redis.call('HSET', KEYS[1], i, string.rep('x', 300))",
+    "one set": "redis.call('SADD', KEYS[1], i..string.rep('x', 200))",
+    "one sorted set": "redis.call('ZADD', KEYS[1], i, i..string.rep('x', 100))",
+    "one list": "redis.call('RPUSH', KEYS[1], string.rep('x', 300))",
+    "one stream": "redis.call('XADD', KEYS[1], '*', 'a', string.rep('x', 300))",
+    "one array": "redis.call('ARSET', KEYS[1], i, string.rep('x', 300))",
+}
+
+
+@pytest.mark.parametrize("name", FILLINGS)
+def test_the_gaps_that_deleted_data_leaves_between_other_data_are_closed(name):
+    """Interpreted objects cannot move, so only the compiled server closes the gaps."""
+    is_moving = is_compiled(compaction_module)
+    harness = Harness("--databases", "2")
+    client = harness.connect()
+    baseline = sparse_bytes()
+    script = f"for i = 1, ARGV[1] do for db = 0, 1 do redis.call('SELECT', db) {FILLINGS[name]} end end"
+    assert client.ask("EVAL", script, 1, "k", 30_000 if is_moving else 100) is None
+    client.ask("FLUSHDB")
+    harness.advance(1000)
+    gaps = sparse_bytes() - baseline
+    compact(harness)
+    assert not is_moving or sparse_bytes() - baseline < max(gaps / 10, 300_000)
+
+
+def test_commands_between_the_steps_find_every_key_of_a_cluster_node():
+    harness = Harness(*CLUSTER)
+    client = harness.connect()
+    client.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    harness.advance(3000)
+    names = [b"{%d}%d" % (number % 40, number) for number in range(6000)]
+    client.pipeline(*(f"SET {name.decode()} {name.decode() * 40}" for name in names))
+    doomed = [name for number, name in enumerate(names) if number % 7]
+    client.pipeline(*(f"DEL {name.decode()}" for name in doomed[300:]))
+    del doomed[300:]
+    compact(harness, lambda: doomed and client.ask("DEL", doomed.pop()))
+    keyspace = harness.node.state.keyspaces[0]
+    assert sorted(keyspace.all_keys()) == sorted(names[::7])
+    assert all(keyspace.get(name) == name * 40 for name in names[::7])
+    assert all(bucket.list_index == index for index, bucket in enumerate(keyspace.buckets.all()))

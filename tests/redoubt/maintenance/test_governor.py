@@ -1,0 +1,280 @@
+"""What a server does as real memory nears its hard limit. A fake process reports the memory."""
+
+import pytest
+
+from redoubt.data.keyspace.memory import used_memory
+from redoubt.hooks.memory import SHED_BUFFERS, SHED_CACHES, SHED_READERS, MemoryHolder
+from redoubt.hooks.process import ProcessHook
+from redoubt.maintenance.memory.levels import Levels
+from redoubt.resp.replies import OK, ErrorReply, encode_command
+from tests.redoubt.harness import Harness
+from tests.redoubt.replication.network import dataset, pair
+
+LIMIT = 16 << 20
+LEVELS = Levels(LIMIT)
+VALUE = b"v" * 10_000
+
+
+class Process(ProcessHook):
+    """Real memory is the dataset, the clients, the holders, gaps that a pass returns, and a fixed part."""
+
+    def __init__(self, state):
+        super().__init__()
+        self.state = state
+        self.fixed = self.gaps = self.cgroup_limit = 0
+        self.is_stuck = False
+
+    def container_limit_bytes(self):
+        return self.cgroup_limit
+
+    def unreclaimable_bytes(self):
+        state = self.state
+        held = sum(holder.held_bytes() for holders in state.memory.holders for holder in holders)
+        return used_memory(state.keyspaces) + state.client_bytes + held + self.gaps + self.fixed
+
+    def release_memory_slice(self):
+        if not self.is_stuck:
+            self.gaps = 0
+        return self.is_stuck
+
+
+class Holder(MemoryHolder):
+    def __init__(self, size):
+        self.size = size
+
+    def held_bytes(self):
+        return self.size
+
+    def shed(self, wanted_bytes):
+        self.size = max(self.size - wanted_bytes, 0)
+
+
+def govern(harness, limit=LIMIT):
+    process = harness.node.state.process = Process(harness.node.state)
+    process.cgroup_limit = limit
+    harness.advance(100)
+    return process
+
+
+def server(*words):
+    harness = Harness(*words)
+    return harness, govern(harness), harness.connect()
+
+
+def write(run, client, keys):
+    """Write keys as a client that waits for each reply, and return the replies."""
+    replies = []
+    for key in keys:
+        client.send(encode_command([b"SET", b"%d" % key, VALUE]))
+        run(10 if key % 8 == 0 else 0)
+        for _ in range(100):
+            if arrived := client.replies():
+                break
+            run(10)
+        assert len(arrived) == 1
+        replies += arrived
+    return replies
+
+
+def field(client, name):
+    return client.info("memory")[name]
+
+
+def test_the_lower_of_the_cgroup_and_the_directive_applies_and_follows_a_resize():
+    harness, process, client = server()
+    assert field(client, "memory_limit") == str(LIMIT)
+    client.ask("CONFIG", "SET", "memory-limit", 2 * LIMIT)
+    assert field(client, "memory_limit") == str(LIMIT)
+    process.cgroup_limit = 3 * LIMIT
+    harness.advance(100)
+    assert field(client, "memory_limit") == str(2 * LIMIT)
+    client.ask("CONFIG", "SET", "memory-limit", 0, "memory-limit-from-cgroup", "no")
+    assert field(client, "memory_limit") == "0"
+
+
+def test_writers_wait_for_a_pass_without_an_error_while_reads_and_deletions_continue():
+    harness, process, client = server("--maxmemory-policy", "allkeys-lru")
+    write(harness.advance, client, range(10))
+    process.gaps, process.is_stuck = LEVELS.writes, True
+    harness.advance(100)
+    writer = harness.connect()
+    assert writer.pipeline("SET a 1") == []
+    assert client.ask("GET", 1) == VALUE and client.ask("DEL", 2) == 1
+    assert field(client, "memory_pressure") == "limiting"
+    harness.advance(5)
+    process.is_stuck = False
+    harness.advance(100)
+    assert writer.replies() == [OK] and client.ask("DBSIZE") == 10
+    assert field(client, "memory_pressure") == "none" and int(field(client, "memory_limit_wait_ms")) >= 5
+
+
+def test_holders_give_up_memory_in_their_order_before_any_key_is_evicted():
+    harness, _, client = server("--maxmemory-policy", "allkeys-lru")
+    write(harness.advance, client, range(1000))
+    holders = [Holder(300_000), Holder(3 << 20), Holder(3 << 19)]
+    for holder, order in zip(holders, (SHED_CACHES, SHED_READERS, SHED_BUFFERS), strict=True):
+        harness.node.state.memory.add_holder(holder, order)
+    harness.advance(500)
+    assert holders[0].size == 0 and 0 < holders[1].size < 3 << 20 and holders[2].size == 3 << 19
+    assert client.ask("DBSIZE") == 1000
+
+
+def test_a_reader_that_never_reads_evicts_no_key_and_is_disconnected_when_writes_need_the_memory():
+    harness, _, client = server("--maxmemory", "10mb", "--maxmemory-policy", "allkeys-lru")
+    write(harness.advance, client, range(600))
+    reader = harness.connect()
+    reader.reads = False
+    for _ in range(60):
+        reader.pipeline(*["GET 1"] * 10)
+    harness.advance(500)
+    assert client.ask("DBSIZE") == 600 and not reader.is_closed
+    assert set(write(harness.advance, client, range(600, 950))) == {OK}
+    assert client.ask("DBSIZE") == 950 and reader.is_closed
+
+
+def test_a_cache_without_maxmemory_evicts_at_the_limit_and_grows_again_when_memory_returns():
+    harness, process, client = server("--maxmemory-policy", "allkeys-lru")
+    process.fixed = 6 << 20
+    assert set(write(harness.advance, client, range(1200))) == {OK}
+    assert LEVELS.reclaim < harness.node.state.memory.peak_bytes < LEVELS.critical
+    assert field(client, "memory_limit_evicted_keys") == str(1200 - client.ask("DBSIZE")) != "0"
+    assert field(client, "memory_pressure") == "limiting"
+    process.fixed = 0
+    harness.advance(200)
+    count = client.ask("DBSIZE")
+    write(harness.advance, client, range(2000, 2300))
+    assert client.ask("DBSIZE") == count + 300 and field(client, "memory_dataset_limit") == "0"
+
+
+def test_noeviction_refuses_writes_at_the_limit_and_accepts_them_after_deletions():
+    harness, process, client = server("--maxmemory", "12mb")
+    process.fixed = 6 << 20
+    replies = write(harness.advance, client, range(1000))
+    count = replies.count(OK)
+    assert client.ask("DBSIZE") == count > 700
+    assert replies[-1].text.startswith(
+        b"OOM command not allowed when used memory > 'maxmemory'. The memory limit"
+    )
+    assert harness.node.state.memory.peak_bytes < LEVELS.critical
+    client.ask("DEL", *range(100))
+    assert write(harness.advance, client, range(20)) == [OK] * 20
+
+
+@pytest.mark.parametrize("policy", ["noeviction", "allkeys-lru"])
+@pytest.mark.parametrize(("limit", "fixed"), [(LIMIT // 2, 0), (LIMIT, 7 << 20)])
+def test_a_master_holds_no_more_than_its_replica_can(policy, limit, fixed):
+    network, master, replica = pair("--maxmemory", "12mb", "--maxmemory-policy", policy)
+    govern(master)
+    govern(replica, limit).fixed = fixed
+    network.run(1500)
+    client = master.connect()
+    replies = write(network.run, client, range(1100))
+    network.run(500)
+    assert (set(replies) == {OK}) is (policy != "noeviction")
+    assert 550 < client.ask("DBSIZE") < 800 and dataset(replica) == dataset(master)
+    assert replica.node.state.memory.peak_bytes < Levels(limit).critical
+    assert field(client, "memory_pressure") == "limiting"
+    network.kill(2)
+    network.run(200)
+    assert field(client, "memory_dataset_limit") == "0"
+
+
+def test_the_readers_of_a_replica_evict_nothing_on_the_master():
+    network, master, replica = pair("--maxmemory", "10mb", "--maxmemory-policy", "allkeys-lru")
+    govern(master), govern(replica)
+    client = master.connect()
+    write(network.run, client, range(500))
+    reader = replica.connect()
+    reader.reads = False
+    for _ in range(75):
+        reader.pipeline(*["GET 1"] * 10)
+    network.run(2500)
+    write(network.run, client, range(500, 950))
+    network.run(500)
+    assert client.ask("DBSIZE") == 950 and dataset(replica) == dataset(master)
+
+
+def test_a_replica_without_any_room_stops_applying_writes_and_resumes_by_itself():
+    network, master, replica = pair()
+    process = govern(replica)
+    write(network.run, master.connect(), range(10))
+    process.fixed = LEVELS.critical
+    network.run(300)
+    link = replica.node.state.replication.link.session
+    assert link.is_paused and len(dataset(replica)) == 10
+    process.fixed = 0
+    network.run(300)
+    assert not link.is_paused
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        ("SETRANGE", "big", 20 << 20, "x"),
+        ("SETBIT", "big", 160 << 20, 1),
+        ("BITFIELD", "big", "SET", "u8", 160 << 20, 1),
+        ("BF.RESERVE", "big", "0.001", 20_000_000),
+        ("LPOP", "list", 500),
+        ("SPOP", "set", 500),
+        ("ZPOPMIN", "sorted", 500),
+        ("ZMPOP", 1, "sorted", "MIN", "COUNT", 500),
+        ("XREADGROUP", "GROUP", "group", "consumer", "STREAMS", "stream", ">"),
+    ],
+    ids=lambda words: words[0],
+)
+def test_a_write_of_known_size_is_refused_before_it_changes_anything(words):
+    harness, process, client = server("--enable-debug-command", "yes")
+    for number in range(100):
+        element = b"%d" % number + VALUE
+        client.ask("RPUSH", "list", element), client.ask("SADD", "set", element)
+        client.ask("ZADD", "sorted", 1, element), client.ask("XADD", "stream", "*", "a", element)
+    client.ask("XGROUP", "CREATE", "stream", "group", 0)
+    process.fixed = LEVELS.work - used_memory(harness.node.state.keyspaces)
+    changes = harness.node.state.keyspaces[0].changes
+    assert client.ask(*words) == ErrorReply(
+        b"OOM the command does not fit in the memory limit (%d bytes)" % LIMIT
+    )
+    assert harness.node.state.keyspaces[0].changes == changes
+    process.cgroup_limit = 0
+    harness.advance(100)
+    assert not isinstance(client.ask(*words), ErrorReply)
+
+
+@pytest.mark.parametrize("words", [[b"SET", b"big", bytes(9 << 20)], [b"RPUSH", b"big", *[VALUE] * 900]])
+def test_an_oversized_request_is_dropped_as_it_arrives_and_breaks_its_transaction(words):
+    _, _, client = server()
+    stream = encode_command([b"MULTI"]) + encode_command(words) + b"EXEC\r\nPING\r\n"
+    for at in range(0, len(stream), 250_000):
+        client.send(stream[at : at + 250_000])
+        assert client.session.input_bytes() < LIMIT // 2
+    replies = client.replies()
+    assert replies[1] == ErrorReply(b"OOM the request does not fit in the memory limit (%d bytes)" % LIMIT)
+    assert replies[2].text.startswith(b"EXECABORT") and replies[3].text == b"PONG" and len(replies) == 4
+    assert client.ask("DBSIZE") == 0
+
+
+def test_a_transaction_that_would_cross_the_limit_changes_nothing():
+    _, _, client = server()
+    client.ask("MULTI")
+    for number in range(600):
+        client.ask("SET", number, VALUE)
+    client.harness.advance(100)
+    assert b"does not fit in the memory limit" in client.ask("EXEC").text
+    assert client.ask("DBSIZE") == 0
+
+
+@pytest.mark.parametrize("call", ["call", "pcall"])
+def test_the_limit_stops_a_script_that_has_already_written(call):
+    harness, _, client = server("--maxmemory", "8mb")
+    script = f"local r for i = 1, 3000 do r = redis.{call}('SET', i, ARGV[1]) end return r"
+    assert client.ask("EVAL", script, 0, VALUE).text.startswith(b"OOM the script does not fit")
+    assert 8 << 20 < used_memory(harness.node.state.keyspaces) < LEVELS.critical
+
+
+def test_a_script_cannot_allocate_more_than_the_process_has_left():
+    _, process, client = server()
+    assert client.ask("EVAL", "return #string.rep('x', 1e6)", 0) == 10**6
+    assert b"memory" in client.ask("EVAL", "return #string.rep('x', 2e7)", 0).text
+    process.cgroup_limit = 0
+    client.harness.advance(100)
+    assert client.ask("EVAL", "return #string.rep('x', 2e7)", 0) == 2 * 10**7

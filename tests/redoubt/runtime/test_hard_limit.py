@@ -1,0 +1,68 @@
+"""A real server with a hard limit refuses results that do not fit, and keeps its data and its connections."""
+
+import pytest
+
+from redoubt.resp.replies import ErrorReply
+from testbed.processes import server_process
+
+pytestmark = pytest.mark.process
+
+LIMIT = 96 << 20
+FILL = """
+for i = ARGV[1], ARGV[1] + 19999 do
+  redis.call('SADD', 'set', 'member:' .. i) redis.call('ZADD', 'sorted', i, 'member:' .. i)
+  redis.call('RPUSH', 'list', i, 'element', 'element') redis.call('XADD', 'stream', '*', 'a', i)
+  redis.call('HSET', 'hash', 'field:' .. i, 'value') redis.call('SET', 'key:' .. i, 1)
+  redis.call('ARSET', 'array', i, 'value')
+end"""
+COUNT = 280_000
+
+
+@pytest.fixture(scope="module")
+def full():
+    with server_process("--memory-limit", str(LIMIT)) as server:
+        connection = server.connect()
+        if b"build=compiled" not in server.log().encode():
+            pytest.skip("only the compiled server has its own heap: `make test` runs this test")
+        for first in range(0, COUNT, 20_000):
+            assert connection.ask("EVAL", FILL, 0, first) is None
+        yield server, connection
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "LRANGE list 0 -1",
+        "HGETALL hash",
+        "XRANGE stream - +",
+        "SUNION set set",
+        "ZUNION 2 sorted set WITHSCORES",
+        "SORT list ALPHA",
+        "ARSCAN array 0 999999",
+        "ZUNIONSTORE target 2 sorted set",
+        "SUNIONSTORE target set set",
+        "ZRANGESTORE target sorted 0 -1",
+        "SORT list ALPHA STORE target",
+        "COPY sorted target",
+    ],
+)
+def test_a_result_that_does_not_fit_is_refused(full, line):
+    server, connection = full
+    reply = connection.ask(*line.split())
+    assert isinstance(reply, ErrorReply) and b"does not fit in the memory limit (%d" % LIMIT in reply.text
+    assert (
+        connection.ask("EXISTS", "target") == 0 and len(connection.ask("LRANGE", "list", 0, 9999)) == 10_000
+    )
+    assert peak_anonymous_bytes(server) < LIMIT
+
+
+def test_a_long_range_is_deleted_from_a_full_server(full):
+    server, connection = full
+    assert connection.ask("ZREMRANGEBYRANK", "sorted", COUNT // 2, -2) == COUNT // 2 - 1
+    assert peak_anonymous_bytes(server) < LIMIT
+
+
+def peak_anonymous_bytes(server):
+    with open(f"/proc/{server.process.pid}/status") as file:
+        sizes = {line.split(":")[0]: int(line.split()[1]) << 10 for line in file if line.endswith("kB\n")}
+    return sizes["VmHWM"] - sizes["RssFile"]
