@@ -19,13 +19,14 @@ from redoubt.command_table.declare import (
     Handler,
     command,
 )
+from redoubt.commands.json.memory import CommandQuery
 from redoubt.commands.lookup import WRONG_TYPE, read
 from redoubt.data.encodings.json_text import JsonError
 from redoubt.data.json.builder import parse
-from redoubt.data.json.nodes import json_type, number_of
+from redoubt.data.json.nodes import decoding_bytes, is_container, json_type, number_of
 from redoubt.data.json.path_parser import parse_path
 from redoubt.data.json.query import Match, Path, Query, Step
-from redoubt.data.json.tree import Node, length_of
+from redoubt.data.json.tree import TEXT_BYTES_MAX, Node, length_of
 from redoubt.data.types.json_document import JsonDocument
 from redoubt.data.types.value import Value
 from redoubt.resp.replies import CommandError, Double, Reply
@@ -36,6 +37,8 @@ if TYPE_CHECKING:
 GROWS: Final = WRITE | DENYOOM
 PER_MATCH: Final = "O(M) for M visited values"
 PER_BYTE: Final = "O(M+N) for M visited values and N bytes"
+# What a command makes of one match: a result in a list, and its encoding.
+RESULT_BYTES: Final = 64
 NO_KEY: Final = b"ERR could not perform this operation on a key that doesn't exist"
 
 
@@ -50,10 +53,10 @@ def json_command(
     )  # fmt: skip
 
 
-def value_argument(word: bytes) -> Node:
+def value_argument(ctx: Session, word: bytes) -> Node:
     """Parse a JSON argument, or raise CommandError with the position of the error."""
     try:
-        return parse(word)
+        return parse(word) if len(word) <= TEXT_BYTES_MAX else parse(word, ctx.require_growth)
     except JsonError as error:
         raise rejection(error.located(word)) from None
 
@@ -86,6 +89,10 @@ def select(query: Query, steps: list[Step], reads_content: bool = False) -> list
         if reads_content:
             for match in matches[1:]:
                 query.charge(length_of(match.value))
+            for match in matches:
+                if not is_container(match.value):
+                    query.expect(decoding_bytes(match.value))
+        query.expect(RESULT_BYTES * len(matches))
         return matches
     except JsonError as error:
         raise rejection(error.reason) from None
@@ -99,7 +106,7 @@ def read_values(ctx: Session, key: bytes, path: Path, reads_content: bool = Fals
     document = as_document(read(ctx, key))
     if document is None:
         return None
-    matches = select(Query(document.root, True), path.steps, reads_content)
+    matches = select(CommandQuery(ctx, document.root), path.steps, reads_content)
     return [match.value for match in (matches[:1] if path.is_legacy else matches)]
 
 

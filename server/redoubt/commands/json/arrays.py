@@ -24,14 +24,17 @@ from redoubt.commands.json.access import (
     value_argument,
 )
 from redoubt.commands.json.edit import Outcome, update, update_reply
+from redoubt.commands.json.memory import ReplyBudget, require_temporary
 from redoubt.data.json import nodes
-from redoubt.data.json.tree import ARRAY, Member, Node
+from redoubt.data.json.tree import ARRAY, Member, Node, length_of
 from redoubt.resp.replies import Reply
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
 
 NOT_AN_ARRAY: Final = b"not an array"
+# The objects of one new element, without its text.
+ELEMENT_BYTES: Final = 128
 
 
 @json_command("ARRAPPEND", "key path value [value ...]", GROWS, PER_BYTE, "Append values to JSON arrays.")
@@ -50,7 +53,9 @@ def json_arrinsert(ctx: Session, argv: list[bytes]) -> Reply:
 def json_arrpop(ctx: Session, argv: list[bytes]) -> Reply:
     limit_arguments(argv, 4)
     path = path_argument(argv, 2)
-    results = update(ctx, argv, path, partial(_pop, integer(argv[3]) if len(argv) > 3 else -1))
+    results = update(
+        ctx, argv, path, partial(_pop, ReplyBudget(ctx), integer(argv[3]) if len(argv) > 3 else -1)
+    )
     if path.is_legacy:
         return update_reply(results, path, NOT_AN_ARRAY) or None
     return [result or None for result in results]
@@ -72,17 +77,21 @@ def json_arrlen(ctx: Session, argv: list[bytes]) -> Reply:
 @json_command("ARRINDEX", "key path value [start [stop]]", READONLY, PER_BYTE, "Find a value in JSON arrays.")
 def json_arrindex(ctx: Session, argv: list[bytes]) -> Reply:
     limit_arguments(argv, 6)
-    path, wanted = path_argument(argv, 2), value_argument(argv[3])
+    path, wanted = path_argument(argv, 2), value_argument(ctx, argv[3])
     start, stop = [*map(integer, argv[4:]), 0, 0][:2]
     values = read_values(ctx, argv[1], path, reads_content=True)
     if values is None:
         raise no_such_path(path)
+    if nodes.is_container(wanted):
+        require_temporary(ctx, nodes.decoding_bytes(wanted))
     return describe(values, path, b"array", partial(_find, wanted, start, stop))
 
 
 def _insert_all(ctx: Session, argv: list[bytes], index: int | None, texts: list[bytes]) -> Reply:
     path = path_argument(argv, 2)
-    elements: list[Member] = [(b"", value_argument(text)) for text in texts]
+    # The values exist as elements, as leaves and as one text.
+    ctx.require_growth(3 * sum([len(text) for text in texts]) + ELEMENT_BYTES * len(texts))
+    elements: list[Member] = [(b"", value_argument(ctx, text)) for text in texts]
     results = update(ctx, argv, path, partial(_insert, index, elements), b"[%b]" % b",".join(texts))
     return update_reply(results, path, NOT_AN_ARRAY)
 
@@ -97,14 +106,16 @@ def _insert(index: int | None, elements: list[Member], array: Node) -> Outcome:
     return nodes.spliced(array, position, position, elements), count + len(elements)
 
 
-def _pop(index: int, array: Node) -> Outcome:
+def _pop(budget: ReplyBudget, index: int, array: Node) -> Outcome:
     """The result for an empty array is empty, because a legacy path fails only for another type."""
     if nodes.first_byte(array) != ARRAY:
         return None, None
     if array == b"[]":
         return None, b""
     position = _nearest(index, nodes.member_count(array))
-    return nodes.without(array, position), nodes.text_of(nodes.member_at(array, position)[1])
+    element = nodes.member_at(array, position)[1]
+    budget.spend(length_of(element))
+    return nodes.without(array, position), nodes.text_of(element)
 
 
 def _trim(start: int, stop: int, array: Node) -> Outcome:

@@ -1,6 +1,6 @@
 """Change a JSON key atomically. An `Edit` derives a new version, and only `commit` touches the keyspace.
 
-Every JSON write stores its result through this module, which also enforces the size and depth limits.
+Every JSON write stores its result through this module, which also enforces the size, depth and memory limits.
 """
 
 from __future__ import annotations
@@ -10,13 +10,15 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.keyspace_events import EVENT_MODULE
 from redoubt.commands.json.access import NO_KEY, as_document, no_such_path, rejection, select
+from redoubt.commands.json.memory import CommandQuery, require_multiplied
 from redoubt.data.encodings.json_text import DEPTH_MAX, TOO_DEEP
 from redoubt.data.json import nodes
 from redoubt.data.json.builder import DOCUMENT_BYTES_MAX, TOO_LARGE
-from redoubt.data.json.query import COST_MAX, Path, Query, Step
-from redoubt.data.json.tree import LEAF_BYTES, Node, length_of
+from redoubt.data.json.query import COST_MAX, Path, Step
+from redoubt.data.json.tree import LEAF_BYTES, Node, length_of, memory_of
 from redoubt.data.native.json_scan import depth
 from redoubt.data.types.json_document import JsonDocument
+from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.persist.codec.formats import NEEDS_MODULES
 from redoubt.resp.replies import CommandError, Reply
 
@@ -25,6 +27,9 @@ if TYPE_CHECKING:
 
 # An estimate of the memory that one change copies: a leaf and its ancestors.
 COPIED_BYTES: Final = 2 * LEAF_BYTES
+# A location, without its positions, and its places in the lists of a write.
+LOCATION_BYTES: Final = 160
+POSITION_BYTES: Final = 8
 
 # The new value, or None to change nothing, and the command's result.
 Outcome = tuple[Node | None, Reply]
@@ -41,17 +46,36 @@ class Edit:
         # None while the key does not exist.
         self.root: Node | None = None if self._document is None else self._document.root
         self._written_bytes = 0
+        self._unchecked_bytes = 0
+        # The old document, and the most that the command's arguments take if each is stored once.
+        self._plain_bytes = 0 if self.root is None else memory_of(self.root)
 
     def locations(self, steps: list[Step], reads_content: bool = False) -> list[list[int]]:
         """Return where the steps lead. A replayed command has no budget, because it has already succeeded."""
         if self.root is None:
             raise CommandError(NO_KEY)
-        query = Query(self.root, not self._ctx.is_master_link)
-        return [match.location() for match in select(query, steps, reads_content)]
+        query = CommandQuery(self._ctx, self.root, not self._ctx.is_master_link)
+        locations: list[list[int]] = []
+        for match in select(query, steps, reads_content):
+            locations.append(match.location())
+            query.expect(LOCATION_BYTES + POSITION_BYTES * len(locations[-1]))
+        return locations
+
+    def multiplied_bytes(self) -> int:
+        """Return the growth of the document beyond the size of the command's arguments."""
+        return 0 if self.root is None else memory_of(self.root) - self._plain_bytes
+
+    def expect(self, size_bytes: int) -> None:
+        """Account for memory that a change is about to allocate. Raise CommandError if it does not fit."""
+        self._unchecked_bytes += size_bytes
+        if self._unchecked_bytes > UNCHECKED_BYTES:
+            self._ctx.require_growth(self._unchecked_bytes)
+            self._unchecked_bytes = 0
 
     def set_root(self, root: Node) -> None:
         """Replace the whole document, so that the old document is freed lazily."""
         self.root, self._document = root, None
+        self._plain_bytes = memory_of(root)
 
     def apply(self, locations: list[list[int]], change: Change, added: bytes = b"") -> list[Reply]:
         """Change the value at each location, and return the results in the same order.
@@ -63,8 +87,10 @@ class Edit:
             raise rejection(f"the command would copy more than {COST_MAX} values. Use a more specific path")
         results: list[Reply] = [None] * len(locations)
         levels_max = DEPTH_MAX - depth(added)
+        self._plain_bytes += 2 * len(added)
         for number in sorted(range(len(locations)), key=locations.__getitem__, reverse=True):
             assert self.root is not None
+            self.expect(COPIED_BYTES + len(added))
             root, results[number] = _changed(self.root, locations[number], 0, change)
             if root is not None:
                 if len(locations[number]) > levels_max:
@@ -73,6 +99,9 @@ class Edit:
                     raise rejection(TOO_LARGE)
                 self.root = root
                 self._written_bytes += COPIED_BYTES + len(added)
+                if not self._unchecked_bytes:
+                    require_multiplied(self._ctx, self.multiplied_bytes())
+        require_multiplied(self._ctx, self.multiplied_bytes())
         return results
 
     def commit(self, event: bytes) -> None:

@@ -17,13 +17,13 @@ from redoubt.commands.json.access import (
     select,
     wrong_count,
 )
+from redoubt.commands.json.memory import CommandQuery, ReplyBudget
 from redoubt.commands.lookup import read
-from redoubt.commands.reply_size import REPLY_BYTES_UNCHECKED, check_reply_size
 from redoubt.data.encodings.json_text import encoded
 from redoubt.data.json import nodes
 from redoubt.data.json.formatting import indented
 from redoubt.data.json.query import Path, Query
-from redoubt.data.json.tree import length_of
+from redoubt.data.json.tree import TEXT_BYTES_MAX, length_of
 from redoubt.data.types.json_document import JsonDocument
 from redoubt.resp.replies import Reply
 
@@ -45,13 +45,13 @@ def json_get(ctx: Session, argv: list[bytes]) -> Reply:
     if document is None:
         return None
     root = document.root
-    if isinstance(root, bytes) and len(argv) <= 3:
+    if isinstance(root, bytes) and len(argv) <= 3 and len(root) <= TEXT_BYTES_MAX:
         if len(argv) == 2 or argv[2] == b".":
             return root
         if argv[2] == b"$":
             return b"[%b]" % root
     ctx.db.note_slow_change()
-    return _get_with_options(ctx, argv, Query(root, True))
+    return _get_with_options(ctx, argv, CommandQuery(ctx, root))
 
 
 # Reading the clock would add a quarter to the cost of the fast path. The other calls report themselves.
@@ -63,40 +63,25 @@ ROWS[b"json.get"].is_timed = False
 )
 def json_mget(ctx: Session, argv: list[bytes]) -> Reply:
     """Return null for a missing key, a key of another type, or a legacy path without a match."""
-    path, texts = path_argument(argv, len(argv) - 1), TextBudget(ctx)
+    path, budget = path_argument(argv, len(argv) - 1), ReplyBudget(ctx)
     replies: list[Reply] = []
     for key in argv[1:-1]:
         document = read(ctx, key)
         if isinstance(document, JsonDocument):
-            replies.append(texts.at(Query(document.root, True), path, path.is_legacy))
+            replies.append(_text_of(budget, CommandQuery(ctx, document.root), path, path.is_legacy))
         else:
             replies.append(None)
     return replies
 
 
-class TextBudget:
-    """Limits the size of one reply, because paths can repeat a value."""
-
-    def __init__(self, ctx: Session) -> None:
-        self._ctx = ctx
-        self._size_bytes = 0
-        self._size_bytes_max = REPLY_BYTES_UNCHECKED
-
-    def spend(self, size_bytes: int) -> None:
-        """Count more bytes, and raise CommandError if the reply is too large."""
-        self._size_bytes += size_bytes
-        if self._size_bytes > self._size_bytes_max:
-            self._size_bytes_max = check_reply_size(self._ctx, self._size_bytes)
-
-    def at(self, query: Query, path: Path, is_legacy: bool) -> bytes | None:
-        """Return the text of an array of all matches or, with `is_legacy`, the text of the first match."""
-        matches = select(query, path.steps)
-        if is_legacy:
-            del matches[1:]
-        for match in matches:
-            self.spend(length_of(match.value))
-        text = b",".join([nodes.text_of(match.value) for match in matches])
-        return (text or None) if is_legacy else b"[%b]" % text
+def _text_of(budget: ReplyBudget, query: Query, path: Path, is_legacy: bool) -> bytes | None:
+    """Return the text of an array of all matches or, with `is_legacy`, the text of the first match."""
+    matches = select(query, path.steps)
+    if is_legacy:
+        del matches[1:]
+    budget.spend(sum([length_of(match.value) + 1 for match in matches]))
+    text = b",".join([nodes.text_of(match.value) for match in matches])
+    return (text or None) if is_legacy else b"[%b]" % text
 
 
 def _get_with_options(ctx: Session, argv: list[bytes], query: Query) -> bytes:
@@ -113,26 +98,26 @@ def _get_with_options(ctx: Session, argv: list[bytes], query: Query) -> bytes:
         elif option != b"NOESCAPE":  # Clients still send this option of RedisJSON 1, which has no effect.
             words.append(argv[at])
         at += 1
-    text = _text_at(TextBudget(ctx), query, words or [b"."])
+    text = _text_at(ReplyBudget(ctx), query, words or [b"."])
     if not any(layout):
         return text
-    budget, out = TextBudget(ctx), bytearray()
+    budget, out = ReplyBudget(ctx), bytearray()
     for part in indented(text, layout[0], layout[1], layout[2]):
         budget.spend(len(part))
         out += part
     return bytes(out)
 
 
-def _text_at(budget: TextBudget, query: Query, words: list[bytes]) -> bytes:
+def _text_at(budget: ReplyBudget, query: Query, words: list[bytes]) -> bytes:
     """Several paths give an object with one member for each. One JSONPath makes all results arrays."""
     paths = {word: path_argument(words, at) for at, word in enumerate(words)}
     is_legacy = all(path.is_legacy for path in paths.values())
-    members = []
+    parts: list[bytes] = []
     for word, path in paths.items():
-        text = budget.at(query, path, is_legacy)
+        text = _text_of(budget, query, path, is_legacy)
         if text is None:
             raise no_such_path(path)
         if len(words) == 1:
             return text
-        members.append(b"%b:%b" % (encoded(word.decode()), text))
-    return b"{%b}" % b",".join(members)
+        parts += [b"," if parts else b"{", encoded(word.decode()), b":", text]
+    return b"".join([*parts, b"}"])

@@ -60,9 +60,11 @@ def json_numpowby(ctx: Session, argv: list[bytes]) -> Reply:
 @json_command("STRAPPEND", "key [path] value", GROWS, PER_BYTE, "Append a JSON string to JSON strings.")
 def json_strappend(ctx: Session, argv: list[bytes]) -> Reply:
     limit_arguments(argv, 4)
-    path, tail = path_argument(argv[:-1], 2), value_argument(argv[-1])
+    path, tail = path_argument(argv[:-1], 2), value_argument(ctx, argv[-1])
     edit = Edit(ctx, argv[1])
-    lengths = edit.apply(edit.locations(path.steps, reads_content=True), partial(_append, tail), argv[-1])
+    lengths = edit.apply(
+        edit.locations(path.steps, reads_content=True), partial(_append, edit, tail), argv[-1]
+    )
     edit.commit(b"json.strappend")
     return update_reply(lengths, path, b"not a string")
 
@@ -78,7 +80,7 @@ def json_toggle(ctx: Session, argv: list[bytes]) -> Reply:
 def _calculate_all(ctx: Session, argv: list[bytes], operation: Operation) -> Reply:
     """RESP2 clients receive JSON text. RESP3 clients receive an array of numbers, even for a legacy path."""
     path = path_argument(argv, 2)
-    texts: list[Any] = update(ctx, argv, path, partial(_calculate, operation, value_argument(argv[3])))
+    texts: list[Any] = update(ctx, argv, path, partial(_calculate, operation, value_argument(ctx, argv[3])))
     if ctx.resp == 3:
         return [None if text is None else number_reply(text) for text in texts]
     if path.is_legacy:
@@ -111,11 +113,12 @@ def _power(base: Any, exponent: Any) -> Any:
         return math.nan
 
 
-def _append(tail: Node, value: Node) -> Outcome:
+def _append(edit: Edit, tail: Node, value: Node) -> Outcome:
     if nodes.first_byte(value) != STRING:
         return None, None
     if nodes.first_byte(tail) != STRING:
         raise wrong_value_type(b"string", tail)
+    edit.expect(nodes.decoding_bytes(value) + nodes.decoding_bytes(tail))
     text = nodes.text_of(value)[:-1] + nodes.text_of(tail)[1:]
     return text, len(nodes.content_of(text))
 

@@ -24,6 +24,7 @@ from redoubt.commands.json.access import (
     wrong_count,
 )
 from redoubt.commands.json.edit import Edit, Outcome, outermost, require_replica_support, store
+from redoubt.commands.json.memory import require_multiplied, require_temporary
 from redoubt.data.encodings.json_text import JsonError
 from redoubt.data.json import nodes
 from redoubt.data.json.formatting import FLOAT_TYPES, with_float_arrays
@@ -46,7 +47,7 @@ EMPTY_VALUES: Final = {b"object": b"{}", b"array": b"[]", b"integer": b"0", b"nu
 )
 def json_set(ctx: Session, argv: list[bytes]) -> Reply:
     key, text = argv[1], argv[3]
-    value = value_argument(text)
+    value = value_argument(ctx, text)
     if len(argv) == 4 and (argv[2] == b"$" or argv[2] == b".") and isinstance(value, bytes):
         as_document(ctx.db.lookup(key, ctx.now_ms))
         store(ctx, key, value, b"json.set")
@@ -55,10 +56,11 @@ def json_set(ctx: Session, argv: list[bytes]) -> Reply:
     condition, float_type = _set_options(argv)
     if float_type:
         try:
-            text = with_float_arrays(text, float_type)
+            require_temporary(ctx, nodes.SCALAR_EXPANSION * len(text))
+            text = with_float_arrays(text, float_type, partial(require_temporary, ctx))
         except JsonError as error:
             raise rejection(error.located(text)) from None
-        value = value_argument(text)
+        value = value_argument(ctx, text)
     edit = Edit(ctx, key)
     if not _put(edit, path_argument(argv, 2), value, text, condition):
         return None
@@ -86,8 +88,9 @@ def json_mset(ctx: Session, argv: list[bytes]) -> Reply:
     for at in range(1, len(argv), 3):
         path, text = path_argument(argv, at + 1), argv[at + 2]
         # A Redis master skips a path that it cannot create, and propagates the whole command.
-        if not _put(edits[argv[at]], path, value_argument(text), text, b"") and not ctx.is_master_link:
+        if not _put(edits[argv[at]], path, value_argument(ctx, text), text, b"") and not ctx.is_master_link:
             raise no_such_path(path)
+    require_multiplied(ctx, sum([max(edit.multiplied_bytes(), 0) for edit in edits.values()]))
     for edit in edits.values():
         edit.commit(b"json.mset")
     return OK
@@ -95,7 +98,7 @@ def json_mset(ctx: Session, argv: list[bytes]) -> Reply:
 
 @json_command("MERGE", "key path value", GROWS, PER_BYTE, "Apply a JSON merge patch to the values at a path.")
 def json_merge(ctx: Session, argv: list[bytes]) -> Reply:
-    edit, path, patch = Edit(ctx, argv[1]), path_argument(argv, 2), value_argument(argv[3])
+    edit, path, patch = Edit(ctx, argv[1]), path_argument(argv, 2), value_argument(ctx, argv[3])
     if edit.root is not None and (locations := edit.locations(path.steps)):
         edit.apply(locations, lambda old: (nodes.merged(old, patch), None), argv[3])
     elif not _put(edit, path, patch, argv[3], b""):

@@ -7,10 +7,12 @@ large document therefore never exists as Python objects, and a loader can pause 
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from typing import Final
 
 from redoubt.data.encodings.json_text import DEPTH_MAX, TOO_DEEP, JsonError
 from redoubt.data.json import nodes, tree
+from redoubt.data.json.query import UNCHECKED_BYTES_MAX
 from redoubt.data.json.tree import LEAF_BYTES, OBJECT, TEXT_BYTES_MAX, Member, Node, Piece, length_of
 from redoubt.data.native import json_scan
 
@@ -26,11 +28,11 @@ _canonical: Final = json_scan.canonical
 _item_end: Final = json_scan.item_end
 
 
-def parse(text: bytes) -> Node:
-    """Return the value of a JSON text, or raise JsonError."""
+def parse(text: bytes, require: Callable[[int], None] | None = None) -> Node:
+    """Return the value of a JSON text, or raise JsonError. `require` can refuse each large allocation."""
     if len(text) <= TEXT_BYTES_MAX:
         return _canonical(text)
-    builder = Builder(text)
+    builder = Builder(text, require)
     while builder.result is None:
         builder.step()
     return builder.result
@@ -45,15 +47,20 @@ def check_length(length: int) -> None:
 class Builder:
     """Call `step` until `result` is set. The constructor and each step may raise JsonError."""
 
-    def __init__(self, text: bytes) -> None:
+    def __init__(self, text: bytes, require: Callable[[int], None] | None = None) -> None:
         check_length(len(text))
+        self._require = require
+        self._unchecked_bytes = 0
         self.result: Node | None = None
         # The unfinished containers, outermost first, and the name of each in its parent.
         self.containers: list[Node] = []
         self._names: list[bytes] = []
         self._text = text
         self._at = 0
-        if not self._open(b""):
+        if self._open(b""):
+            self._allocate(len(text) + len(text) // 4)
+        else:
+            self._allocate(nodes.SCALAR_EXPANSION * len(text))
             self.result = _canonical(text)
 
     def step(self) -> None:
@@ -107,12 +114,20 @@ class Builder:
     def _read(self, end: int, brackets: bytes) -> bytes:
         """Consume the text up to `end`. Return its canonical form, inside the brackets if there are any."""
         start, self._at = self._at, end
+        # The canonical form of a run of numbers can be this much longer, too.
+        self._allocate(nodes.SCALAR_EXPANSION * (end - start))
         try:
             return _canonical(brackets[:1] + self._text[start:end] + brackets[1:])
         except JsonError as error:
             if error.offset >= 0:
                 error.offset += start - len(brackets) // 2
             raise
+
+    def _allocate(self, size_bytes: int) -> None:
+        self._unchecked_bytes += size_bytes
+        if self._require is not None and self._unchecked_bytes > UNCHECKED_BYTES_MAX:
+            self._require(self._unchecked_bytes)
+            self._unchecked_bytes = 0
 
     def _add(self, leaf: Piece) -> None:
         """Append a leaf. A repeated name keeps its first position and gets its last value."""

@@ -16,7 +16,15 @@ from importlib import import_module
 from typing import Any, Final
 
 from redoubt.data.encodings.json_text import JsonError, decoded
-from redoubt.data.json.nodes import are_equal, first_byte, is_container, is_number, json_type, text_of
+from redoubt.data.json.nodes import (
+    are_equal,
+    decoding_bytes,
+    first_byte,
+    is_container,
+    is_number,
+    json_type,
+    text_of,
+)
 from redoubt.data.json.query import Filter, Query, Step
 from redoubt.data.json.tree import STRING, Node, length_of
 
@@ -77,6 +85,8 @@ def comparison(left: Operand, sign: str, right: Operand) -> Filter:
             query.charge(0)
             return sign == "!="
         query.charge(length_of(lefts[0]) + length_of(rights[0]))
+        if not is_container(lefts[0]) or length_of(lefts[0]) == length_of(rights[0]):
+            query.expect(2 * decoding_bytes(lefts[0]))
         return _is_found(query, lefts[0], rights[0]) if sign == "=~" else _compare(lefts[0], sign, rights[0])
 
     return holds

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final
 
 from redoubt.data.encodings.json_text import STRING_PATTERN, JsonError, decoded, encoded
+from redoubt.data.json.nodes import decoding_bytes
 
 # For each FPHA type: its name in errors, its significand bits, and the power of two at which it overflows.
 FLOAT_TYPES: Final = {
@@ -40,13 +41,17 @@ def indented(text: bytes, indent: bytes, newline: bytes, space: bytes) -> Iterat
             yield token + space if token == b":" else token
 
 
-def with_float_arrays(text: bytes, float_type: bytes) -> bytes:
-    """Round each array of numbers in a valid text to a floating-point type, or raise JsonError."""
+def with_float_arrays(text: bytes, float_type: bytes, require: Callable[[int], None]) -> bytes:
+    """Round each array of numbers in a valid text to a floating-point type, or raise JsonError.
+
+    `require` can refuse the memory for each array.
+    """
     name, bits, exponent_max = FLOAT_TYPES[float_type]
 
     def convert(found: re.Match[bytes]) -> bytes:
         try:
             if found[1]:
+                require(decoding_bytes(found[1]))
                 return encoded([_shortest(float(one), bits, exponent_max) for one in decoded(found[1])])
         except OverflowError:
             raise JsonError(f"value out of range for {name}", found.end() - 1) from None

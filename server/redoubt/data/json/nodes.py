@@ -18,6 +18,9 @@ from redoubt.data.native import json_scan
 
 # After this many additions to an object, a new tag begins. That bounds the leaves that a lookup searches.
 ADDITIONS_PER_TAG: Final = 64
+# For each byte of text, the parser and the Python objects take up to this much memory.
+CONTAINER_EXPANSION: Final = 40
+SCALAR_EXPANSION: Final = 4
 _TYPE_NAMES: Final = {
     OBJECT: b"object", ARRAY: b"array", STRING: b"string",
     ord("t"): b"boolean", ord("f"): b"boolean", ord("n"): b"null",
@@ -91,6 +94,11 @@ def text_between(node: Node, first: int, past: int) -> bytes:
     return b"".join(parts)
 
 
+def decoding_bytes(node: Node) -> int:
+    """Estimate the memory that a value takes as Python objects, as in `are_equal`."""
+    return length_of(node) * (CONTAINER_EXPANSION if is_container(node) else SCALAR_EXPANSION)
+
+
 def are_equal(left: Node, right: Node) -> bool:
     """Compare two values. The order of names does not matter, and an integer never equals a float."""
     if length_of(left) != length_of(right) or not is_container(left):
@@ -106,6 +114,11 @@ def member_count(container: Node) -> int:
 def members_of(container: Node) -> list[Member]:
     """Return all members in order."""
     return tree.members_in(_root(container))
+
+
+def members_from(container: Node, position: int) -> list[Member]:
+    """Return the next few members. Start at 0 and continue after them, to visit a large container leanly."""
+    return tree.members_in(tree.locate(_root(container), position)[0])
 
 
 def member_at(container: Node, position: int) -> Member:
@@ -192,13 +205,16 @@ def merged(target: Node, patch: Node) -> Node:
         return patch
     if first_byte(target) != OBJECT:
         target = b"{}"
-    for name, value in members_of(patch):
-        position = position_of(target, name)
-        if value != b"null":
-            old = member_at(target, position)[1] if position >= 0 else b"null"
-            target = with_member(target, name, merged(old, value))
-        elif position >= 0:
-            target = without(target, position)
+    done, count = 0, member_count(patch)
+    while done < count:
+        for name, value in members_from(patch, done):
+            done += 1
+            position = position_of(target, name)
+            if value != b"null":
+                old = member_at(target, position)[1] if position >= 0 else b"null"
+                target = with_member(target, name, merged(old, value))
+            elif position >= 0:
+                target = without(target, position)
     return target
 
 

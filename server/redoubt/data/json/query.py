@@ -20,6 +20,10 @@ COST_PER_BYTE: Final = 4
 COST_MAX: Final = 4_000_000
 # Reading this much text costs as much as visiting a value.
 BYTES_PER_COST: Final = 64
+# A match without the text of its value.
+MATCH_BYTES: Final = 192
+# `Query.require` is called after this much memory.
+UNCHECKED_BYTES_MAX: Final = 512 << 10
 
 
 class Match:
@@ -72,6 +76,7 @@ class Query:
         self.patterns: list[Node] = []
         self._is_limited = is_limited
         self._cost = 0
+        self._unchecked_bytes = 0
         self._cost_max = min(COST_BASE + COST_PER_BYTE * length_of(root), COST_MAX)
 
     def select(self, steps: list[Step], start: Node) -> list[Match]:
@@ -92,30 +97,52 @@ class Query:
         if self._cost > self._cost_max and self._is_limited:
             raise JsonError(f"the path takes more than {self._cost_max} steps. Use a more specific path")
 
+    def expect(self, size_bytes: int) -> None:
+        """Account for memory that the caller is about to allocate."""
+        self._unchecked_bytes += size_bytes
+        if self._unchecked_bytes > UNCHECKED_BYTES_MAX:
+            self.require(self._unchecked_bytes)
+            self._unchecked_bytes = 0
+
+    def require(self, size_bytes: int) -> None:
+        """Let a subclass end the query, by an exception, if this much more memory does not fit."""
+
     def _apply(self, step: Step, match: Match, found: list[Match]) -> None:
         container = match.value
         if not nodes.is_container(container):
             return
         for selector in step.selectors:
             self.charge(min(length_of(container), TEXT_BYTES_MAX))
-            if selector is None:
-                found += self._children(match)
-            elif isinstance(selector, (bytes, int, slice)):
+            if isinstance(selector, (bytes, int, slice)):
                 for position in _positions(container, selector):
                     found.append(self._child(match, position, nodes.member_at(container, position)[1]))
-            else:
-                found += [child for child in self._children(match) if selector(self, child.value)]
+                continue
+            done, count = 0, self._member_count(container)
+            while done < count:
+                children = self._children(match, done)
+                done += len(children)
+                found += [child for child in children if selector is None or selector(self, child.value)]
         if step.is_recursive:
-            for child in self._children(match):
-                self._apply(step, child, found)
+            done, count = 0, self._member_count(container)
+            while done < count:
+                for child in self._children(match, done):
+                    done += 1
+                    self._apply(step, child, found)
 
-    def _children(self, match: Match) -> list[Match]:
-        self.charge(0, nodes.member_count(match.value))
-        members = nodes.members_of(match.value)
-        return [self._child(match, position, member[1]) for position, member in enumerate(members)]
+    def _member_count(self, container: Node) -> int:
+        count = nodes.member_count(container)
+        self.charge(0, count)
+        return count
+
+    def _children(self, match: Match, first: int) -> list[Match]:
+        """Return the members of one leaf, so that a large container never exists as objects."""
+        members = nodes.members_from(match.value, first)
+        return [self._child(match, first + offset, member[1]) for offset, member in enumerate(members)]
 
     def _child(self, parent: Match, position: int, value: Node) -> Match:
-        self.charge(min(length_of(value), TEXT_BYTES_MAX))
+        text_bytes = min(length_of(value), TEXT_BYTES_MAX)
+        self.charge(text_bytes)
+        self.expect(MATCH_BYTES + text_bytes)
         return Match(value, parent, position)
 
 
