@@ -62,7 +62,10 @@ class Shutdown(FileJob):
         self.is_saving = True
         self.state.replication.is_exiting = True
         self.state.replication.writes_ended()
-        if self.saves:
+        if self.saves and self.state.replication.is_dataset_dropped:
+            log.warning("Keeping the RDB file of the old dataset, because a full sync did not complete.")
+            self.done("", now_ms)
+        elif self.saves:
             log.info("Saving the final RDB snapshot before exiting.")
             self.state.persistence.save(self, now_ms)
         else:

@@ -62,7 +62,7 @@ HOT: Final = (
     "clients/blocking", "clients/key_waits", "commands/timeouts",
     "cluster/routing", "cluster/wire/publishing",
     "cluster/slots", "persist/aof/log", "persist/aof/writer", "replication/backlog",
-    "replication/coordinator", "replication/stream",
+    "replication/coordinator", "replication/stream", "replication/unit",
     "commands/arguments", "commands/counter", "commands/expiry", "commands/generic", "commands/hash",
     "commands/hash_reading", "commands/list", "commands/lookup", "commands/set", "commands/sorted_set",
     "commands/sorted_set_range", "commands/string",

@@ -28,6 +28,10 @@ class PersistenceHook:
     def loaded_from_aof(self, keys_loaded: int, now_ms: int) -> None:
         """Record that the dataset was loaded from the AOF instead of the RDB file."""
 
+    def cancel_background(self, now_ms: int) -> bool:
+        """Cancel the running background save, and keep the previous file. Return False if none ran."""
+        return False
+
     def is_saving(self) -> bool:
         """Return whether a background save is running."""
         return False

@@ -35,6 +35,9 @@ class ReplicationHook:
         self.out_of_sync = ""
         # This replica is receiving a full sync.
         self.is_syncing = False
+        # A full sync has dropped the old dataset for lack of memory and has not completed. The files on disk
+        # hold the only copy, so nothing may overwrite them.
+        self.is_dataset_dropped = False
         # This replica's link to its master is connected and past the sync.
         self.link_is_up = False
         self.link_down_since_ms = 0

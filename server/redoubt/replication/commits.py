@@ -18,6 +18,9 @@ from redoubt.resp.replies import encode_command
 from redoubt.state.server import Session
 
 GETACK: Final = encode_command([b"REPLCONF", b"GETACK", b"*"])
+# The buffer takes at most this fraction (1/N) of the memory budget. Parsed writes are larger than their
+# bytes.
+BUFFER_SHARE: Final = 8
 
 
 class Commits:
@@ -57,7 +60,12 @@ class Commits:
 
     def is_full(self) -> bool:
         """Return whether held replies and uncommitted writes exceed synchronous-buffer-limit."""
-        return self.held.size_bytes + self.pending.size_bytes > self.state.config.synchronous_buffer_limit
+        return self.held.size_bytes + self.pending.size_bytes > self._limit_bytes()
+
+    def _limit_bytes(self) -> int:
+        return min(
+            self.state.config.synchronous_buffer_limit, self.state.memory.spare_bytes() // BUFFER_SHARE
+        )
 
     def seal(self, may_probe: bool) -> None:
         """Close this iteration's batch of writes, and append a GETACK if any client needs one."""
@@ -126,6 +134,6 @@ class Commits:
         if was_full:
             # Data commands are waiting, but messages and other replies can still pile up.
             self._overflow_bytes += size_bytes
-            if self._overflow_bytes > self.state.config.synchronous_buffer_limit:
+            if self._overflow_bytes > self._limit_bytes():
                 self.held.close(ctx)
         return True

@@ -50,6 +50,7 @@ class Replication(ReplicationHook):
         self.failover = Failover(self.master)
         self.synchronous_master = Synchronous(self.master)
         self.synchronous = self.synchronous_master
+        self.stream.on_full = self._pass_on
         self.link: MasterLink | None = None
         # Replies of this and earlier iterations are waiting for the replicas' links.
         self._is_holding = False
@@ -104,7 +105,7 @@ class Replication(ReplicationHook):
             self.stream.stamp()
 
     def before_flush(self, now_ms: int) -> None:
-        """Pass this iteration's writes to the backlog, the replicas and the AOF, as one chunk."""
+        """Pass this iteration's writes to the backlog, the replicas and the AOF."""
         if self.synchronous.is_on and not self.stream.is_in_unit():
             self.synchronous_master.commits.seal(may_probe=self.quorum is None or self.quorum.term() > 0)
         if self.stream.wants_acknowledgements:
@@ -112,11 +113,18 @@ class Replication(ReplicationHook):
             if self.is_feeding and self.master.peers:  # a first replica may still wait for the stream
                 self.stream.append(encode_command([b"REPLCONF", b"GETACK", b"*"]))
         if self.older_replicas.pending_versions and not self.is_replica:
-            self.older_replicas.settle()
+            self.older_replicas.settle(is_complete=True)
         if self.stream.pending:
-            data = self.stream.take_pending()
-            self.master.feed(data)
-            self.state.log.append(data)
+            self._pass_on()
+            self.master.budget.throttle.check(is_iteration_over=True)
+
+    def _pass_on(self) -> None:
+        """Pass the pending writes to the backlog, the replicas and the AOF."""
+        if self.older_replicas.pending_versions:
+            self.older_replicas.settle(is_complete=False)
+        data = self.stream.take_pending()
+        self.master.feed(data)
+        self.state.log.append(data)
 
     def watch(self, listener: ChangeListener) -> None:
         """Send every write to a listener. This starts the stream even without replicas."""
@@ -250,6 +258,7 @@ class Replication(ReplicationHook):
         self.is_synced = True
         self.link_is_up = False
         self.has_own_writes = True
+        self.is_dataset_dropped = False
         self.stream.shift_replid()
         self.state.log.full_sync_ended(True)  # an interrupted full sync may have dropped the dataset
         # The replicas must learn the new ID. They reconnect with a partial resync.
@@ -306,15 +315,12 @@ class Replication(ReplicationHook):
             self._ping(now_ms)
             self._free_idle_backlog(now_ms)
             self.stream.timestamps.expire(now_ms)
-        config = self.state.config
-        if self.stream.backlog is not None and self.stream.backlog.size_bytes_max != config.repl_backlog_size:
-            self.stream.backlog.resize(config.repl_backlog_size)
         refresh_gates(self.master)
 
     def next_tick_ms(self) -> int:
         """Request an early tick while any work proceeds in time slices."""
         is_busy = (
-            self.master.is_sending()
+            self.master.is_busy()
             or not self.replica.discard.is_empty()
             or self.replica.diverged_save is not None
         )

@@ -5,9 +5,9 @@ ends it (`$EOF:`). The next slice is written only when every link has nearly dra
 costs no memory. A replica older than Redis 2.8.18 needs the size first, so its snapshot is gathered in
 memory.
 
-Writes during the sync do cost memory: changed buckets are copied early, and the stream is queued for each
-replica. Both count against the replica's client-output-buffer-limit, as in Redis. With maxmemory,
-`redoubt.replication.sync_memory` pauses writes before that limit.
+Writes during the sync do cost memory: changed keys are saved early, and the backlog retains the stream. Both
+count against the replica's client-output-buffer-limit, as in Redis. `redoubt.replication.buffer_budget` slows
+the writers or disconnects the replica before memory runs out.
 
 The queued stream is sent only after the replica acknowledges the snapshot, because Redis recognizes the mark
 only as the last bytes received. Source: Redis `src/replication.c` (diskless sync).
@@ -19,7 +19,7 @@ import logging
 from typing import TYPE_CHECKING, Final
 
 from redoubt.persist.codec.formats import NEEDS_MODULES, PROBE
-from redoubt.persist.snapshot.forkless import LONG_SLICE_BYTES, begin_snapshot, deferred_bytes_max
+from redoubt.persist.snapshot.forkless import LONG_SLICE_BYTES, begin_snapshot
 from redoubt.replication.peer import SENDING, SERVED, Peer, SyncProgress
 
 if TYPE_CHECKING:
@@ -51,8 +51,8 @@ class FullSync(SyncProgress):
         for peer in peers:
             peer.state = SENDING
             peer.sync = self
-            peer.queue = []
             peer.queue_bytes = 0
+            peer.is_in_full_sync = True
             if not peer.uses_sync:
                 tail = f" {replid2}" if peer.is_redoubt else ""
                 peer.send(f"+FULLRESYNC {replid} {offset}{tail}\r\n".encode())
@@ -80,12 +80,12 @@ class FullSync(SyncProgress):
             self._gathered.append(data)
             if not is_last:
                 return
-            data = b"".join(self._gathered)
-            data = b"$%d\r\n" % len(data) + data
-        elif is_last:
-            data += self.mark
+            pieces, self._gathered = [b"$%d\r\n" % self.sent_bytes, *self._gathered], []
+        else:
+            pieces = [data + self.mark if is_last else data]
         for peer in self.peers:
-            peer.send(data)
+            for piece in pieces:
+                peer.send(piece)
         if is_last:
             self._end()
 
@@ -94,16 +94,32 @@ class FullSync(SyncProgress):
         return not self._has_modules and self.snapshot.module_key() is not None
 
     def _catch_up(self) -> None:
-        """Serialize deferred buckets beyond a share of the limits. Only a slow link may approach the
-        limits.
-        """
+        """Serialize queued values beyond a share of the limits, which only a slow link may approach."""
         limit = self.state.config.client_output_buffer_limit["replica"]
         limits = [size_bytes for size_bytes in (limit.soft_bytes, limit.hard_bytes) if size_bytes]
-        self.snapshot.hold_at_most(deferred_bytes_max(self.state), min(limits, default=0) // 2)
+        while 0 < min(limits, default=0) // 2 < self.snapshot.own_bytes:
+            self.snapshot.write_queued()
 
     def pending_bytes(self) -> int:
         """Return the size of the snapshot's unsent output and of its copies."""
         return self.snapshot.pending_bytes + self.snapshot.own_bytes
+
+    def extra_bytes(self) -> int:
+        # Without a hard limit, a replica that needs the size first can still sync a full server.
+        gathered_bytes = self.sent_bytes if self._gathered and self.state.memory.limit_bytes else 0
+        return self.snapshot.extra_bytes + gathered_bytes
+
+    def remaining_ms(self, now_ms: int) -> int:
+        """Extrapolate from the keys. The last keys may be large, so the result grows with time."""
+        snapshot = self.snapshot
+        elapsed_ms = now_ms - self.started_ms
+        remaining_ms = (
+            elapsed_ms * (snapshot.key_count - snapshot.keys_written) // (snapshot.keys_written + 1)
+        )
+        return max(remaining_ms, elapsed_ms // 2)
+
+    def set_alarm(self, size_bytes: int) -> None:
+        self.snapshot.alarm_bytes = size_bytes
 
     def lose(self, peer: Peer) -> None:
         """Continue without a disconnected replica. Cancel the snapshot if no replica is left."""

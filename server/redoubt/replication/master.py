@@ -4,9 +4,10 @@ A replica sends REPLCONF and then PSYNC with its offset. If the backlog has that
 immediately. Otherwise it gets a full sync. Replicas that ask within repl-diskless-sync-delay share a
 snapshot. With a delay of 0, or for a tool that wants only the snapshot, a separate sync starts immediately.
 
-Each chunk of the stream is one immutable object, shared by the backlog, the online links and the queues of
-running full syncs. Replicas acknowledge once a second and on GETACK. Acknowledgements answer WAIT and decide
-min-replicas-to-write. Observers (archivers and followers) receive the stream but count for neither.
+A replica that keeps up is sent each chunk of the stream immediately. Any other replica is served from the
+backlog as its link drains. Replicas acknowledge once a second and on GETACK. Acknowledgements answer WAIT and
+decide min-replicas-to-write.
+Observers (archivers and followers) receive the stream but count for neither.
 
 Sources: the replication page of the Redis documentation, and Redis `src/replication.c`.
 """
@@ -19,9 +20,10 @@ from typing import TYPE_CHECKING, Final
 from redoubt.clients import blocking
 from redoubt.persist.value_types.module_type import ModuleType
 from redoubt.persist.value_types.registry import type_of
+from redoubt.replication.buffer_budget import BufferBudget
+from redoubt.replication.failed_syncs import FailedSyncs
 from redoubt.replication.full_sync import FullSync
 from redoubt.replication.peer import ONLINE, SENDING, WAITING, Peer, idle_ms
-from redoubt.replication.sync_memory import SyncMemory
 from redoubt.replication.version_probe import VersionProbe
 from redoubt.resp.replies import Reply
 from redoubt.state.server import Session, Waiter
@@ -34,6 +36,8 @@ log = logging.getLogger("redoubt")
 # Keeps a waiting replica from timing out. Replicas skip empty lines.
 KEEPALIVE: Final = b"\n"
 KEEPALIVE_MS: Final = 1000
+# A replica that catches up is sent this much per tick, which takes 0.3 ms, in addition to the new writes.
+CATCH_UP_BYTES: Final = 1024 * 1024
 
 
 class WaitForReplicas(Waiter):
@@ -91,7 +95,10 @@ class Master:
         self.peers_by_session: dict[int, Peer] = {}
         self.syncs: list[FullSync] = []
         self.waiters: list[WaitForReplicas] = []
-        self.sync_memory = SyncMemory(self.state)
+        self.budget = BufferBudget(stream, self.peers)
+        self.failed_syncs = FailedSyncs()
+        # An online replica has queued output and is reading.
+        self.is_lagging = False
         self.version_probe = VersionProbe(stream)
         self.pinged_ms = self.state.now_ms
         self.kept_alive_ms = 0
@@ -140,9 +147,9 @@ class Master:
         replication = self.replication
         peer.send(b"+CONTINUE " + replication.replid.encode() + b"\r\n")
         assert self.stream.backlog is not None
-        missed = self.stream.backlog.since(offset)
-        for chunk in missed:
-            peer.send(chunk)
+        peer.queue_bytes = self.stream.backlog.offset + 1 - offset
+        self._send_queued(peer, CATCH_UP_BYTES)
+        self.budget.retain()
         log.info("Partial resynchronization of replica %s from offset %d", peer.name(), offset)
 
     def full_sync(self, session: Session, uses_sync: bool) -> None:
@@ -165,6 +172,7 @@ class Master:
                 self.peers.remove(peer)
                 if peer.state == SENDING:
                     self.version_probe.record(peer)
+                    self.failed_syncs.failed(peer)
                 if peer.sync is not None:
                     peer.sync.lose(peer)
                 log.info("Connection with replica %s lost.", peer.name())
@@ -180,13 +188,21 @@ class Master:
     # Streaming and acknowledgements.
 
     def feed(self, data: bytes) -> None:
-        """Send a chunk to the online replicas, and queue it for replicas in a full sync."""
+        """Append a chunk to the backlog, and send it to the replicas that keep up."""
+        backlog = self.stream.backlog
+        assert backlog is not None
+        retained = 0
         for peer in self.peers:
-            if peer.state == ONLINE:
-                peer.send(data)
-            elif peer.state == SENDING:
-                peer.queue.append(data)
-                peer.queue_bytes += len(data)
+            if peer.is_fed():
+                peer.feed(data)
+                retained = max(retained, peer.queue_bytes)
+        backlog.retained_bytes = retained
+        backlog.append(data)
+        if retained:
+            for peer in self.peers:
+                if peer.queue_bytes and peer.state == ONLINE and peer.is_fed():
+                    self._send_queued(peer, len(data))
+            self.budget.throttle.check(is_iteration_over=False)
 
     def acknowledge(self, session: Session, offset: int, durable_offset: int) -> None:
         """Record a replica's applied and fsynced offsets. `durable_offset` is -1 without an AOF."""
@@ -250,13 +266,17 @@ class Master:
         """Start and advance full syncs, send keepalives, and drop replicas that time out or lag too far."""
         self._begin_due_syncs(now_ms)
         self._begin_observer_syncs()
+        self.is_lagging = False
         self._feed_syncs(now_ms)
-        self.sync_memory.tick(self.peers, now_ms)
+        for peer in self.peers:
+            if peer.state == ONLINE and peer.is_fed():
+                self._send_queued(peer, CATCH_UP_BYTES)
+        self.budget.tick(now_ms)
         config = self.state.config
         for peer in list(self.peers):
             if peer.session.is_closed:
                 continue
-            if self._is_over_limit(peer, now_ms):
+            if self._is_over_limit(peer, now_ms) and not self.budget.is_waited_for(peer):
                 log.warning("Disconnecting replica %s: client-output-buffer-limit exceeded", peer.name())
                 self.state.statistics.output_limit_disconnections += 1
                 self.state.close(peer.session)
@@ -272,9 +292,16 @@ class Master:
                 number: peer for number, peer in self.peers_by_session.items() if not peer.session.is_closed
             }
 
-    def is_sending(self) -> bool:
-        """Return whether a full sync is running."""
-        return bool(self.syncs)
+    def is_busy(self) -> bool:
+        """Return whether a full sync, a replica that catches up or paused writers need frequent ticks."""
+        budget = self.budget
+        return bool(self.syncs) or self.is_lagging or budget.throttle.is_paused or budget.is_trimming
+
+    def _send_queued(self, peer: Peer, size_bytes_max: int) -> None:
+        assert self.stream.backlog is not None
+        peer.send_queued(self.stream.backlog, size_bytes_max)
+        if peer.queue_bytes and not peer.is_stalled(self.state.now_ms):
+            self.is_lagging = True
 
     def _enlist(self, session: Session) -> Peer:
         peer = self.peer_for(session)
@@ -317,8 +344,9 @@ class Master:
         log.info("Full resynchronization of %s from offset %d", names, replication.offset)
         sync = FullSync(self.state, peers, replication.replid, replication.replid2, replication.offset)
         self.syncs.append(sync)
-        self.sync_memory.guard(sync)
+        sync.snapshot.on_alarm = self.budget.throttle.pause
         self._feed_syncs(self.state.now_ms)
+        self.budget.tick(self.state.now_ms)
 
     def _feed_syncs(self, now_ms: int) -> None:
         """Advance each running full sync by one slice."""
@@ -351,10 +379,9 @@ class Master:
             return
         peer.state = ONLINE
         self.version_probe.record(peer)
-        for chunk in peer.queue:
-            peer.send(chunk)
-        peer.queue = []
-        peer.queue_bytes = 0
+        self.failed_syncs.succeeded(peer)
+        if peer.is_fed():
+            self._send_queued(peer, CATCH_UP_BYTES)
         log.info("Synchronization with replica %s succeeded", peer.name())
 
     def answer_waiters(self) -> None:
@@ -367,7 +394,7 @@ class Master:
         buffer.
         """
         limit = self.state.config.client_output_buffer_limit["replica"]
-        held = peer.unsent_bytes() + peer.sync_held_bytes()
+        held = peer.output_bytes()
         if self._exceeds(held, limit.hard_bytes):
             return True
         if not self._exceeds(held, limit.soft_bytes):

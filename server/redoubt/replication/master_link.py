@@ -26,12 +26,13 @@ from redoubt.interfaces import LANE_REPLICA, Dial, Link, LinkOwner
 from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue
 from redoubt.persist.codec.formats import CAPABILITY, VALKEY_RELEASE_READ
 from redoubt.persist.replay.databases import NONE_MISSING, Databases
-from redoubt.persist.replay.errors import describe_failure, first_unknown, is_harmless
+from redoubt.persist.replay.errors import describe_failure, is_harmless
 from redoubt.persist.replay.markers import SPECIAL, announced_epoch, catalog_records, is_timestamp
+from redoubt.persist.replay.transaction import OpenTransaction
 from redoubt.replication.diverged import DivergedSave
 from redoubt.replication.out_of_sync import ResyncBackoff, lose_sync
 from redoubt.replication.replica_capacity import capacity_words
-from redoubt.replication.sync_receiver import SyncReceiver
+from redoubt.replication.sync_receiver import DoesNotFit, SyncReceiver
 from redoubt.resp.replies import ErrorReply, ProtocolError, encode_command
 from redoubt.resp.requests import RequestParser
 from redoubt.state.server import Session
@@ -94,10 +95,11 @@ class MasterLink(LinkOwner):
     def _begin_stream(self) -> None:
         # Received bytes that do not yet form a complete command or transaction.
         self._unapplied: list[bytes] = []
+        self._unapplied_bytes = 0
         self._applied_bytes = 0
         # Why the stream cannot be applied any further. Empty while it can.
         self.failure = ""
-        self._transaction: list[list[bytes]] | None = None
+        self._transaction: OpenTransaction | None = None
         self._databases = Databases(len(self.state.keyspaces), self.stream.database)
 
     def name(self) -> str:
@@ -368,7 +370,12 @@ class MasterLink(LinkOwner):
         session = self.session
         assert receiver is not None and session is not None
         try:
-            session.is_paused = receiver.advance()
+            session.is_paused = receiver.advance(not self.replica.discard.is_empty())
+        except DoesNotFit as error:
+            self.replica.sync_error = str(error)
+            self._pause_ms = self._backoff.next_delay_ms(now_ms)
+            self._fail(f"{error}. Raise the memory limit. The next attempt follows in {self._pause_ms} ms")
+            return
         except CorruptFile as corrupt:
             if isinstance(corrupt, UnsupportedValue):
                 self.stop_reason = f"the master has {corrupt.found}"
@@ -417,6 +424,7 @@ class MasterLink(LinkOwner):
         if not data or session is None:
             return
         self._unapplied.append(data)
+        self._unapplied_bytes += len(data)
         session.parser.feed(data)
         whole_bytes = self._run_commands(session)
         if self.session is not session:
@@ -425,10 +433,13 @@ class MasterLink(LinkOwner):
         self._applied_bytes = whole_bytes
         self.stream.database = session.database
         if size:
-            # Joining on every read would copy a large command once per read.
-            received = b"".join(self._unapplied)
-            self._unapplied = [received[size:]] if size < len(received) else []
-            self.replica.relay(received[:size])
+            # Any earlier read ended inside a command or transaction, so the applied bytes end in this read.
+            applied, rest_bytes = self._unapplied, self._unapplied_bytes - size
+            self._unapplied, self._unapplied_bytes = [], rest_bytes
+            if rest_bytes:
+                applied[-1] = data[:-rest_bytes]
+                self._unapplied.append(data[-rest_bytes:])
+            self.replica.relay(applied)
         if self.failure:
             self._owes_acknowledgement = False
             lose_sync(self.replica.master, self.failure)
@@ -466,7 +477,7 @@ class MasterLink(LinkOwner):
         if argv[0] in SPECIAL and self._run_special(session, argv):
             return
         if self._transaction is not None:
-            self._transaction.append(argv)
+            self._transaction.add(argv, session.parser.consumed_bytes())
             return
         try:
             reply = self.state.dispatcher.execute(session, with_original_name(argv))
@@ -494,17 +505,23 @@ class MasterLink(LinkOwner):
             if len(argv) > 1 and argv[1].upper() == b"GETACK":
                 self._owes_acknowledgement = True
         elif name == b"MULTI":
-            self._transaction = []
-        else:
-            commands, self._transaction = self._transaction or [], None
-            unknown = first_unknown(commands)
-            self.state.dispatcher.begin_unit()
+            self._transaction = OpenTransaction(session.parser.consumed_bytes())
+        elif self._transaction is not None:
+            self._run_transaction(session, self._transaction)
+        return True
+
+    def _run_transaction(self, session: Session, transaction: OpenTransaction) -> None:
+        self._transaction = None
+        self.state.dispatcher.begin_unit()
+        if transaction.unknown is not None:
             # An unknown command runs first and fails, so that no part of its transaction takes effect.
-            for command in commands if unknown is None else [unknown]:
+            self._run(session, transaction.unknown)
+        else:
+            bulk_bytes_max = self.state.config.proto_max_bulk_len
+            for command in transaction.commands(self._unapplied, self._applied_bytes, bulk_bytes_max):
                 if not self.failure:
                     self._run(session, command)
-            self.state.dispatcher.end_unit()
-        return True
+        self.state.dispatcher.end_unit()
 
     def _note_failure(self, argv: list[bytes], reply: ErrorReply) -> None:
         """Count a replicated command that failed, and stop the stream unless the failure is harmless."""
@@ -543,7 +560,7 @@ class MasterLink(LinkOwner):
         receiver, self.receiver = self.receiver, None
         if receiver is not None:
             self.replica.discard.add(receiver.abandon())
-            self.replica.full_sync_failed(receiver.has_dropped_old)
+            self.replica.full_sync_failed()
         if self.replica.diverged_save is not None:
             self.replica.diverged_save.give_up()
             self.replica.diverged_save = None

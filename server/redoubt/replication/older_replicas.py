@@ -68,11 +68,15 @@ class OlderReplicas:
                     raise CommandError(" ".join(text.split()).encode("latin-1"))
         self.pending_versions[version] = command
 
-    def settle(self) -> None:
-        """Record the admitted commands at the current offset. Call this before the replicas are fed."""
+    def settle(self, is_complete: bool) -> None:
+        """Record the admitted commands at the current offset. Call this before the replicas are fed.
+
+        `is_complete` is False if the commands may be in a later chunk.
+        """
         for version, command in list(self.pending_versions.items()):
             self._settle(version, command)
-        if not self.master.stream.is_in_unit():  # The commands of a running script reach the stream later.
+        # The commands of a running script reach the stream later.
+        if is_complete and not self.master.stream.is_in_unit():
             self.pending_versions.clear()
 
     def _settle(self, version: int, command: str) -> None:

@@ -21,6 +21,7 @@ from redoubt.persist.codec.formats import (
     RdbFormat,
     format_of_valkey,
 )
+from redoubt.replication.backlog import Backlog
 from redoubt.state.server import CLASS_REPLICA, Session
 
 # The states of a replica, as INFO reports them.
@@ -29,6 +30,14 @@ SENDING: Final = "send_bulk"  # the snapshot is being sent, or is not yet acknow
 ONLINE: Final = "online"
 # The client requested only the snapshot (redis-cli --rdb), so no stream follows.
 SERVED: Final = "rdb_transmitted"
+
+# A link gets no more of the stream while it has this many unsent bytes, which is what Linux buffers at most.
+# The rest waits in the backlog, which all replicas share.
+WINDOW_BYTES: Final = 4 * 1024 * 1024
+# A replica has stalled if it reads nothing and sends nothing for this long. It acknowledges every second.
+SILENT_MS_MAX: Final = 3_000
+# A replica that still acknowledges has stalled if it reads nothing for this long.
+STUCK_MS_MAX: Final = 10_000
 
 
 class SyncProgress:
@@ -40,7 +49,19 @@ class SyncProgress:
         self.progressed_ms = now_ms
 
     def pending_bytes(self) -> int:
-        """Return the memory that the snapshot holds."""
+        """Return the memory of the snapshot that counts toward a replica's output limit."""
+        raise AssertionError
+
+    def extra_bytes(self) -> int:
+        """Return an upper bound of all the memory that the snapshot costs."""
+        raise AssertionError
+
+    def remaining_ms(self, now_ms: int) -> int:
+        """Estimate the time until the snapshot is sent."""
+        raise AssertionError
+
+    def set_alarm(self, size_bytes: int) -> None:
+        """Pause writes as soon as `extra_bytes` exceeds this size. 0 disables the alarm."""
         raise AssertionError
 
     def lose(self, peer: Peer) -> None:
@@ -86,9 +107,20 @@ class Peer:
         self.waiting_since_ms = 0
         self.sync: SyncProgress | None = None
         self.over_soft_limit_since_ms = 0
-        # The stream since the snapshot, which is sent after the full sync.
-        self.queue: list[bytes] = []
+        # This many of the backlog's newest bytes have yet to be sent, after a full sync or as the link
+        # drains.
         self.queue_bytes = 0
+        # From the start of a full sync until the stream that was queued meanwhile has been sent.
+        self.is_in_full_sync = False
+        # The limit of `cost_bytes` above which writes wait. See `redoubt.replication.write_throttle`.
+        self.ceiling_bytes = 0
+        # The queued bytes that were sent between the last two ticks, and since the last tick.
+        self.drained_bytes = 0
+        self._draining_bytes = 0
+        # All output, the part that has left this host, and when that part last grew.
+        self._sent_bytes = 0
+        self._delivered_bytes = 0
+        self._progressed_ms = session.state.now_ms
 
     def ip(self) -> str:
         """Return the replica's announced IP address, or else its connection's address."""
@@ -97,6 +129,30 @@ class Peer:
     def is_counted(self) -> bool:
         """Return whether this peer counts for WAIT, min-replicas-to-write, failovers and slot migrations."""
         return self.state == ONLINE and not self.is_observer
+
+    def is_fed(self) -> bool:
+        """Return whether this peer is receiving a snapshot or the stream."""
+        return (self.state == ONLINE or self.state == SENDING) and not self.session.is_closed
+
+    def is_own_replica(self) -> bool:
+        """Return whether this peer is a server that could take over, and not a tool or an observer."""
+        is_tool = self.is_observer or self.wants_snapshot_only or self.uses_sync or not self.wants_data
+        return self.has_announced_port and self.can_eof and not is_tool
+
+    def note_progress(self, now_ms: int) -> None:
+        """Record what the replica has read since the last tick."""
+        self.drained_bytes, self._draining_bytes = self._draining_bytes, 0
+        link_bytes = self.link_bytes()
+        delivered = self._sent_bytes - link_bytes
+        is_idle = link_bytes == 0 and (self.state == ONLINE or self.sync is not None)
+        if delivered > self._delivered_bytes or is_idle:
+            self._progressed_ms = now_ms
+        self._delivered_bytes = delivered
+
+    def is_stalled(self, now_ms: int) -> bool:
+        """Return whether the replica is dead, frozen or stuck, so that waiting for it would block writes."""
+        stuck_ms = now_ms - self._progressed_ms
+        return stuck_ms > STUCK_MS_MAX or min(stuck_ms, now_ms - self.session.active_ms) > SILENT_MS_MAX
 
     def snapshot_shape(self) -> tuple[bool, bool, bool, str, bool]:
         """Return the options that shape a snapshot. Replicas with equal options can share a full sync."""
@@ -158,27 +214,60 @@ class Peer:
         return max(0, now_ms - self.ack_ms) // 1000
 
     def unsent_bytes(self) -> int:
-        """Return the output that has not left this host, as of the last sample."""
+        """Return the output that has not left this host, including the queue of an online replica."""
+        return self.link_bytes() + (self.queue_bytes if self.state == ONLINE else 0)
+
+    def link_bytes(self) -> int:
+        """Return the link's output that has not left this host, as of the last sample."""
         session = self.session
         waiting = 0
         for piece in session.out:
             waiting += len(piece)
         return waiting + session.unsent_bytes
 
-    def sync_held_bytes(self) -> int:
-        """Return the memory that writes cost during the full sync: copied buckets and the queued stream."""
-        return self.queue_bytes + (self.sync.pending_bytes() if self.sync is not None else 0)
+    def output_bytes(self) -> int:
+        """Return the memory that counts toward client-output-buffer-limit."""
+        return self.link_bytes() + self.queue_bytes + (0 if self.sync is None else self.sync.pending_bytes())
+
+    def snapshot_bytes(self) -> int:
+        """Return the memory that writes have cost the snapshot of a running full sync."""
+        return 0 if self.sync is None else self.sync.extra_bytes()
+
+    def cost_bytes(self) -> int:
+        """Return the memory that grows with the writes until the replica has caught up."""
+        return self.queue_bytes + self.snapshot_bytes()
+
+    def feed(self, data: bytes) -> None:
+        """Send a new chunk of the stream if the link has room. Otherwise leave the chunk in the backlog."""
+        is_current = self.state == ONLINE and not self.queue_bytes
+        if is_current and len(data) <= WINDOW_BYTES and self.link_bytes() < WINDOW_BYTES:
+            self.send(data)
+        elif not self.wants_snapshot_only or self.state == ONLINE:
+            self.queue_bytes += len(data)
+
+    def send_queued(self, backlog: Backlog, size_bytes_max: int) -> None:
+        """Send the oldest queued bytes to an online replica, as far as the link has room."""
+        size_bytes = min(size_bytes_max, self.queue_bytes, WINDOW_BYTES - self.link_bytes())
+        if size_bytes > 0:
+            for piece in backlog.since(backlog.offset + 1 - self.queue_bytes, size_bytes):
+                self.send(piece)
+            self.queue_bytes -= size_bytes
+            self._draining_bytes += size_bytes
+        if not self.queue_bytes:
+            self.is_in_full_sync = False
 
     def send(self, data: bytes) -> None:
         """Queue output for the end of this iteration."""
         state = self.session.state
         state.statistics.net_repl_output_bytes += len(data)
+        self._sent_bytes += len(data)
         state.send(self.session, data)
 
     def enlist(self) -> None:
         """Turn the client into a replica, which is written before clients and has its own output limit."""
         self.is_observer = self._observes()
         session = self.session
+        self._progressed_ms = session.state.now_ms
         session.is_replica = True
         session.state.replica_sessions[session.session_id] = session
         session.lane = LANE_REPLICA

@@ -15,6 +15,9 @@ from redoubt.hooks.synchronous import NO_OFFSET
 
 # The replicated commands that change no data.
 MESSAGES: Final = frozenset((b"PUBLISH", b"publish", b"SPUBLISH", b"spublish"))
+# A batch with more writes, such as that of a long script, is not kept. All reads wait for such a batch.
+WRITES_MAX: Final = 16 * 1024
+_ANY_KEY: Final = [b"FLUSHALL"]
 
 
 class Batch:
@@ -40,8 +43,13 @@ class PendingWrites(ChangeListener):
         self._keyless_offset = NO_OFFSET  # of the newest write that may affect any key, such as FLUSHALL
 
     def changed(self, database: int, argv: list[bytes]) -> None:
-        if argv[0] not in MESSAGES:
-            self.unsealed.append(argv)
+        unsealed = self.unsealed
+        if argv[0] in MESSAGES or (unsealed and unsealed[0] is _ANY_KEY):
+            return
+        if len(unsealed) < WRITES_MAX:
+            unsealed.append(argv)
+        else:
+            self.unsealed = [_ANY_KEY]
 
     def seal(self, offset: int, size_bytes: int) -> None:
         """Close the current batch."""

@@ -31,21 +31,23 @@ class Replica:
         self.diverged_save: DivergedSave | None = None
         self.discard = Discard()
         self.failed_commands = 0
+        # Why the last full sync did not fit in memory. Empty after a successful full sync.
+        self.sync_error = ""
         # The value of `is_synced` before the current full sync.
         self._was_synced = False
         # Since the last sync, this replica has changed its master or tried to save a diverged file.
         self.is_expendable = False
 
-    def relay(self, data: bytes) -> None:
+    def relay(self, chunks: list[bytes]) -> None:
         """Pass applied bytes of the master's stream to the backlog, the replicas and the AOF."""
-        self.replication.offset += len(data)
         self.stream.timestamps.note_write(self.state.now_ms)
-        if self.older_replicas.pending_versions:
-            self.older_replicas.settle()
-        if self.stream.backlog is not None:
-            self.stream.backlog.append(data)
-            self.master.feed(data)
-        self.state.log.append(data)
+        for at, data in enumerate(chunks):
+            self.replication.offset += len(data)
+            if self.older_replicas.pending_versions:
+                self.older_replicas.settle(is_complete=at == len(chunks) - 1)
+            if self.stream.backlog is not None:
+                self.master.feed(data)
+            self.state.log.append(data)
 
     def synced(self, now_ms: int) -> None:
         """Record that the sync is complete and the stream is flowing."""
@@ -92,10 +94,10 @@ class Replica:
         # The replicas have the dataset that is being replaced. They reconnect for the new dataset.
         self.master.disconnect_all()
 
-    def full_sync_failed(self, has_dropped_old: bool) -> None:
+    def full_sync_failed(self) -> None:
         """Record an interrupted full sync, after which the dataset is either unchanged or empty."""
         self.replication.is_syncing = False
-        if not has_dropped_old:
+        if not self.replication.is_dataset_dropped:
             self.replication.is_synced = self._was_synced
             self.state.log.full_sync_ended(False)
             return
@@ -109,6 +111,8 @@ class Replica:
     def adopt(self, replid: str, offset: int, fields: dict[bytes, bytes]) -> None:
         """Adopt the replication ID, offset and auxiliary fields of the snapshot that was just installed."""
         self.replication.out_of_sync = ""
+        self.replication.is_dataset_dropped = False
+        self.sync_error = ""
         self.replication.replid = replid
         self.replication.replid2 = NO_REPLID
         self.replication.offset = offset

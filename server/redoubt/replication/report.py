@@ -37,7 +37,7 @@ def replication_fields(state: ServerState) -> Fields:
         lag_s = peer.lag_s(now_ms) if peer.ack_ms else 0
         text = f"ip={peer.ip()},port={peer.port},state={peer.state},offset={peer.ack_offset},lag={lag_s}"
         fields.append((f"slave{number}", text))
-    backlog = replication.stream.backlog
+    backlog, budget = replication.stream.backlog, replication.master.budget
     fields += [
         ("master_failover_state", replication.failover.stage),
         ("master_replid", replication.replid),
@@ -48,6 +48,10 @@ def replication_fields(state: ServerState) -> Fields:
         ("repl_backlog_size", config.repl_backlog_size),
         ("repl_backlog_first_byte_offset", 0 if backlog is None else backlog.first_offset()),
         ("repl_backlog_histlen", 0 if backlog is None else backlog.size_bytes),
+        ("repl_writes_throttled", int(budget.throttle.is_active)),
+        ("repl_writes_throttled_ms", budget.throttle.paused_ms),
+        ("repl_memory_disconnections", budget.disconnections),
+        ("repl_full_syncs_failed", replication.master.failed_syncs.total),
     ]
     return fields
 
@@ -77,6 +81,8 @@ def _replica_fields(replication: Replication, link: MasterLink, now_ms: int) -> 
     if not is_up:
         down_s = max(0, now_ms - replication.link_down_since_ms) // 1000
         fields.append(("master_link_down_since_seconds", down_s))
+    if replication.replica.sync_error:
+        fields.append(("master_sync_last_error", replication.replica.sync_error))
     if link.stop_reason:
         fields.append(("master_sync_stopped_reason", link.stop_reason))
     fields += [
@@ -158,6 +164,19 @@ _FAILED: Final = metrics.counter(
 _OUT_OF_SYNC: Final = metrics.gauge(
     "redoubt_replica_out_of_sync", "1 if this replica could not apply a command and needs a full sync."
 )
+_THROTTLED: Final = metrics.gauge(
+    "redoubt_replication_writes_throttled", "1 if this master is slowing writes for a replica, otherwise 0."
+)
+_THROTTLED_TIME: Final = metrics.counter(
+    "redoubt_replication_write_throttle_seconds_total", "Time for which writes have waited for a replica."
+)
+_DISCONNECTED: Final = metrics.counter(
+    "redoubt_replication_memory_disconnections_total",
+    "Observers and stalled replicas that were disconnected because their buffers did not fit in memory.",
+)
+_SYNC_FAILED: Final = metrics.counter(
+    "redoubt_replication_full_syncs_failed_total", "Full syncs that ended before the replica was online."
+)
 
 
 def replication_samples(state: ServerState) -> list[Sample]:
@@ -166,7 +185,7 @@ def replication_samples(state: ServerState) -> list[Sample]:
     assert isinstance(replication, Replication)
     now_ms = state.now_ms
     statistics = state.statistics
-    backlog = replication.stream.backlog
+    backlog, budget = replication.stream.backlog, replication.master.budget
     samples = [
         _REPLICAS.sample(len(replication.master.peers)),
         _OFFSET.sample(replication.offset),
@@ -184,6 +203,10 @@ def replication_samples(state: ServerState) -> list[Sample]:
         _DATA_EPOCH.sample(replication.data_epoch),
         _FAILED.sample(replication.replica.failed_commands),
         _PRIORITY.sample(_priority(replication)),
+        _THROTTLED.sample(int(budget.throttle.is_active)),
+        _THROTTLED_TIME.sample(budget.throttle.paused_ms / 1000),
+        _DISCONNECTED.sample(budget.disconnections),
+        _SYNC_FAILED.sample(replication.master.failed_syncs.total),
     ]
     for peer in replication.master.peers:
         labels = metrics.labels(
@@ -209,6 +232,7 @@ metrics.register(
     [
         _REPLICAS, _REPLICA_OFFSET, _REPLICA_LAG, _OFFSET, _SECOND_OFFSET, _BACKLOG_ACTIVE, _BACKLOG_SIZE,
         _BACKLOG_FIRST, _BACKLOG_KEPT, _PRIORITY, _SLAVE_OFFSET, _LINK_UP, _LAST_IO, _SYNCING, _SYNC_FULL,
-        _SYNC_PARTIAL, _SYNC_DENIED, _UNSENT, _SYNCED, _DATA_EPOCH, _FAILED, _OUT_OF_SYNC,
+        _SYNC_PARTIAL, _SYNC_DENIED, _UNSENT, _SYNCED, _DATA_EPOCH, _FAILED, _OUT_OF_SYNC, _THROTTLED,
+        _THROTTLED_TIME, _DISCONNECTED, _SYNC_FAILED,
     ],
 )  # fmt: skip

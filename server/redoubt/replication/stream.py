@@ -15,14 +15,15 @@ every write. Source: the replication page of the Redis documentation (PSYNC2).
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-from redoubt.command_table.renaming import NEW_NAMES, with_configured_name
 from redoubt.hooks.replication import ChangeListener, ReplicationHook
 from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD
 from redoubt.persist.replay.markers import TIMESTAMPS_FIELD, epoch_ping, slots_ping, time_ping
 from redoubt.replication.backlog import Backlog
 from redoubt.replication.timestamps import Timestamps
+from redoubt.replication.unit import CHUNK_BYTES, Unit, encoded, select
 from redoubt.resp.bulks import take_joined
 from redoubt.resp.replies import encode_command
 
@@ -32,7 +33,6 @@ if TYPE_CHECKING:
 NO_REPLID: Final = "0" * 40
 MULTI: Final = [b"MULTI"]
 EXEC: Final = encode_command([b"EXEC"])
-_encode_command: Final = encode_command  # Bound once, to avoid a global lookup per write.
 
 
 class ReplicationStream:
@@ -47,11 +47,14 @@ class ReplicationStream:
         self.database = 0
         # The database for which the next write needs no SELECT, or -1.
         self._selected = -1
-        # The writes of the running unit (EXEC or a script), each with its database.
-        self._unit: list[tuple[int, list[bytes]]] = []
+        # The writes of the running unit (EXEC or a script), or None before its first write.
+        self._unit: Unit | None = None
         self._unit_depth = 0
         # Bytes of this event-loop iteration that have not reached the backlog and the replicas yet.
         self.pending: list[bytes] = []
+        self._pending_bytes = 0
+        # Takes `pending` before it exceeds a chunk, so that much output is neither copied nor noticed late.
+        self.on_full: Callable[[], None] | None = None
         self.wants_acknowledgements = False
         # A replica has connected under the current replication ID.
         self.is_replid_known = False
@@ -66,11 +69,15 @@ class ReplicationStream:
         for watcher in self.watchers:
             watcher.changed(database, argv)
         if self._unit_depth:
-            self._unit.append((database, argv))
+            if self._unit is None:
+                self._unit = Unit(database)
+            self._unit.add(database, argv)
             return
         if self.timestamps.is_enabled:
             self.stamp()
-        self._write(database, argv)
+        if database != self._selected:
+            self._select(database)
+        self.append(encoded(argv))
 
     def begin_unit(self) -> None:
         """Collect writes until `end_unit`, which appends them as one transaction. Units can be nested."""
@@ -79,7 +86,7 @@ class ReplicationStream:
     def end_unit(self) -> None:
         """Close a unit. Closing the outermost unit appends the collected writes."""
         self._unit_depth -= 1
-        if self._unit and not self._unit_depth:
+        if self._unit is not None and not self._unit_depth:
             self.write_unit()
 
     def is_in_unit(self) -> bool:
@@ -87,15 +94,19 @@ class ReplicationStream:
 
     def write_unit(self) -> None:
         """Append the collected writes, wrapped in MULTI and EXEC if there are several."""
-        unit, self._unit = self._unit, []
-        if unit and self.timestamps.is_enabled:
+        unit, self._unit = self._unit, None
+        if unit is None:
+            return
+        if self.timestamps.is_enabled:
             self.stamp()
-        is_several = len(unit) > 1
-        if is_several:
-            self._write(unit[0][0], MULTI)
-        for database, argv in unit:
-            self._write(database, argv)
-        if is_several:
+        if unit.first_database != self._selected:
+            self._select(unit.first_database)
+        self.database = self._selected = unit.database
+        if unit.count > 1:
+            self.append(encoded(MULTI))
+        for piece in unit.pieces:
+            self.append(piece)
+        if unit.count > 1:
             self.append(EXEC)
 
     def stamp(self) -> None:
@@ -105,22 +116,22 @@ class ReplicationStream:
             self.append(time_ping(self.replication.offset, self.timestamps.last_write_ms, now_ms))
         self.timestamps.note_write(now_ms)
 
-    def _write(self, database: int, argv: list[bytes]) -> None:
-        if database != self._selected:
-            self.database = self._selected = database
-            self.append(encode_command([b"SELECT", b"%d" % database]))
-        self.append(_encode_command(with_configured_name(argv) if NEW_NAMES else argv))
+    def _select(self, database: int) -> None:
+        self.append(select(database))
+        self.database = self._selected = database
 
     def append(self, data: bytes) -> None:
+        size = len(data)
+        if self._pending_bytes + size > CHUNK_BYTES and self.pending and self.on_full is not None:
+            self.on_full()
         self.pending.append(data)
-        self.replication.offset += len(data)
+        self._pending_bytes += size
+        self.replication.offset += size
 
     def take_pending(self) -> bytes:
-        """Move the pending bytes to the backlog as one chunk, and return the chunk."""
-        data = take_joined(self.pending)
-        assert self.backlog is not None
-        self.backlog.append(data)
-        return data
+        """Remove the pending bytes, and return them as one chunk."""
+        self._pending_bytes = 0
+        return take_joined(self.pending)
 
     def set_data_epoch(self, epoch: int) -> None:
         """Set the config epoch of later writes, and announce it to the replicas."""

@@ -4,8 +4,11 @@ The payload starts with `$EOF:` and a 40-byte mark that also ends it, or with `$
 before the payload are keepalives. The payload is parsed into new databases as it arrives, in bounded steps
 and without a temporary file. The old dataset stays readable, and survives if the master dies during the sync.
 
-If both datasets together exceed maxmemory, the old dataset is dropped early, so that the server stays within
-its container's limit. Source: Redis `src/replication.c` (readSyncBulkPayload).
+If both datasets together exceed maxmemory or approach the hard limit, the old dataset is dropped early. Its
+files stay on disk until the new dataset is complete (`ReplicationHook.is_dataset_dropped`). Near the hard
+limit, loading waits for memory to be freed, and finally fails.
+
+Source: Redis `src/replication.c` (readSyncBulkPayload).
 """
 
 from __future__ import annotations
@@ -16,6 +19,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.memory import used_memory
+from redoubt.maintenance.memory.levels import Levels
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.rdb.loader import DatasetLoader
 from redoubt.persist.rdb.reader import RdbReader
@@ -34,6 +38,12 @@ BUSY_STEP_US: Final = 500
 # Redis never sends a longer line before the payload.
 HEADER_BYTES_MAX: Final = 1024
 MARK_BYTES: Final = 40
+# How long loading waits at the hard limit for the heap to be compacted. The master waits twice as long.
+STARVED_MS_MAX: Final = 5_000
+
+
+class DoesNotFit(Exception):
+    """The new dataset alone exceeds the hard limit."""
 
 
 class SyncReceiver:
@@ -58,7 +68,9 @@ class SyncReceiver:
             new.clock_ms = keyspace.clock_ms
         # The old databases, if they were dropped early.
         self.garbage: list[Keyspace] = []
-        self.has_dropped_old = False
+        self._has_dropped_old = False
+        # When loading last had enough memory, or memory was being freed.
+        self._fitted_ms = state.now_ms
         self.loader = DatasetLoader(self.keyspaces, 0)
         self.reader = RdbReader(
             source, self.loader, len(state.keyspaces), state.config.proto_max_bulk_len, state.limits
@@ -82,13 +94,23 @@ class SyncReceiver:
         if not self._has_header:
             self._read_header()
 
-    def advance(self) -> bool:
-        """Load one bounded step, and return whether more input is buffered. Raise CorruptFile on bad data."""
+    def advance(self, is_freeing: bool = False) -> bool:
+        """Load one bounded step, and return whether more input is buffered. Raise CorruptFile or DoesNotFit.
+
+        `is_freeing` means that an old dataset is still being freed.
+        """
         if not self._has_header or self.is_done:
             return False
         if not self.reader.is_done:
+            if not self._has_memory(is_freeing):
+                return True
             has_more = self._load_step()
-            self._keep_within_limit()
+            if (
+                0
+                < self.state.config.maxmemory
+                < used_memory(self.state.keyspaces) + used_memory(self.keyspaces)
+            ):
+                self._drop_old("maxmemory")
             if not self.reader.is_done:
                 return has_more
             self._rest = self.reader.rest()
@@ -179,18 +201,38 @@ class SyncReceiver:
             self._rest = self._rest[MARK_BYTES:]
         self.is_done = True
 
-    def _keep_within_limit(self) -> None:
-        """Drop the old dataset if both datasets together exceed maxmemory."""
-        limit = self.state.config.maxmemory
-        if limit == 0 or self.has_dropped_old:
-            return
+    def _has_memory(self, is_freeing: bool) -> bool:
+        """Return whether the hard limit allows another step."""
+        state = self.state
+        if not state.memory.limit_bytes:
+            return True
+        levels = Levels(state.memory.limit_bytes)
+        used_bytes = state.process.unreclaimable_bytes()
+        if used_bytes > levels.work:
+            is_freeing = self._drop_old("the memory limit") or is_freeing
+        has_memory = used_bytes <= (levels.work if is_freeing else levels.critical)
+        if has_memory or is_freeing:
+            self._fitted_ms = state.now_ms
+        elif state.now_ms - self._fitted_ms > STARVED_MS_MAX:
+            raise DoesNotFit(
+                f"the master's dataset exceeds the memory limit of {state.memory.limit_bytes} bytes"
+            )
+        return has_memory
+
+    def _drop_old(self, limit_name: str) -> bool:
+        """Drop the old dataset if there is one, and return whether there was."""
         old = self.state.keyspaces
-        if used_memory(old) == 0 or used_memory(old) + used_memory(self.keyspaces) <= limit:
-            return
-        self.has_dropped_old = True
-        log.warning("Dropping the old dataset during the full sync: both datasets would exceed maxmemory")
+        if self._has_dropped_old or used_memory(old) == 0:
+            return False
+        self._has_dropped_old = self.state.replication.is_dataset_dropped = True
+        log.warning(
+            "Dropping the old dataset during the full sync: both datasets would exceed %s", limit_name
+        )
+        if self.state.memory.limit_bytes:  # A running save would keep the old dataset in memory.
+            self.state.persistence.cancel_background(self.state.now_ms)
         for keyspace in old:
             emptied = Keyspace(keyspace.database, self.state.random, keyspace.is_cluster)
             keyspace.swap(emptied)
             self.garbage.append(emptied)
         self.state.set_gate(GATE_LOADING, True)
+        return True

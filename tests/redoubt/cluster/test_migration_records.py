@@ -16,7 +16,7 @@ from redoubt.data.keyspace.field_expiry_index import index_field_expiry
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.data.keyspace.random_key import random_key
 from redoubt.data.keyspace.slot_tables import HASHES_PER_MERGE, absorb, continue_absorb
-from redoubt.data.keyspace.snapshot_cursor import SnapshotCursor, bucket_items
+from redoubt.data.keyspace.snapshot_cursor import Item, SnapshotCursor
 from redoubt.data.storage.hash_table import Bucket
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.value import Value
@@ -33,8 +33,7 @@ class Copy(SnapshotCursor):
         super().__init__(keyspace)
         self.found: dict[bytes, Value] = {}
 
-    def take(self, bucket: Bucket) -> None:
-        items = bucket_items(bucket)
+    def take(self, bucket: Bucket, items: list[Item], is_early: bool) -> None:
         self.found.update({key: value for key, value, _ in items})
 
 

@@ -13,7 +13,7 @@ from redoubt.data.storage.hash_table import Bucket
 def filled(count: int) -> BucketList:
     buckets = BucketList()
     for _ in range(count):
-        buckets.add(Bucket(0, 0))
+        buckets.add(Bucket(0))
     return buckets
 
 
@@ -23,7 +23,7 @@ def test_each_bucket_has_one_place_until_it_is_removed(seed: int) -> None:
     for _ in range(400):
         step = random.choices(["add", "remove", "join", "merge"], [2, 12, 2, 1])[0]
         if step == "add":
-            expected.append(Bucket(0, 0))
+            expected.append(Bucket(0))
             buckets.add(expected[-1])
         elif step == "remove" and expected:
             buckets.remove(expected.pop(random.randrange(len(expected))))

@@ -29,7 +29,7 @@ def shrink(table: Table, first: int, past: int) -> None:
 
 
 def test_every_key_is_found_while_the_directory_grows_and_shrinks() -> None:
-    table = Table(0)
+    table = Table()
     for count in range(0, 3000, 100):
         grow(table, count, count + 100)
         assert all(
@@ -45,7 +45,7 @@ def test_every_key_is_found_while_the_directory_grows_and_shrinks() -> None:
 
 
 def test_one_insert_splits_at_most_one_bucket() -> None:
-    table = Table(0)
+    table = Table()
     for number in range(5000):
         before = len(table.buckets)
         grow(table, number, number + 1)
@@ -54,15 +54,14 @@ def test_one_insert_splits_at_most_one_bucket() -> None:
 
 
 def test_a_split_keeps_the_order_of_access_and_moves_what_lies_beside_the_values() -> None:
-    table = Table(7)
+    table = Table()
     grow(table, 0, KEYS_PER_BUCKET)
     bucket = table.buckets[0]
     for key in bucket.values:
         bucket.writable_expiries()[key] = 5
         bucket.writable_frequencies()[key] = 6
     order = list(bucket.values)
-    half = table.split()
-    assert half.saved_by == 7
+    table.split()
     for part in table.buckets:
         assert list(part.values) == [key for key in order if key in part.values]
         assert set(part.expiries) == set(part.values) == set(part.frequencies)
@@ -70,7 +69,7 @@ def test_a_split_keeps_the_order_of_access_and_moves_what_lies_beside_the_values
 
 
 def test_a_merge_undoes_a_split() -> None:
-    table = Table(0)
+    table = Table()
     grow(table, 0, 200)
     keys = {key for bucket in table.buckets for key in bucket.values}
     while len(table.buckets) > 1:
@@ -80,7 +79,7 @@ def test_a_merge_undoes_a_split() -> None:
 
 
 def test_halved_buckets_are_known_while_a_doubling_is_under_way() -> None:
-    table = Table(0)
+    table = Table()
     for _ in range(4):
         table.split()  # 5 buckets of 8: the first has been halved, with the last as its other half
     assert [table.is_halved(bucket) for bucket in table.buckets] == [True, False, False, False, True]
@@ -93,7 +92,7 @@ def test_halved_buckets_are_known_while_a_doubling_is_under_way() -> None:
 def test_scan_returns_every_key_that_stays_once_whatever_else_comes_and_goes(
     swings: list[int], staying: int, count: int
 ) -> None:
-    table = Table(0)
+    table = Table()
     for number in range(staying):
         key = b"stays:%d" % number
         table.bucket_of(key).values[key] = number
@@ -121,7 +120,7 @@ def test_scan_returns_every_key_that_stays_once_whatever_else_comes_and_goes(
 
 @pytest.mark.parametrize("count", [7, 10_000])
 def test_a_scan_goes_on_where_it_was_though_every_key_is_used_in_between(count: int) -> None:
-    table = Table(0)
+    table = Table()
     grow(table, 0, 1000)
     found: list[bytes] = []
     cursor = table.scan(0, count, found)
@@ -135,13 +134,13 @@ def test_a_scan_goes_on_where_it_was_though_every_key_is_used_in_between(count: 
 
 @pytest.mark.parametrize("cursor", [1, 12345, 2**32 - 1, 2**32, 2**64 - 1])
 def test_any_number_is_a_cursor(cursor: int) -> None:
-    table = Table(0)
+    table = Table()
     grow(table, 0, 300)
     assert 0 <= table.scan(cursor, 10, []) < SCAN_POSITIONS
 
 
 def test_a_scan_that_asks_for_other_counts_each_time_returns_each_key_once() -> None:
-    table = Table(0)
+    table = Table()
     grow(table, 0, 1000)
     found: list[bytes] = []
     cursor = table.scan(0, 5, found)
@@ -159,7 +158,7 @@ def shape(table: Table) -> tuple[int, list[tuple[int, list[bytes]]]]:
 
 @given(st.integers(0, 20 * KEYS_PER_BUCKET))
 def test_a_table_reserved_for_its_keys_is_the_one_that_grew(count: int) -> None:
-    grown, reserved = Table(0), Table(0)
+    grown, reserved = Table(), Table()
     reserved.reserve(count)
     buckets = len(reserved.buckets)
     grow(grown, 0, count)
@@ -169,13 +168,13 @@ def test_a_table_reserved_for_its_keys_is_the_one_that_grew(count: int) -> None:
 
 
 def test_what_a_broken_file_claims_reserves_a_limited_table() -> None:
-    table = Table(0)
+    table = Table()
     table.reserve(1 << 62)
     assert len(table.buckets) == 1 + RESERVED_AT_ONCE
 
 
 def test_the_order_of_a_scan_does_not_depend_on_the_count() -> None:
-    table = Table(0)
+    table = Table()
     grow(table, 0, 1000)
 
     def scanned(count: int) -> list[bytes]:
@@ -189,7 +188,7 @@ def test_the_order_of_a_scan_does_not_depend_on_the_count() -> None:
 
 
 def test_a_compact_table_grows_into_the_same_table() -> None:
-    usual, compact = Table(0), Table(0, is_compact=True)
+    usual, compact = Table(), Table(is_compact=True)
     for first in (0, KEYS_PER_BUCKET):
         assert isinstance(compact.directory, list) is False
         grow(usual, first, first + KEYS_PER_BUCKET)

@@ -15,7 +15,7 @@ from redoubt.data.keyspace.database import ACCESS_LRU, Keyspace
 from redoubt.data.keyspace.random_key import random_key
 from redoubt.data.keyspace.scan import scan_keys
 from redoubt.data.keyspace.slot_tables import count_in_slot, delete_slot, keys_in_slot
-from redoubt.data.keyspace.snapshot_cursor import SnapshotCursor, bucket_items
+from redoubt.data.keyspace.snapshot_cursor import Item, SnapshotCursor
 from redoubt.data.storage.hash_table import Bucket
 from redoubt.data.storage.sizes import size_of_key
 from redoubt.data.types.value import GrowableText, Value, size_of, text_bytes
@@ -33,8 +33,7 @@ class Recorder(SnapshotCursor):
         super().__init__(keyspace)
         self.taken: list[tuple[bytes, bytes, int]] = []
 
-    def take(self, bucket: Bucket) -> None:
-        items = bucket_items(bucket)
+    def take(self, bucket: Bucket, items: list[Item], is_early: bool) -> None:
         self.taken.extend([(key, text_bytes(value), due_ms) for key, value, due_ms in items])
 
 

@@ -57,7 +57,7 @@ def test_the_lists_of_long_values_are_mappings():
 
 @packed_only
 def test_a_directory_stays_a_mapping_as_it_grows():
-    table = Table(0)
+    table = Table()
     for _ in range(LONG + LONG // 2):
         table.split()
     assert not is_in_heap(table.buckets)

@@ -90,7 +90,7 @@ def test_what_goes_little_by_little_is_given_back_once_all_is_free(
     client.ask("SET", "larger", bytes(20 * MEGABYTE))
     harness.advance(200)
     waiting = harness.node.state.keyspaces[0].discarded.buckets
-    waiting.extend(Bucket(0, 0) for _ in range(10_000))
+    waiting.extend(Bucket(0) for _ in range(10_000))
     client.ask("FLUSHALL", "ASYNC")
     harness.advance(10)
     assert waiting and process.given == 0

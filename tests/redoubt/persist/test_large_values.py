@@ -17,7 +17,7 @@ from redoubt.persist.codec.source import PLAIN_PORTION_BYTES
 from redoubt.persist.rdb.loader import DatasetLoader
 from redoubt.persist.rdb.reader import RdbReader
 from redoubt.persist.rdb.writer import RdbWriter
-from redoubt.persist.snapshot.forkless import Snapshot, begin_snapshot, drained
+from redoubt.persist.snapshot.forkless import SLICE_BYTES, Snapshot, begin_snapshot, drained
 from redoubt.persist.snapshot.sliced_file import SlicedFile
 from redoubt.replication.discard import Discard
 from redoubt.replication.sync_receiver import SyncReceiver
@@ -200,14 +200,21 @@ def test_a_save_holds_no_more_than_maxmemory_leaves(maxmemory, held_max):
     assert loaded(state.effects.pop().chunks + rest_of(snapshot)) == expected
 
 
-def test_writes_between_two_slices_copy_no_more_than_maxmemory_leaves():
-    _, client, state = server_with()
-    run(client, [["MSET", *range(40_000)]])
-    run(client, [["CONFIG", "SET", "maxmemory", int(client.info("memory")["used_memory"]) + 800_000]])
-    snapshot, expected = begin_snapshot(state), held_by(state)
-    run(client, [["SET", number, 1] for number in range(0, 4000, 2)])
-    assert 0 < snapshot.deferred_bytes_max < snapshot.held_bytes < snapshot.deferred_bytes_max + 20_000
-    assert loaded(rest_of(snapshot)) == expected
+def test_a_save_hurries_so_that_new_keys_take_no_more_than_maxmemory_leaves():
+    harness, client, state = server_with()
+    run(client, [["MSET", *range(20_000)]])
+    run(client, [["CONFIG", "SET", "maxmemory", int(client.info("memory")["used_memory"]) + 200_000]])
+    state.latency.clock_us = count(0, 10**6).__next__
+    expected = held_by(state)
+    client.ask("BGSAVE")
+    snapshot, most = harness.node.dump.background.file.snapshot, 0
+    for number in range(20):  # No time passes, so no slice is due.
+        keys = [f"later:{number}:{at}" for at in range(500)]
+        run(client, [["MSET", *[word for key in keys for word in (key, 1)]], ["DEL", *keys]])
+        most = max(most, snapshot.extra_bytes - snapshot.pending_bytes)
+    assert 50_000 < most < 200_000
+    harness.advance(3000)
+    assert held_by(Harness(files=harness.files).node.state) == expected
 
 
 @pytest.mark.parametrize("is_failing", [False, True])
@@ -225,7 +232,7 @@ def test_what_the_writes_of_a_turn_make_pending_is_written_at_its_end(command, i
     before = held_by(state)
     harness.disk_error = "No space left on device" if is_failing else ""
     client.send(b"".join(b"SET %d new\r\n" % number for number in range(3000)))
-    assert job.file.snapshot.keys_written > 3000 and job.file.snapshot.pending_bytes == 0
+    assert job.file.snapshot.keys_written >= 3000 and job.file.snapshot.pending_bytes < SLICE_BYTES
     assert job.file.snapshot.is_done == is_failing
     if not is_failing:
         harness.advance(3000)

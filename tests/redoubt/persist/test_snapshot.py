@@ -6,8 +6,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from redoubt.data.key_slot import key_slot
+from redoubt.data.keyspace import fast_paths
 from redoubt.data.keyspace.database import ACCESS_LFU, ACCESS_LRU, Keyspace
-from redoubt.data.keyspace.slot_tables import delete_slot
+from redoubt.data.keyspace.slot_tables import absorb, delete_slot
 from redoubt.data.types.value import GrowableText, text_bytes
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
 from redoubt.persist.rdb.writer import RdbWriter
@@ -148,32 +150,130 @@ def test_any_interleaving_yields_the_state_at_the_start(is_cluster, size, seed, 
     assert all(keyspace.snapshots == [] for keyspace in keyspaces)
 
 
-def test_writes_beyond_the_first_change_of_a_bucket_cost_nothing():
-    keyspace = Keyspace(0, Random(1), False)
-    for i in range(1000):
-        keyspace.set(b"key:%d" % i, b"old")
+def key_of(number):
+    """In cluster mode, most keys share two slots, so that those tables split and merge."""
+    return b"{%d}%d" % (number % 2 if number % 8 else number, number)
+
+
+class Model:
+    """Databases, and the same contents in dicts. Each change reaches both, but shares no code."""
+
+    def __init__(self, is_cluster):
+        self.keyspaces = [Keyspace(database, Random(1), is_cluster) for database in range(2)]
+        self.dicts = [{}, {}]
+
+    def contents(self):
+        return {database: dict(found) for database, found in enumerate(self.dicts) if found}
+
+    def apply(self, what, database, keys, number):
+        keyspace, found = self.keyspaces[database], self.dicts[database]
+        if what == "flush":
+            keyspace.flush(at_once=1)
+            found.clear()
+        elif what == "swap":
+            keyspace.swap(self.keyspaces[1 - database])
+            self.dicts.reverse()
+        elif what == "import" and keyspace.is_cluster:
+            arrived, slot = Keyspace(database, Random(1), True), key_slot(keys[0])
+            self.dicts[database] = {key: item for key, item in found.items() if key_slot(key) != slot}
+            arrived.set(keys[0], b"imported")
+            absorb(keyspace, arrived)
+            self.dicts[database][keys[0]] = (b"imported", 0)
+        for key in keys:
+            if what == "set":
+                keyspace.set(key, number)
+                found[key] = (b"%d" % number, 0)
+            elif what == "delete":
+                keyspace.delete(key)
+                found.pop(key, None)
+            elif what == "expire" and key in found:
+                keyspace.set_expire(key, number)
+                found[key] = (found[key][0], number)
+            elif what == "increase" and (total := fast_paths.increase(keyspace, key, 1, 0)) is not None:
+                found[key] = (b"%d" % total, found[key][1])
+        keyspace.release(4)
+
+
+BULK_STEPS = ["set"] * 4 + ["delete"] * 5 + ["advance"] * 8 + ["expire", "increase", "begin", "begin"]
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+@settings(max_examples=effort(test=20, proof=400), deadline=None)
+@given(seed=st.integers(0, 1 << 32))
+def test_concurrent_snapshots_match_a_model_across_splits_and_merges(is_cluster, seed):
+    random, model, running = Random(seed), Model(is_cluster), []
+
+    def check(snapshot, expected):
+        assert contents_in(list(drained(snapshot)) + snapshot.take()).databases == expected
+        assert snapshot.extra_bytes == 0
+
+    model.apply("set", 0, [key_of(number) for number in range(random.choice([0, 100, 900]))], 1)
+    for step in range(60):
+        what = random.choice(BULK_STEPS if random.random() < 0.94 else ["flush", "swap", "import", "abort"])
+        if what == "begin" or not running:
+            running.append((begin(model.keyspaces), model.contents()))
+        elif what == "advance":
+            snapshot = random.choice(running)[0]
+            snapshot.advance(snapshot.pending_bytes + random.choice([1, 1, 1500]))
+        elif what == "abort":
+            running.pop(random.randrange(len(running)))[0].give_up()
+        else:
+            first, count = random.choice([(0, 900), (0, 850), (random.randrange(900), 1), (step * 10, 150)])
+            keys = [key_of(number) for number in range(first, first + count)]
+            model.apply(what, int(random.random() < 0.15), keys, step + 2)
+        if len(running) > 3:
+            check(*running.pop(0))
+    for snapshot, expected in running:
+        check(snapshot, expected)
+    assert all(keyspace.snapshots == [] for keyspace in model.keyspaces)
+
+
+def filled(count, value, is_cluster=False):
+    keyspace = Keyspace(0, Random(1), is_cluster)
+    for number in range(count):
+        keyspace.set(b"key:%d" % number, value)
+    return keyspace
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+def test_memory_is_proportional_to_the_bytes_written(is_cluster):
+    keyspace = filled(6400, Random(1).randbytes(1000), is_cluster)
     snapshot = begin([keyspace])
-    keyspace.set(b"key:1", b"new")
-    pending, held = snapshot.pending_bytes, snapshot.held_bytes
-    keyspace.set(b"key:1", b"newer")
-    assert (snapshot.pending_bytes, snapshot.held_bytes) == (pending, held)
+    snapshot.take()
+    for number in range(0, 6400, 32):
+        keyspace.set(b"key:%d" % number, b"new")
+    overwritten = snapshot.extra_bytes
+    assert 200 * 1000 < overwritten < 200 * 1200
+    for number in range(0, 6400, 32):
+        keyspace.set(b"key:%d" % number, b"newer")
+    assert snapshot.extra_bytes == overwritten
+    for number in range(2000):
+        keyspace.set(b"later:%d" % number, b"new")
+    assert snapshot.extra_bytes - overwritten < 2000 * 120
+    assert snapshot.keys_written == 200
+
+
+def test_a_fast_snapshot_pushes_nothing_into_a_slow_snapshot():
+    keyspace = filled(1000, b"old")
+    slow = begin([keyspace])
+    slow.take()
+    assert len(contents_in(drained(begin([keyspace]))).databases[0]) == 1000
+    assert slow.extra_bytes == 0
 
 
 @pytest.mark.parametrize("access", [ACCESS_LRU, ACCESS_LFU])
-def test_a_bucket_is_copied_at_its_first_change_with_all_that_is_known_of_its_keys(access):
+def test_a_key_is_saved_at_its_first_change_with_its_expiry_and_access_hints(access):
     keyspace = Keyspace(0, Random(1), False)
     keyspace.set_access_tracking(access)
     for i in range(50):
-        keyspace.set(b"key:%d" % i * (1 + i), b"old" * 5 * i)
+        keyspace.set(b"key:%d" % i * (1 + i), b"old" * 20 * i)
         keyspace.lookup(b"key:0", 0)
     keyspace.set_expire(b"key:0", 1234)
     keyspace.clock_ms = 7000
     undisturbed = b"".join(drained(begin([keyspace])))
     snapshot = begin([keyspace])
-    pending = snapshot.pending_bytes
     for key in keyspace.all_keys():
         keyspace.delete(key)
-    assert snapshot.pending_bytes == pending and snapshot.held_bytes > 50 * 300
     assert b"".join(drained(snapshot)) == undisturbed
     assert snapshot.held_bytes == 0
 

@@ -224,7 +224,7 @@ def test_so_may_one_whose_copy_holds_up_the_history(soft_mb):
     for i in range(60):
         client.ask("SET", f"big {i}", "x" * 50_000)
     (peer,) = replication_of(master).master.peers
-    assert peer.unsent_bytes() < 2 << 20 < peer.unsent_bytes() + peer.sync_held_bytes()
+    assert peer.unsent_bytes() < 2 << 20 < peer.unsent_bytes() + peer.cost_bytes()
     master.advance(4_900)
     assert replication_of(master).master.peers == [peer]
     master.advance(400)

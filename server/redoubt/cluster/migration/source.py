@@ -29,6 +29,7 @@ from redoubt.cluster.model.slot_grants import SlotGrant
 from redoubt.cluster.routing import HELD, HELD_WRITES
 from redoubt.command_table.gates import GATE_LOADING, GATE_PAUSED
 from redoubt.interfaces import LANE_BUS, Dial, Link, LinkOwner
+from redoubt.persist.snapshot.forkless import room_bytes
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import ErrorReply, ProtocolError, Reply, encode_command
 
@@ -275,7 +276,13 @@ class Export(LinkOwner):
         limit = self.state.config.client_output_buffer_limit["replica"].hard_bytes or WAITING_BYTES_MAX
         if self.stream is not None and self.stream.pending_bytes > limit:
             return "The target is too slow: pending changes exceed the buffer limit"
+        if self.state.memory.limit_bytes and self._buffered_bytes() > room_bytes(self.state):
+            return "The target is too slow: pending changes exceed the memory limit"
         return ""
+
+    def _buffered_bytes(self) -> int:
+        """Return the memory of the migration. That memory is not free, so it can grow to half of the room."""
+        return self.sent_bytes - self.acked_bytes + (0 if self.stream is None else self.stream.extra_bytes)
 
     def _has_room(self) -> bool:
         """Return whether the unacknowledged and the unsent bytes both fit the window."""

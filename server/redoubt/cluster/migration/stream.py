@@ -5,7 +5,7 @@ value) without a header, so every storable type can migrate. A change batch hold
 the slots, including the effects of expiry, eviction and FLUSHALL.
 
 Keys are always sent before the changes collected with them. That order is correct because `SnapshotCursor`
-emits a bucket before the bucket's first change, and `write_inputs` emits the buckets that a change reads. A
+emits a key before the key's first change, and `write_inputs` emits the keys that a change reads. A
 flush ends the snapshot, because no old key may follow the flush.
 
 If the target supports PARTS, `EntryQueue` writes a large value in steps, and a key batch may end inside a
@@ -23,11 +23,11 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from redoubt.access.databases import named_database
-from redoubt.cluster.slots import SLOTS, ranges_of, slots_of
+from redoubt.cluster.slots import SLOTS, ranges_of
 from redoubt.command_table.declare import MOVABLE_KEYS, TABLE, Row, find, keys_of
 from redoubt.command_table.renaming import with_original_name
 from redoubt.data.keyspace.field_expiry_index import index_field_expiry
-from redoubt.data.keyspace.snapshot_cursor import SnapshotCursor
+from redoubt.data.keyspace.snapshot_cursor import Item, SnapshotCursor
 from redoubt.data.storage.hash_table import Bucket, Table
 from redoubt.data.storage.limits import Limits
 from redoubt.data.types.value import Value
@@ -35,7 +35,7 @@ from redoubt.hooks.replication import ChangeListener
 from redoubt.persist.codec.source import NO_PAUSE, Underrun
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
 from redoubt.persist.rdb.writer import NO_DATABASE, RdbWriter
-from redoubt.persist.snapshot.entry_queue import EntryQueue, QueuedBucket
+from redoubt.persist.snapshot.entry_queue import EntryQueue
 from redoubt.resp.replies import encode_command
 from redoubt.resp.requests import RequestParser
 
@@ -55,7 +55,7 @@ PARTS: Final = b"PARTS"
 
 
 class KeyBatches:
-    """Serializes the buckets of all databases into one sequence of batches."""
+    """Serializes the keys of all databases into one sequence of batches."""
 
     def __init__(self) -> None:
         self.queue = EntryQueue(RdbWriter(is_compressed=False, is_checksummed=False), writes_usage=False)
@@ -67,10 +67,10 @@ class KeyBatches:
         self._written_bytes = 0
         self._batch_keys_end = BATCH_KEYS
 
-    def write(self, queued: QueuedBucket, is_early: bool) -> None:
-        """Write one bucket. Do not defer the bucket, because all changes would wait for it."""
-        self.keys_written += len(queued.bucket.values)
-        self._collect(self.queue.write(queued, is_early))
+    def write(self, cursor: SlotCursor, bucket: Bucket, items: list[Item], is_early: bool) -> None:
+        """Write keys of one bucket."""
+        self.keys_written += len(items)
+        self._collect(self.queue.write(cursor.database, cursor.keyspace, bucket, items, is_early))
 
     def write_queued(self) -> None:
         """Write one step of the queued entries."""
@@ -104,32 +104,23 @@ class KeyBatches:
 class SlotCursor(SnapshotCursor):
     """A snapshot cursor over the keys of some slots in one database."""
 
-    def __init__(
-        self, keyspace: Keyspace, tables: list[Table], is_moving: bytearray, keys: KeyBatches
-    ) -> None:
+    def __init__(self, keyspace: Keyspace, tables: list[Table | None], keys: KeyBatches) -> None:
         super().__init__(keyspace)
         self.tables = tables
         # The database that the batches name. A snapshot of only database 0 names none.
         self.database = NO_DATABASE
-        self._is_moving = is_moving
         self._keys = keys
 
-    def take(self, bucket: Bucket) -> None:
-        """Write one bucket, unless it belongs to another slot."""
-        values = bucket.values
-        if len(values) and self._is_moving[self.keyspace.slot_of(values.key_at(0))]:
-            self._keys.write(QueuedBucket(self.database, self.keyspace, bucket), not self.is_walking)
+    def take(self, bucket: Bucket, items: list[Item], is_early: bool) -> None:
+        self._keys.write(self, bucket, items, is_early)
 
     def write_inputs(self, keys: list[bytes]) -> None:
         """Write the keys that a change has only read, because the target needs them to repeat the change."""
-        keyspace = self.keyspace
-        table = keyspace.table_of(keys[0])
-        if table is None:
-            return
-        for key in keys:
-            bucket = table.bucket_of(key)
-            if bucket.saved_by < self.number:
-                keyspace.save_bucket(bucket, table)
+        slot = self.keyspace.slot_of(keys[0])
+        table = self.keyspace.tables[slot]
+        if table is not None:
+            for key in keys:
+                self.before_change(slot, table, table.bucket_of(key), key)
 
 
 class SlotStream(ChangeListener):
@@ -144,9 +135,9 @@ class SlotStream(ChangeListener):
         # The unfinished cursors by database.
         self._cursors: dict[int, SlotCursor] = {}
         for keyspace in keyspaces:
-            tables = _tables_of(keyspace, mask)
-            if tables:
-                self._cursors[keyspace.database] = SlotCursor(keyspace, tables, self.is_moving, self.keys)
+            tables = _tables_of(keyspace, mask) if keyspace.key_count else []
+            if any(tables):
+                self._cursors[keyspace.database] = SlotCursor(keyspace, tables, self.keys)
         # The databases in which the target may have keys, and the database of the latest change.
         self._used = {0, *self._cursors}
         self._selected = 0
@@ -175,16 +166,17 @@ class SlotStream(ChangeListener):
         if row.first_key == row.last_key and row.first_key and not row.flags & MOVABLE_KEYS:
             if not self.is_moving[keyspace.slot_of(argv[row.first_key])]:
                 return
+            keys = [argv[row.first_key]]
         else:
-            keys = keys_of(row, argv)
+            keys = keys_of(row, argv) or []
             if not keys:
                 if row.name in ("flushall", "flushdb"):
                     self._flushed(database, row.name == "flushall")
                 return
             if not self.is_moving[keyspace.slot_of(keys[0])]:
                 return
-            if database in self._cursors:
-                self._cursors[database].write_inputs(keys)
+        if database in self._cursors:
+            self._cursors[database].write_inputs(keys)
         if len(self.keyspaces) > 1:
             self._switch_to(database)
             self._used.add(named_database(row, argv, database))
@@ -259,6 +251,12 @@ class SlotStream(ChangeListener):
         """Count the bytes in untaken batches and in queued entries."""
         return self.keys.pending_bytes + self.keys.queue.own_bytes + self.changes_bytes
 
+    @property
+    def extra_bytes(self) -> int:
+        """Return an upper bound of all the memory that the stream costs."""
+        skipped_bytes = sum([cursor.skipped.size_bytes for cursor in self._cursors.values()])
+        return self.pending_bytes + self.keys.queue.shared_bytes + skipped_bytes
+
     def take_keys(self) -> list[bytes]:
         """Remove and return the key batches."""
         return self.keys.take()
@@ -279,12 +277,11 @@ class SlotStream(ChangeListener):
         self.keys.queue.give_up()
 
 
-def _tables_of(keyspace: Keyspace, mask: int) -> list[Table]:
-    tables: list[Table] = []
-    for slot in slots_of(mask if keyspace.key_count else 0):
-        table = keyspace.tables[slot]
-        if table is not None:
-            tables.append(table)
+def _tables_of(keyspace: Keyspace, mask: int) -> list[Table | None]:
+    """Return the tables of the slots in `mask`, by slot."""
+    tables: list[Table | None] = [None] * SLOTS
+    for first, last in ranges_of(mask):
+        tables[first : last + 1] = keyspace.tables[first : last + 1]
     return tables
 
 

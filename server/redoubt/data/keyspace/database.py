@@ -1,6 +1,6 @@
 """One database: lookups with expiry and access tracking, and every write.
 
-Each change passes through `Keyspace`, because a change must do three things in order: hand the bucket to the
+Each change passes through `Keyspace`, because a change must do three things in order: hand the key to the
 snapshots that lack it, update the byte counts, and increase `changes`. The dispatcher propagates a command if
 `changes` increased. An in-place change begins with `begin_change` and ends with `end_change` or
 `end_quietly`. WATCH, blocked clients and client tracking subscribe through `listeners`, which is otherwise
@@ -47,19 +47,21 @@ entries.set_inline_codec(inlined, from_inline)
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
-class BucketReceiver:
-    """A snapshot in progress, as its keyspace sees it. `SnapshotCursor` adds the traversal."""
+class ChangeReceiver:
+    """A snapshot in progress, as its keyspace sees it. `SnapshotCursor` implements the methods."""
 
     def __init__(self, keyspace: Keyspace) -> None:
         # SWAPDB points this at the keyspace that receives the contents.
         self.keyspace = keyspace
-        # The tables of slots that arrived after the snapshot began. They are not part of the snapshot.
-        self.later_tables: set[Table] = set()
-        self.number = keyspace.begin_snapshot(self)
+        keyspace.snapshots.append(self)
 
-    def take(self, bucket: Bucket) -> None:
-        """Receive a bucket, either because the traversal reached it or because it is about to change."""
-        raise AssertionError(f"{type(self).__name__} takes nothing")
+    def before_change(self, slot: int, table: Table, bucket: Bucket, key: bytes) -> None:
+        """Receive a key that is about to be created, changed or removed. `slot` is 0 outside cluster mode."""
+        raise AssertionError
+
+    def before_merge(self, table: Table) -> None:
+        """Prepare for the merge of the table's last bucket."""
+        raise AssertionError
 
 
 class Keyspace(KeyTables):
@@ -91,7 +93,7 @@ class Keyspace(KeyTables):
         self.lfu_decay_minutes = 1
         # The number of buckets that may still hold counters from a previous LFU policy.
         self.counted_buckets = 0
-        self.snapshots: list[BucketReceiver] = []
+        self.snapshots: list[ChangeReceiver] = []
         self.discarded = LazyFreeQueue()
         # Staging keyspaces of slots that are being imported. Their keys are invisible until `absorb`, but
         # count as used memory.
@@ -221,8 +223,8 @@ class Keyspace(KeyTables):
         if bucket is None:
             bucket = self._add_table(key)
         table = self.located_table
-        if self.snapshots and bucket.saved_by < self.snapshot_number:
-            self.save_bucket(bucket, table)
+        if self.snapshots:
+            self.save_key(table, bucket, key)
         bucket.touched_ms = self.clock_ms
         growth = size_of(value)
         old = _put(bucket.values, key, value, due_ms, self._tracks_order())
@@ -275,8 +277,8 @@ class Keyspace(KeyTables):
         bucket = self.bucket_of(key)
         assert bucket is not None
         table = self.located_table
-        if self.snapshots and bucket.saved_by < self.snapshot_number:
-            self.save_bucket(bucket, table)
+        if self.snapshots:
+            self.save_key(table, bucket, key)
         self.changing = table
         self.changing_key = key
         return size_of(value)
@@ -331,8 +333,8 @@ class Keyspace(KeyTables):
         if bucket is None:
             return False
         table = self.located_table
-        if self.snapshots and bucket.saved_by < self.snapshot_number and key in bucket.values:
-            self.save_bucket(bucket, table)
+        if self.snapshots and key in bucket.values:
+            self.save_key(table, bucket, key)
         old = _discard(bucket.values, key)
         if old is None:
             return False
@@ -363,8 +365,8 @@ class Keyspace(KeyTables):
         """Set the absolute expiry time of an existing key in milliseconds, or remove its TTL with 0."""
         bucket = self.bucket_of(key)
         assert bucket is not None
-        if self.snapshots and bucket.saved_by < self.snapshot_number:
-            self.save_bucket(bucket, self.located_table)
+        if self.snapshots:
+            self.save_key(self.located_table, bucket, key)
         self.expiring_count += _set_expiry(bucket.values, key, due_ms)
         self.changes += 1
         if self.listeners:
@@ -398,9 +400,6 @@ class Keyspace(KeyTables):
         """
         for listener in self.listeners:
             listener.database_flushed(self)
-        for table in self.tables:
-            if table is not None:
-                table.detached_at = self.snapshot_number
         if at_once is not None and len(self.buckets) > at_once:
             self.discarded.add_buckets(self.tables, [], self.key_count)
             for part in self.buckets.parts():
@@ -459,10 +458,8 @@ class Keyspace(KeyTables):
             self.listeners = [other for other in self.listeners if other is not listener]
 
     def _merge(self, table: Table) -> None:
-        if self.snapshots:
-            for bucket in (table.merge_target(), table.buckets[-1]):
-                if bucket.saved_by < self.snapshot_number:
-                    self.save_bucket(bucket, table)
+        for cursor in self.snapshots:
+            cursor.before_merge(table)
         self.forget_location()
         self.buckets.remove(table.merge())
 
@@ -472,24 +469,11 @@ class Keyspace(KeyTables):
             self.counted_buckets = 0 if access == ACCESS_LFU else len(self.buckets)
         self.access = access
 
-    def begin_snapshot(self, cursor: BucketReceiver) -> int:
-        """Register a new snapshot and return its number."""
-        self.snapshot_number += 1
-        self.snapshots.append(cursor)
-        return self.snapshot_number
-
-    def end_snapshot(self, cursor: BucketReceiver) -> None:
-        """Unregister a completed or aborted snapshot."""
-        self.snapshots.remove(cursor)
-
-    def save_bucket(self, bucket: Bucket, table: Table) -> None:
-        """Pass a bucket to every snapshot that lacks it. Call this before changing the bucket."""
-        newest = self.snapshot_number if table.detached_at < 0 else table.detached_at
-        self.note_slow_change()
+    def save_key(self, table: Table, bucket: Bucket, key: bytes) -> None:
+        """Pass a key to every snapshot that lacks it. Call this before creating or changing the key."""
+        slot = self.slot_of(key) if self.is_cluster else 0
         for cursor in self.snapshots:
-            if bucket.saved_by < cursor.number <= newest and table not in cursor.later_tables:
-                cursor.take(bucket)
-        bucket.saved_by = newest
+            cursor.before_change(slot, table, bucket, key)
 
 
 def _size_and_expiry(old: Any) -> int:

@@ -155,8 +155,8 @@ def _bucket_of(db: Keyspace, key: bytes, now_ms: int, is_change: bool) -> Bucket
     bucket = db.live_bucket(key, now_ms)
     if bucket is not None and is_change:
         table = db.located_table
-        if db.snapshots and bucket.saved_by < db.snapshot_number:
-            db.save_bucket(bucket, table)
+        if db.snapshots:
+            db.save_key(table, bucket, key)
         db.changing = table
     return bucket
 

@@ -35,8 +35,6 @@ class KeyTables:
         self.random = random
         self.random_fraction = random.random
         self.is_cluster = is_cluster
-        # The number of the newest snapshot. A new bucket is not part of that snapshot.
-        self.snapshot_number = 0
         self._slot_key = b""
         self._slot = 0
         self.tables: list[Table | None] = []
@@ -61,7 +59,7 @@ class KeyTables:
         self.table_keys_max = 0
         self.buckets = BucketList()
         # The only table outside cluster mode. In cluster mode, this table stays empty.
-        self._single = Table(self.snapshot_number)
+        self._single = Table()
         if not self.is_cluster:
             self.buckets.add(self._single.buckets[0])
         # The key that changes in place and its table, between `begin_change` and `end_change`.
@@ -156,7 +154,7 @@ class KeyTables:
 
     def _add_table(self, key: bytes) -> Bucket:
         """Create the table of the key's empty slot. Return its bucket and set `located_table`."""
-        table = Table(self.snapshot_number, is_compact=True)
+        table = Table(is_compact=True)
         self.tables[self.slot_of(key)] = table
         self.slot_table_count += 1
         bucket = self.bucket_of(key)
@@ -175,8 +173,7 @@ class KeyTables:
         self.forget_location()
 
     def _split(self, table: Table) -> None:
-        # Snapshots need no notice. Both halves inherit `saved_by`, and the new bucket is ahead of all
-        # cursors.
+        # Snapshots need no notice, because the index of a new bucket shows which bucket it came from.
         self.forget_location()
         self.buckets.add(table.split())
 
@@ -193,7 +190,6 @@ class KeyTables:
         self.slot_table_count, other.slot_table_count = other.slot_table_count, self.slot_table_count
         self.key_bytes, other.key_bytes = other.key_bytes, self.key_bytes
         self.value_bytes, other.value_bytes = other.value_bytes, self.value_bytes
-        self.snapshot_number, other.snapshot_number = other.snapshot_number, self.snapshot_number
         self.aux_data, other.aux_data = other.aux_data, self.aux_data
         self.table_keys_max, other.table_keys_max = other.table_keys_max, self.table_keys_max
         self.forget_location()

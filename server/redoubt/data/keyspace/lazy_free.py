@@ -196,7 +196,7 @@ def detach_buckets(value: Structure) -> list[Bucket]:
     table = value.element_table()
     if table is None or table.key_count <= ELEMENTS_FREED_AT_ONCE or not table.buckets:
         return []
-    below = Bucket(0, 0)
+    below = Bucket(0)
     below.list_index = 0
     below.values[b""] = 0
     parts, table.buckets = table.buckets, []

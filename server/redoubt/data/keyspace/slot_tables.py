@@ -60,7 +60,6 @@ def delete_slot(keyspace: Keyspace, slot: int) -> int:
         return 0
     for listener in keyspace.listeners:
         listener.slot_deleted(keyspace.database, slot)
-    table.detached_at = keyspace.snapshot_number
     for bucket in table.buckets:
         for key, value in bucket.values.items():
             keyspace.key_bytes -= size_of_key(key)
@@ -86,8 +85,6 @@ def absorb(keyspace: Keyspace, arrived: Keyspace) -> None:
             continue
         delete_slot(keyspace, slot)
         keyspace.tables[slot] = table
-        for cursor in keyspace.snapshots:
-            cursor.later_tables.add(table)
     keyspace.buckets.join(arrived.buckets)
     keyspace.slot_table_count += arrived.slot_table_count
     keyspace.key_count += arrived.key_count

@@ -1,15 +1,15 @@
 """A point-in-time traversal of a keyspace that runs while writes continue, without a fork.
 
-The cursor visits the buckets at its own pace. If a write is about to change a bucket that the cursor has not
-reached, the keyspace first passes that bucket to the cursor. The snapshot therefore receives every key
-exactly once, with the value and expiry time from the start of the snapshot.
+The cursor walks the tables in slot order, and the buckets of a table in index order. If a write is about to
+change a key that the walk has not passed, the keyspace first hands that one key to the cursor. The cursor
+remembers the key, and the walk skips it. A key that is created ahead of the walk is only remembered. The
+snapshot therefore receives every key exactly once, with the value and expiry time from its start, and each
+written key costs memory once. `redoubt.persist.snapshot.forkless` has the proof.
 
-`Bucket.saved_by` is the number of the newest snapshot that has the bucket. All older snapshots have it too,
-because a bucket always goes to every snapshot that lacks it. A split copies the number, and both buckets are
-saved before a merge. A flush detaches the tables (`Table.detached_at`), which never change again, and the
-cursors continue on them.
+All progress is kept in the cursor and none in the buckets. Concurrent snapshots therefore proceed at their
+own pace: a fast save never pushes keys into a slow full sync.
 
-`redoubt.persist.snapshot.forkless` subclasses `SnapshotCursor` to write RDB files and full syncs.
+`redoubt.persist.snapshot.forkless` and `redoubt.cluster.migration.stream` subclass `SnapshotCursor`.
 """
 
 from __future__ import annotations
@@ -18,76 +18,131 @@ from typing import Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.data.keyspace.database import BucketReceiver, Keyspace
+from redoubt.data.keyspace.database import ChangeReceiver, Keyspace
+from redoubt.data.keyspace.key_set import KeySet
+from redoubt.data.native.entries import expiry_of
 from redoubt.data.native.gc_tracking import untracked
-from redoubt.data.storage.compression import CompressedText
-from redoubt.data.storage.hash_table import Bucket, Table
-from redoubt.data.storage.sizes import PACKED
-from redoubt.data.types.value import Value, size_of
+from redoubt.data.storage.hash_table import Bucket, Table, index_of, value_in
+from redoubt.data.types.value import Value
 
-# The maximum number of already saved buckets that one step skips.
+# The maximum number of empty slots and passed buckets that one step skips.
 PASSED_AT_ONCE: Final = 1024
+_expiry_of: Final = expiry_of  # Bound once, to avoid a global lookup per call.
+
+# A key, its value, and its expiry time in absolute milliseconds or 0.
+Item = tuple[bytes, Value, int]
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
-class SnapshotCursor(BucketReceiver):
+class SnapshotCursor(ChangeReceiver):
     """A snapshot of one keyspace. The owner calls `advance` until it returns False."""
 
     def __init__(self, keyspace: Keyspace) -> None:
         super().__init__(keyspace)
-        # A flush gives the keyspace new tables and leaves these unchanged.
-        self.tables: list[Table] = untracked([table for table in keyspace.tables if table is not None])
+        # The tables that the walk has yet to finish, by slot. A flush gives the keyspace new tables and
+        # leaves these unchanged. A table that is not in this list is no part of the snapshot any more, or
+        # never was.
+        self.tables: list[Table | None] = untracked(keyspace.tables.copy())
         self.key_count = keyspace.key_count
         self.expiring_count = keyspace.expiring_count
-        self._table_index = 0
-        self._bucket_index = 0
         self.is_finished = False
-        self.is_walking = False
+        # The keys ahead of the walk that have been saved early or did not exist at the start.
+        self.skipped = KeySet()
+        self._slot = 0
+        self._bucket_index = 0
+        # For each bucket of the current table, whether the walk has passed the bucket's keys. Empty until the
+        # walk enters the table.
+        self._is_passed = bytearray()
+
+    def take(self, bucket: Bucket, items: list[Item], is_early: bool) -> None:
+        """Receive keys of a bucket that the walk has reached, or with `is_early` that are about to change."""
+        raise AssertionError(f"{type(self).__name__} takes nothing")
+
+    def on_skipped(self) -> None:
+        """React to the growth of `skipped`."""
 
     def advance(self) -> bool:
-        """Save the next unsaved bucket, if one is within reach. Return False once the snapshot is
-        complete.
-        """
+        """Save the next bucket, if one is within reach. Return False once the snapshot is complete."""
         for _ in range(PASSED_AT_ONCE):
-            if self._table_index >= len(self.tables):
+            if self._slot >= len(self.tables):
                 self.finish()
                 return False
-            table = self.tables[self._table_index]
-            if self._bucket_index >= len(table.buckets):
-                self._table_index += 1
-                self._bucket_index = 0
+            table = self.tables[self._slot]
+            index = self._bucket_index
+            if table is None:
+                self._slot += 1
                 continue
-            bucket = table.buckets[self._bucket_index]
+            if index >= table.bucket_count():
+                self._begin_next_table()
+                continue
             self._bucket_index += 1
-            if bucket.saved_by < self.number:
-                self.is_walking = True
-                self.keyspace.save_bucket(bucket, table)
-                self.is_walking = False
+            if not self._has_passed(table, index):
+                self._pass(table, index, False)
                 break
         return True
+
+    def before_change(self, slot: int, table: Table, bucket: Bucket, key: bytes) -> None:
+        if self.tables[slot] is not table:
+            return
+        if slot == self._slot and self._has_passed(table, index_of(key, table.mask, table.bucket_count())):
+            return
+        if self.skipped.add(key):
+            value: Value | None = value_in(bucket.values, key)
+            if value is not None:
+                self.take(bucket, [(key, value, _expiry_of(bucket.values, key))], True)
+            self.on_skipped()
+
+    def before_merge(self, table: Table) -> None:
+        """Pass the last bucket if it joins a passed bucket. A table merges once per 16 deletions at most."""
+        if self._slot >= len(self.tables) or self.tables[self._slot] is not table:
+            return
+        last = table.bucket_count() - 1
+        if self._has_passed(table, table.origin_of_last()) and not self._has_passed(table, last):
+            self._pass(table, last, True)
+        del self._is_passed[last:]
 
     def finish(self) -> None:
         """Detach a completed or aborted snapshot from the keyspace. Idempotent."""
         if not self.is_finished:
             self.is_finished = True
             self.tables = []
-            self.later_tables = set()
-            self.keyspace.end_snapshot(self)
+            self._is_passed.clear()
+            self.skipped.clear(self.keyspace.discarded)
+            self.keyspace.snapshots.remove(self)
+
+    def _begin_next_table(self) -> None:
+        self.tables[self._slot] = None
+        self._slot += 1
+        self._bucket_index = 0
+        self._is_passed.clear()
+
+    def _has_passed(self, table: Table, index: int) -> bool:
+        """Return whether the walk has passed a bucket of the current table. Follow any splits first."""
+        is_passed = self._is_passed
+        count = table.bucket_count()
+        if not is_passed:
+            is_passed.extend(bytes(count))
+        while len(is_passed) < count:
+            # Without its highest bit, the index of a new bucket is that of the bucket that was split.
+            added = len(is_passed)
+            is_passed.append(is_passed[added - (1 << added.bit_length() - 1)])
+        return is_passed[index] != 0
+
+    def _pass(self, table: Table, index: int, is_early: bool) -> None:
+        """Save the keys of a bucket, except for the keys to skip."""
+        self._is_passed[index] = 1
+        bucket = table.buckets[index]
+        items = bucket_items(bucket)
+        skipped = self.skipped
+        if not skipped.is_empty():
+            items = [item for item in items if not skipped.remove(item[0])]
+        if items:
+            self.take(bucket, items, is_early)
 
 
-def bucket_items(bucket: Bucket) -> list[tuple[bytes, Value, int]]:
+def bucket_items(bucket: Bucket) -> list[Item]:
     """Return (key, value, expiry in absolute ms or 0) of each key of the bucket."""
     expiries = bucket.expiries
     if not expiries:
         return [(key, value, 0) for key, value in bucket.values.items()]
     return [(key, value, expiries.get(key, 0)) for key, value in bucket.values.items()]
-
-
-def string_bytes_in(bucket: Bucket) -> int:
-    """Return the size of the strings that a copy of the bucket would share, or -1 if a value is mutable."""
-    size_bytes = 0
-    for value in bucket.values.objects() if PACKED else [value for _, value in bucket.values.items()]:
-        if not isinstance(value, (bytes, int, CompressedText)):
-            return -1
-        size_bytes += size_of(value)
-    return size_bytes

@@ -55,22 +55,20 @@ _scan_entries: Final = scan_entries
 class Bucket:
     """About 64 keys and their values, with optional expiry times and LFU counters."""
 
-    def __init__(self, depth: int, saved_by: int) -> None:
-        # Five attributes fill an object of 64 bytes, and cluster mode has a bucket for each slot. In a
+    def __init__(self, depth: int) -> None:
+        # Up to five attributes fit in 64 bytes, and cluster mode has a bucket for each slot. In a
         # database, the values have the type `Value`.
         self.values: Entries[Any] = _new_entries()
         # When a key of this bucket was last read or written.
         self.touched_ms = 0
         # The number of hash bits that select this bucket.
         self.depth = depth
-        # The number of the newest snapshot that needs nothing more from this bucket.
-        self.saved_by = saved_by
         # The index in the keyspace's `BucketList`.
         self.list_index = -1
 
     def shallow_copy(self) -> Bucket:
         """Return a shallow copy that belongs to no table."""
-        made = Bucket(0, 0)
+        made = Bucket(0)
         made.values = self.values.shallow_copy()
         made.touched_ms = self.touched_ms
         return made
@@ -98,9 +96,9 @@ class Bucket:
 class Table:
     """A directory of buckets, addressed by linear hashing."""
 
-    def __init__(self, saved_by: int, is_compact: bool = False) -> None:
+    def __init__(self, is_compact: bool = False) -> None:
         """A compact table holds its bucket without a list until the first split, which saves 80 bytes."""
-        bucket = Bucket(0, saved_by)
+        bucket = Bucket(0)
         self.directory: list[Bucket] | Bucket = bucket if is_compact else [bucket]
         # The hash bits that the current or last completed round of splits uses. Invariant: mask < 2 *
         # len(buckets) and len(buckets) <= mask + 1.
@@ -108,8 +106,6 @@ class Table:
         self.key_count = 0
         # The size of the keys and values. The keyspace maintains this and `key_count`.
         self.content_bytes = 0
-        # After a flush has detached the table, the number of the newest snapshot that includes it.
-        self.detached_at = -1
 
     @property
     def buckets(self) -> list[Bucket]:
@@ -142,7 +138,7 @@ class Table:
             self.directory = untracked(self.buckets)
         source = self.buckets[index & (self.mask >> 1)]
         source.depth += 1
-        half = Bucket(source.depth, source.saved_by)
+        half = Bucket(source.depth)
         half.touched_ms = source.touched_ms
         source.values.divide(half.values, self.mask, index)
         self.buckets.append(half)
@@ -168,7 +164,6 @@ class Table:
         target.depth -= 1
         target.values.absorb(last.values)
         target.touched_ms = max(target.touched_ms, last.touched_ms)
-        target.saved_by = max(target.saved_by, last.saved_by)
         return last
 
     def wants_split(self) -> bool:

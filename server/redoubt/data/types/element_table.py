@@ -48,7 +48,7 @@ class ElementTable(Table):
     """A map from element names to values or scores."""
 
     def __init__(self, has_values: bool = True) -> None:
-        super().__init__(0)
+        super().__init__()
         # Without values, all names share one placeholder, which counts as no memory.
         self.has_values = has_values
         self.element_bytes = 0

@@ -34,6 +34,7 @@ from redoubt.persist.replay.markers import (
     catalog_records,
     is_timestamp,
 )
+from redoubt.persist.replay.transaction import OpenTransaction
 from redoubt.resp.replies import ErrorReply, ProtocolError
 from redoubt.resp.requests import ASTERISK, RequestParser
 from redoubt.state.server import Session
@@ -357,7 +358,11 @@ class CommandFile:
         self.session = Session(state, 0, self.parser, "aof", "", is_master_link=True)
         self.session.now_ms = 0  # nothing expires during the replay
         self.session.is_unpropagated = True
-        self._transaction: list[list[bytes]] | None = None
+        self._transaction: OpenTransaction | None = None
+        # The input from the read with the open transaction's MULTI on, and the position of that read.
+        self._chunks: list[bytes] = []
+        self._chunks_at = 0
+        self._is_transaction_new = False  # The MULTI was in the latest read.
         self._databases = Databases(len(state.keyspaces), 0)
 
     def is_whole(self) -> bool:
@@ -366,6 +371,12 @@ class CommandFile:
 
     def take(self, data: bytes) -> None:
         """Run the complete commands in the input. Raise CorruptFile on invalid data."""
+        if self._transaction is None or self._is_transaction_new:
+            kept = self._chunks[-1:] if self._transaction is not None else []
+            self._chunks = kept
+            self._chunks_at = self.read_bytes - self.start - sum([len(chunk) for chunk in kept])
+            self._is_transaction_new = False
+        self._chunks.append(data)
         self.read_bytes += len(data)
         parser = self.parser
         parser.feed(data)
@@ -404,7 +415,7 @@ class CommandFile:
         if argv[0] in SPECIAL and self._run_special(argv):
             return
         if self._transaction is not None:
-            self._transaction.append(argv)
+            self._transaction.add(argv, self.parser.consumed_bytes())
             return
         missing = self._databases.missing(argv)
         is_select = argv[0].upper() == b"SELECT"
@@ -432,9 +443,11 @@ class CommandFile:
                 return False
             self.load.take_ping(argv)
         elif name == b"MULTI":
-            self._transaction = []
-        elif name == b"EXEC":
-            commands, self._transaction = self._transaction or [], None
-            for command in commands:
+            self._transaction = OpenTransaction(self.parser.consumed_bytes())
+            self._is_transaction_new = True
+        elif name == b"EXEC" and self._transaction is not None:
+            transaction, self._transaction = self._transaction, None
+            bulk_bytes_max = self.load.state.config.proto_max_bulk_len
+            for command in transaction.commands(self._chunks, self._chunks_at, bulk_bytes_max):
                 self._run(command)
         return True

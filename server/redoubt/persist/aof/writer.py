@@ -5,7 +5,8 @@ and clients. `appendfsync always` also fsyncs at that point, so a group of comma
 `everysec`, a thread fsyncs once a second. A write that would block behind that fsync is postponed for at most
 one second (two in Redis). Its clients get their replies meanwhile, so a killed process loses that write.
 
-Bytes that could not be written stay first in the buffer and are retried.
+Bytes that could not be written stay first in the buffer and are retried. A master refuses writes meanwhile,
+but a replica cannot. If its buffer outgrows the memory budget, the file ends there and a rewrite replaces it.
 """
 
 from __future__ import annotations
@@ -29,6 +30,10 @@ SYNC_PERIOD_MS: Final = 1000
 # The longest delay of a write behind a running fsync. With Redis's 2000 ms, a killed process could lose twice
 # as much as `everysec` promises.
 POSTPONED_MS_MAX: Final = 1000
+# The fractions (1/N) of the memory budget for postponed writes, and for the writes that wait for a failed
+# disk.
+POSTPONED_SHARE: Final = 8
+RETRIED_SHARE: Final = 4
 
 
 class AofWriter:
@@ -55,10 +60,12 @@ class AofWriter:
         self._is_unsynced = False
         # A full sync is arriving, and the files stay unchanged meanwhile.
         self.is_suspended = False
+        # A file whose buffer was dropped. Later writes would follow a gap.
+        self._ended: ManifestEntry | None = None
 
     def append(self, data: bytes) -> None:
         """Buffer stream bytes that the replication offset already includes."""
-        if self.current is None or self.is_suspended:
+        if self.current is None or self.is_suspended or self.current is self._ended:
             return  # the next base file will contain these writes
         replication = self.state.replication
         config = self.state.config
@@ -83,6 +90,10 @@ class AofWriter:
 
     def flush(self, now_ms: int) -> None:
         """Queue a write of the buffer, with an fsync under `always`."""
+        if self.files.error and self.state.replication.is_replica and self._exceeds(RETRIED_SHARE):
+            self.drop_pending()
+            self._ended = self.current
+            self.rewriter.mark_damaged("The AOF buffer exceeds the memory limit", self.files.error)
         if not self.pending or (self.files.error and now_ms - self.files.tried_ms < RETRY_MS):
             self.log.is_dirty = False
             return
@@ -90,12 +101,15 @@ class AofWriter:
         if self.is_syncing and policy == "everysec" and not self.files.error:
             if not self._postponed_ms:
                 self._postponed_ms = now_ms
-            if now_ms - self._postponed_ms < POSTPONED_MS_MAX:
+            if now_ms - self._postponed_ms < POSTPONED_MS_MAX and not self._exceeds(POSTPONED_SHARE):
                 self.log.is_dirty = False
                 return
             self.delayed_syncs += 1
             log.info("Asynchronous AOF fsync is taking too long (disk is busy?).")
         self.flush_all(policy == "always")
+
+    def _exceeds(self, share: int) -> bool:
+        return self.pending_bytes > self.state.memory.spare_bytes() // share
 
     def flush_all(self, is_synced: bool) -> None:
         self._postponed_ms = 0

@@ -217,13 +217,20 @@ class DumpFile(PersistenceHook):
         """Advance the running save, or start a save that is due."""
         if self.background is not None:
             self.background.advance()
-        elif self.state.log.is_rewriting or self.state.gates & GATE_LOADING or not self.may_try(now_ms):
+        elif self._must_not_save() or not self.may_try(now_ms):
             return
         elif self.is_due(now_ms):
             log.info("%d changes. Saving...", self.changes())
             self.save_in_background(now_ms)
         elif self.is_scheduled:
             self.save_in_background(now_ms)
+
+    def _must_not_save(self) -> bool:
+        """Return whether a rewrite is running, or the dataset is incomplete and would replace a good file."""
+        state = self.state
+        return (
+            state.log.is_rewriting or state.gates & GATE_LOADING != 0 or state.replication.is_dataset_dropped
+        )
 
     def next_tick_ms(self) -> int:
         if self.background is None or self.background.is_written():

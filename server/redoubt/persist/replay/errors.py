@@ -43,16 +43,11 @@ def is_index_change(name: bytes) -> bool:
     return name.startswith((b"FT.", b"_FT.")) and name[3:].lstrip(b"._").startswith(_INDEX_CHANGES)
 
 
-def first_unknown(commands: list[list[bytes]]) -> list[bytes] | None:
-    """Return the first command of a transaction that this server lacks and cannot skip, if there is one."""
-    for argv in commands:
-        if (
-            argv[0] not in TABLE
-            and isinstance(find(with_original_name(argv)), ErrorReply)
-            and not is_harmless(argv)
-        ):
-            return argv
-    return None
+def is_unknown(argv: list[bytes]) -> bool:
+    """Return whether this server lacks a command and cannot skip it."""
+    if argv[0] in TABLE:
+        return False
+    return isinstance(find(with_original_name(argv)), ErrorReply) and not is_harmless(argv)
 
 
 def describe_failure(argv: list[bytes], error: bytes) -> str:

@@ -1,15 +1,15 @@
 """The ordered queue of entries that a snapshot or slot migration has received but not yet serialized.
 
-A bucket arrives whole, and may be too large to serialize while clients wait:
+Keys may be too large to serialize while clients wait:
 
-- When the scan reaches a bucket, a small part is serialized immediately. The remaining values get snapshot
+- When the walk reaches a bucket, a small part is serialized immediately. The remaining values get snapshot
   views, which are serialized in steps.
-- When a bucket arrives early, before a change, a client is already waiting. The bucket is copied in 1 to 2
-  us. If it has values that change in place, all but the smallest get snapshot views instead.
+- When a key arrives early, before a change, a client is already waiting. Only a value that takes a few
+  microseconds is serialized immediately.
 
 Entries cannot be interleaved in the output, so later output waits behind any queued value.
 
-`held_bytes` is an upper bound of the extra memory: waiting output, copies, data that views retain, and
+`held_bytes` is an upper bound of the extra memory: waiting output, data that views retain, and
 `shared_bytes`. `shared_bytes` is the full size of early strings and shallow copies. They cost nothing until
 the dataset replaces them, but the queue cannot see when that happens.
 """
@@ -20,16 +20,11 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from mypy_extensions import mypyc_attr
-
 from redoubt.data.keyspace.access_hints import frequency_of, idle_seconds
 from redoubt.data.keyspace.database import ACCESS_UNTRACKED, LARGE_BYTES, Keyspace
 from redoubt.data.keyspace.lazy_free import LazyFreeQueue
-from redoubt.data.keyspace.snapshot_cursor import bucket_items, string_bytes_in
-from redoubt.data.native.gc_tracking import untracked
-from redoubt.data.native.list_growth import grown
+from redoubt.data.keyspace.snapshot_cursor import Item
 from redoubt.data.storage.hash_table import Bucket
-from redoubt.data.storage.sizes import BUCKET_BYTES
 from redoubt.data.types.value import SnapshotView, Structure, Value, size_of, snapshot_view_of
 from redoubt.persist.codec.steps import COPIED_PER_WORK, ELEMENT_WORK, STEP_WORK
 from redoubt.persist.rdb.writer import Entry, RdbWriter
@@ -38,20 +33,8 @@ from redoubt.persist.rdb.writer import Entry, RdbWriter
 # would cost about as much.
 BUCKET_WORK: Final = 2 * STEP_WORK
 SLIGHT_WORK: Final = 256
-
-
-@mypyc_attr(acyclic=True)
-class QueuedBucket:
-    """A bucket that is waiting to be serialized."""
-
-    def __init__(self, database: int, keyspace: Keyspace, bucket: Bucket) -> None:
-        # The database number at the start of the snapshot. SWAPDB may have moved `keyspace` since.
-        self.database = database
-        self.keyspace = keyspace
-        self.bucket = bucket
-        # Set when the bucket is copied.
-        self.held_bytes = 0
-        self.shared_bytes = 0
+# The work spent immediately on a key that is about to change, which takes up to 5 us.
+EARLY_WORK: Final = 2048
 
 
 class WaitingEntry:
@@ -68,7 +51,7 @@ class WaitingEntry:
 
 
 class EntryQueue:
-    """Serializes buckets to one writer in bounded steps."""
+    """Serializes keys to one writer in bounded steps."""
 
     def __init__(self, writer: RdbWriter, writes_usage: bool) -> None:
         """With `writes_usage`, entries include the LRU or LFU data that the eviction policy tracks."""
@@ -81,8 +64,6 @@ class EntryQueue:
         # Called whenever `held_bytes` grows.
         self.on_held: Callable[[], None] | None = None
         self._waiting: deque[bytes | WaitingEntry] = deque()
-        # Copied buckets, which are serialized when nothing else is waiting.
-        self._copies: list[QueuedBucket] = untracked([])
 
     @property
     def own_bytes(self) -> int:
@@ -90,32 +71,22 @@ class EntryQueue:
         return self.held_bytes - self.shared_bytes
 
     def is_empty(self) -> bool:
-        return not self._waiting and not self._copies
+        return not self._waiting
 
-    def defer(self, queued: QueuedBucket) -> bytes:
-        """Capture a bucket that is about to change, with minimal work. Return any output."""
-        queued.shared_bytes = string_bytes_in(queued.bucket)
-        if queued.shared_bytes < 0:
-            return self.write(queued, is_held=True, left=0)
-        queued.bucket = queued.bucket.shallow_copy()
-        queued.held_bytes = BUCKET_BYTES + queued.bucket.values.__sizeof__() + queued.shared_bytes
-        self._copies.append(queued)
-        grown(self._copies)
-        self.shared_bytes += queued.shared_bytes
-        self._count_held(queued.held_bytes)
-        return b""
+    def write(
+        self, database: int, keyspace: Keyspace, bucket: Bucket, items: list[Item], is_early: bool
+    ) -> bytes:
+        """Serialize keys of a bucket within a work budget, and queue the other values. Return any output.
 
-    def write(self, queued: QueuedBucket, is_held: bool, left: int = BUCKET_WORK) -> bytes:
-        """Serialize a bucket within the work budget `left`, and queue the other values. Return any output.
-
-        `is_held` means that the bucket arrived early, before a change.
+        `database` is the number at the start of the snapshot. SWAPDB may have moved the keys since.
         """
-        writer, keyspace, bucket = self.writer, queued.keyspace, queued.bucket
-        writer.select(queued.database)
+        writer = self.writer
+        left = EARLY_WORK if is_early else BUCKET_WORK
+        writer.select(database)
         writes_usage = self.writes_usage and keyspace.access != ACCESS_UNTRACKED
         idle_s = idle_seconds(keyspace, bucket) if writes_usage else -1
         has_compressed = keyspace.compression.stats.values > 0
-        for key, value, expires_ms in bucket_items(bucket):
+        for key, value, expires_ms in items:
             frequency = frequency_of(keyspace, bucket, key) if writes_usage else -1
             work = writer.work_of(value)
             if has_compressed and isinstance(value, Structure) and value.may_hold_compressed():
@@ -124,7 +95,9 @@ class EntryQueue:
                 left -= work
                 writer.entry(key, value, expires_ms, idle_s, frequency)
             else:
-                self._freeze(Entry(key, expires_ms, idle_s, frequency), value, work, keyspace, is_held)
+                self._freeze(Entry(key, expires_ms, idle_s, frequency), value, work, keyspace, is_early)
+        if is_early and left < EARLY_WORK - SLIGHT_WORK:
+            keyspace.note_slow_change()
         if not self._waiting:
             return writer.take()
         self._keep_written()
@@ -132,6 +105,7 @@ class EntryQueue:
 
     def _freeze(self, entry: Entry, value: Value, work: int, keyspace: Keyspace, is_held: bool) -> None:
         self._keep_written()
+        keyspace.note_slow_change()
         view = snapshot_view_of(value)
         view.on_held = self._count_held
         waiting = WaitingEntry(entry, view, work, keyspace.discarded)
@@ -156,11 +130,6 @@ class EntryQueue:
 
     def step(self) -> bytes:
         """Do one step of the queued work. Return the output, which may end inside an entry."""
-        if not self._waiting:
-            copy = self._copies.pop()
-            self.held_bytes -= copy.held_bytes
-            self.shared_bytes -= copy.shared_bytes
-            return self.write(copy, is_held=True)
         writer = self.writer
         work = 0
         while self._waiting and work < STEP_WORK:
@@ -194,9 +163,6 @@ class EntryQueue:
         self.on_held = None
         while self._waiting:
             self._drop_first()
-        if self._copies:
-            self._copies[0].keyspace.discarded.add_buckets([], [copy.bucket for copy in self._copies], 0)
-            self._copies.clear()
         self.held_bytes = self.shared_bytes = 0
 
 

@@ -1,26 +1,28 @@
 """The forkless snapshot: a point-in-time view of all databases, serialized while writes continue.
 
 A fork is simpler (`snapshot-mode fork`), but in Python every read changes a reference count. Iterating over a
-million strings made 138 of 186 MB private. This snapshot instead scans the buckets in time slices, with one
+million strings made 138 of 186 MB private. This snapshot instead walks the buckets in time slices, with one
 rule for the writes in between:
 
-    Before the first change to a bucket that has not been written, the bucket is written as it is.
+    Before the first change to a key that the walk has not passed, the key is written as it is.
 
-Let S be the state at creation. The invariant is that every unwritten bucket has its content from S, and the
-output is exactly the content in S of the written buckets.
+Let S be the state at creation. Call a key settled if the walk has passed its bucket, if its table did not
+exist in S, or if it is in the cursor's set of keys to skip. The invariant is that every other key is as in S,
+whether present or absent, and the output is exactly the content in S of the settled keys.
 
-- At creation, nothing is written, so the invariant holds.
-- A scan step writes an unwritten bucket, whose content is still that of S.
-- A change first writes the bucket if necessary. The invariant says nothing about its content afterwards.
-- A split or merge counts as a change to all buckets involved.
-- FLUSHDB and SWAPDB change no bucket. The scan continues on the detached tables.
+- At creation, no key is settled, so the invariant holds.
+- A step writes the keys of a bucket that are not in the set. They are as in S, and become settled.
+- Creating, changing or removing a key first settles the key: the key is written if it is present, and enters
+  the set. The invariant says nothing about its content afterwards.
+- After a split, both halves are passed if the bucket was. Before a merge into a passed bucket, a step passes
+  the other bucket. Neither changes whether a key is settled.
+- FLUSHDB, SWAPDB and the deletion of a slot change no table of S. The walk continues on the detached tables.
 
-At the end, the output is S: every key exactly once, with its value and expiry time.
+At the end, all keys are settled, so the output is S: every key exactly once, with its value and expiry time.
 
-Buckets appear in any order, with databases interleaved. Scattered writes can force out the whole remaining
-snapshot at once, so a consumer must watch `pending_bytes` and `held_bytes`. Writing a bucket means passing it
-to `redoubt.persist.snapshot.entry_queue`, which defers expensive values. The queue is drained before the scan
-continues. `SnapshotCursor` tracks the unwritten buckets.
+Keys appear in any order, with databases interleaved. A write costs the name and the old value of its key, so
+a consumer must watch `extra_bytes`. Writing a key means passing it to `redoubt.persist.snapshot.entry_queue`,
+which defers expensive values. The queue is drained before the walk continues.
 """
 
 from __future__ import annotations
@@ -30,13 +32,13 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.memory import used_memory
-from redoubt.data.keyspace.snapshot_cursor import SnapshotCursor
+from redoubt.data.keyspace.snapshot_cursor import Item, SnapshotCursor
 from redoubt.data.storage.hash_table import Bucket
 from redoubt.persist.codec.constants import VERSION_STREAM_PRODUCERS
 from redoubt.persist.codec.formats import FORMATS, WITH_ARRAYS, RdbFormat
 from redoubt.persist.rdb.writer import RdbWriter
 from redoubt.persist.replay.markers import CATALOG_FIELD
-from redoubt.persist.snapshot.entry_queue import EntryQueue, QueuedBucket
+from redoubt.persist.snapshot.entry_queue import EntryQueue
 from redoubt.persist.snapshot.stream_version import StreamVersion
 from redoubt.version import REDIS_VERSION
 
@@ -54,11 +56,14 @@ LONG_SLICE_BYTES: Final = 1024 * 1024
 # The speed at which the kernel then accepts a slice. Time beyond PASSING_US counts against the slice.
 PASSED_BYTES_PER_US: Final = 800
 PASSING_US: Final = 400
-# A snapshot may use the unused part of maxmemory, and at least this fraction (1/N) of maxmemory.
+# Without a hard limit, a snapshot may use the unused part of maxmemory, and at least this fraction (1/N) of
+# maxmemory. With a hard limit, it may use the available memory, and at least this fraction of the budget.
 ROOM_SHARE: Final = 8
-# The fraction (1/N) of that room for deferred buckets. An iteration can add to them before they become
-# output.
+# The fraction (1/N) of that room for queued values. An iteration can add to them before they become output.
 DEFERRED_SHARE: Final = 8
+# The output of this many early keys is joined, because a chunk has an overhead of 50 bytes.
+SMALL_CHUNKS_MAX: Final = 64
+SMALL_CHUNK_BYTES: Final = 1024
 
 
 def begin_snapshot(
@@ -92,9 +97,7 @@ def begin_snapshot(
         state.cluster is not None and state.cluster.is_importing()
     )
     stream_version = StreamVersion(state.limits, not is_receiving) if has_data else None
-    snapshot = Snapshot(keyspaces, writer, fields, functions, stream_version)
-    snapshot.deferred_bytes_max = deferred_bytes_max(state)
-    return snapshot
+    return Snapshot(keyspaces, writer, fields, functions, stream_version)
 
 
 def catalog_fields(state: ServerState) -> list[tuple[bytes, bytes]]:
@@ -109,7 +112,10 @@ def has_field_ttls(keyspaces: list[Keyspace]) -> bool:
 
 
 def room_bytes(state: ServerState) -> int:
-    """Return the memory that a snapshot may use, or 0 for no limit. The operator reserves maxmemory / 4."""
+    """Return the memory that a snapshot may use, or 0 for no limit."""
+    memory = state.memory
+    if memory.limit_bytes:
+        return max(memory.available_bytes(), memory.spare_bytes() // ROOM_SHARE)
     limit = state.config.maxmemory
     return max(limit - used_memory(state.keyspaces), limit // ROOM_SHARE) if limit else 0
 
@@ -145,11 +151,10 @@ class Snapshot:
         self.keys_written = 0
         self._writer = writer
         self._queue = EntryQueue(writer, writes_usage=True)
-        self._queue.on_held = self._check_alarm
-        # Above this many held bytes, a bucket that is about to change is serialized instead of copied. 0 is
-        # no limit.
-        self.deferred_bytes_max = 0
-        # `on_alarm` is called whenever pending plus held bytes grow beyond this value. 0 disables the alarm.
+        self._queue.on_held = self.check_alarm
+        # The number of small chunks at the end of `chunks`.
+        self._small_count = 0
+        # `on_alarm` is called whenever `extra_bytes` grows beyond this value. 0 disables the alarm.
         self.alarm_bytes = 0
         self.on_alarm: Callable[[], None] | None = None
         self._cursors: list[DatabaseCursor] = []
@@ -178,6 +183,19 @@ class Snapshot:
         """Return the part of `held_bytes` that is certainly not shared with the dataset."""
         return self._queue.own_bytes
 
+    @property
+    def skipped_bytes(self) -> int:
+        """Return the memory of the names of the keys that the walk must skip."""
+        size_bytes = 0
+        for cursor in self._cursors:
+            size_bytes += cursor.skipped.size_bytes
+        return size_bytes
+
+    @property
+    def extra_bytes(self) -> int:
+        """Return an upper bound of all the memory that the snapshot costs."""
+        return self.pending_bytes + self._queue.held_bytes + self.skipped_bytes
+
     def advance(self, bytes_wanted: int) -> None:
         """Serialize until `bytes_wanted` are pending or the snapshot is done."""
         while not self.is_done and self.pending_bytes < bytes_wanted:
@@ -194,10 +212,9 @@ class Snapshot:
             if not self._queue.is_empty():
                 bytes_max = LONG_SLICE_BYTES
 
-    def hold_at_most(self, bytes_max: int, own_bytes_max: int = 0) -> None:
-        """Serialize, without a time limit, until the held memory is within both limits. 0 is no limit."""
-        while 0 < bytes_max < self.held_bytes or 0 < own_bytes_max < self.own_bytes:
-            self._collect(self._queue.step())
+    def write_queued(self) -> None:
+        """Serialize one step of the queued values, which turns held bytes into pending bytes."""
+        self._collect(self._queue.step())
 
     def _write_next(self) -> None:
         if not self._queue.is_empty():
@@ -218,7 +235,7 @@ class Snapshot:
         """Remove and return all pending chunks."""
         chunks = self.chunks
         self.chunks = []
-        self.pending_bytes = 0
+        self.pending_bytes = self._small_count = 0
         return chunks
 
     def take_some(self, bytes_wanted: int) -> list[bytes]:
@@ -234,6 +251,7 @@ class Snapshot:
             taken_bytes += len(chunk)
         chunks = self.chunks[:count]
         del self.chunks[:count]
+        self._small_count = min(self._small_count, len(self.chunks))
         self.pending_bytes -= taken_bytes
         return chunks
 
@@ -249,35 +267,39 @@ class Snapshot:
         self._queue.give_up()
         self.is_done = True
 
-    def write(self, queued: QueuedBucket, is_early: bool) -> None:
-        """Accept one bucket from a cursor."""
-        self.keys_written += len(queued.bucket.values)
-        # Copying is so fast that, without the limit, writes could copy much of the dataset between slices.
-        if is_early and not 0 < self.deferred_bytes_max < self.held_bytes:
-            self._collect(self._queue.defer(queued))
-        else:
-            self._collect(self._queue.write(queued, is_held=is_early))
-        self._check_alarm()
+    def write(self, cursor: DatabaseCursor, bucket: Bucket, items: list[Item], is_early: bool) -> None:
+        """Accept keys of one bucket from a cursor."""
+        self.keys_written += len(items)
+        self._collect(self._queue.write(cursor.database, cursor.keyspace, bucket, items, is_early))
 
-    def _check_alarm(self) -> None:
-        if 0 < self.alarm_bytes < self.pending_bytes + self._queue.held_bytes and self.on_alarm is not None:
+    def check_alarm(self) -> None:
+        if self.alarm_bytes and self.extra_bytes > self.alarm_bytes and self.on_alarm is not None:
             self.on_alarm()
 
     def _collect(self, data: bytes) -> None:
-        if data:
-            self.chunks.append(data)
-            self.pending_bytes += len(data)
+        if not data:
+            return
+        chunks = self.chunks
+        chunks.append(data)
+        self.pending_bytes += len(data)
+        self._small_count = self._small_count + 1 if len(data) < SMALL_CHUNK_BYTES else 0
+        if self._small_count == SMALL_CHUNKS_MAX:
+            self._small_count = 0
+            joined = b"".join(chunks[-SMALL_CHUNKS_MAX:])
+            del chunks[-SMALL_CHUNKS_MAX:]
+            chunks.append(joined)
 
 
 class DatabaseCursor(SnapshotCursor):
-    """A snapshot's scan of one database."""
+    """A snapshot's walk through one database."""
 
     def __init__(self, keyspace: Keyspace, snapshot: Snapshot) -> None:
         super().__init__(keyspace)
-        self._database = keyspace.database
+        self.database = keyspace.database
         self._snapshot = snapshot
 
-    def take(self, bucket: Bucket) -> None:
-        """Write a bucket that the scan has reached or that is about to change."""
-        if len(bucket.values):
-            self._snapshot.write(QueuedBucket(self._database, self.keyspace, bucket), not self.is_walking)
+    def take(self, bucket: Bucket, items: list[Item], is_early: bool) -> None:
+        self._snapshot.write(self, bucket, items, is_early)
+
+    def on_skipped(self) -> None:
+        self._snapshot.check_alarm()

@@ -5,8 +5,8 @@ immediately. Under load, clients get most of the time: otherwise a 60 MB save at
 delayed them by up to 0.7 s. Clients get only half of the time within and between buckets of large values, and
 while writes make the snapshot hold memory.
 
-A snapshot that exceeds its share of the free maxmemory keeps writing until it is within that share. A pause
-is better than an OOM kill.
+A snapshot that exceeds its share of the free memory keeps writing until it is within that share. A pause is
+better than an OOM kill, and works on a replica too, which cannot slow its writers.
 """
 
 from __future__ import annotations
@@ -14,7 +14,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.interfaces import FileJob, RemoveFile, WriteFile
-from redoubt.persist.snapshot.forkless import SLICE_BYTES, Snapshot, deferred_bytes_max
+from redoubt.persist.snapshot.forkless import (
+    CHUNK_BYTES,
+    SLICE_BYTES,
+    Snapshot,
+    deferred_bytes_max,
+    room_bytes,
+)
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
@@ -23,6 +29,10 @@ IDLE_PAUSE_MS: Final = 1
 # The pause after a full slice. It shrinks in proportion for a slice that hit its time limit. Otherwise a file
 # of short values would take several times as long as another file of the same size.
 BUSY_PAUSE_MS: Final = 6
+# The share of the free memory for the keys that the walk must skip, and the fraction (1/N) of that share from
+# which slices follow each other without the pause.
+SKIPPED_PERCENT: Final = 75
+HURRIED_SHARE: Final = 8
 
 
 class SlicedFile:
@@ -37,6 +47,10 @@ class SlicedFile:
         self._syncs_early = syncs_early
         self._commands = state.statistics.commands_processed
         self._was_within_bucket = False
+        # The limits of the queued values and of the keys to skip. 0 is no limit.
+        self._held_bytes_max = 0
+        self._skipped_bytes_max = 0
+        self._measure_room()
 
     def advance(self, job: FileJob) -> None:
         """Write the next slice if it is due, and schedule the following slice."""
@@ -45,11 +59,12 @@ class SlicedFile:
             return
         keys_before = snapshot.keys_written
         snapshot.write_slice(state.latency.clock_us)
-        snapshot.deferred_bytes_max = deferred_bytes_max(state)
-        snapshot.hold_at_most(snapshot.deferred_bytes_max)
+        self._measure_room()
+        self._catch_up()
         pause_ms = 0
         is_within_bucket = snapshot.keys_written == keys_before
         is_hurried = snapshot.held_bytes > 0 or is_within_bucket or self._was_within_bucket
+        is_hurried = is_hurried or 0 < self._skipped_bytes_max < snapshot.skipped_bytes * HURRIED_SHARE
         self._was_within_bucket = is_within_bucket
         if state.statistics.commands_processed != self._commands and not is_hurried:
             self._commands = state.statistics.commands_processed
@@ -64,8 +79,35 @@ class SlicedFile:
         because a failed write among them ends the file.
         """
         snapshot = self.snapshot
-        if snapshot.pending_bytes >= SLICE_BYTES and not snapshot.is_done and not self.state.effects:
+        if snapshot.is_done or self.state.effects:
+            return
+        self._catch_up()
+        if snapshot.pending_bytes >= SLICE_BYTES or snapshot.is_done:
             self._write_pending(job)
+
+    def _measure_room(self) -> None:
+        room = room_bytes(self.state)
+        self._held_bytes_max = deferred_bytes_max(self.state)
+        if room and self.state.memory.limit_bytes:  # The real memory already includes the keys.
+            room += self.snapshot.skipped_bytes
+        self._skipped_bytes_max = room * SKIPPED_PERCENT // 100
+
+    def _catch_up(self) -> None:
+        """Serialize up to a chunk while the snapshot is over a limit. `spill` runs again after a write."""
+        snapshot = self.snapshot
+        while not snapshot.is_done and snapshot.pending_bytes < CHUNK_BYTES and self._is_behind():
+            snapshot.advance(snapshot.pending_bytes + 1)
+
+    def _is_behind(self) -> bool:
+        """Return whether queued values, or the keys to skip, take more than their share.
+
+        Only the walk gets rid of the keys to skip. Their share grows from half of the limit to the whole
+        limit as the walk proceeds, so the extra work of an iteration is proportional to its writes.
+        """
+        snapshot = self.snapshot
+        half = self._skipped_bytes_max // 2
+        share = half + half * snapshot.keys_written // max(snapshot.key_count, 1)
+        return 0 < self._held_bytes_max < snapshot.held_bytes or 0 < share < snapshot.skipped_bytes
 
     def _write_pending(self, job: FileJob) -> None:
         snapshot = self.snapshot

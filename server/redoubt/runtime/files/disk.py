@@ -18,6 +18,8 @@ from typing import Final
 READ_BYTES: Final = 1024 * 1024
 # Redis: REDIS_AUTOSYNC_BYTES. The interval between incremental fsyncs of a large file.
 UNSYNCED_BYTES_MAX: Final = 4 * 1024 * 1024
+# Up to this size, an append is one system call. Joining more would copy a whole large transaction.
+JOINED_BYTES_MAX: Final = 1024 * 1024
 
 
 def temporary_path(path: str) -> str:
@@ -115,11 +117,15 @@ class AppendedFile:
 
     def append(self, chunks: list[bytes]) -> None:
         """Write all chunks. After an OSError, the caller must reopen the file."""
-        data = chunks[0] if len(chunks) == 1 else b"".join(chunks)
-        written = 0
-        while written < len(data):
-            written += os.write(self.descriptor, data[written:] if written else data)
-        self.size += written
+        if len(chunks) > 1 and sum([len(chunk) for chunk in chunks]) <= JOINED_BYTES_MAX:
+            chunks = [b"".join(chunks)]
+        size = self.size
+        for data in chunks:
+            written = 0
+            while written < len(data):
+                written += os.write(self.descriptor, data[written:] if written else data)
+            size += written
+        self.size = size
 
     def sync(self) -> None:
         os.fdatasync(self.descriptor)
