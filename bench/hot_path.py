@@ -22,6 +22,7 @@ from redoubt.interfaces import LISTEN_CLIENT, Link
 from redoubt.node import Node, no_clock
 from redoubt.resp.bulks import take_joined
 from redoubt.resp.replies import encode_command
+from redoubt.runtime.process import RunningProcess
 
 BATCHES = 400
 START_MS = 1_700_000_000_000
@@ -38,6 +39,7 @@ def main() -> None:
     )
     parser.add_argument("--cluster", action="store_true", help="Enable cluster mode.")
     parser.add_argument("--maxmemory", default="0", help="Value of the maxmemory directive.")
+    parser.add_argument("--memory-limit", default="", help="Hard memory limit, for the builds that have one.")
     parser.add_argument(
         "--repetitions", type=int, default=25, help="Number of repetitions. The fastest counts."
     )
@@ -65,8 +67,13 @@ def start(options: argparse.Namespace, clock_us: Callable[[], int] = no_clock) -
     pairs = [("save", [""]), ("maxmemory", [options.maxmemory])]
     if options.cluster:
         pairs.append(("cluster-enabled", ["yes"]))
+    has_limit = getattr(options, "memory_limit", "") and hasattr(config, "memory_limit")
+    if has_limit:
+        pairs.append(("memory-limit", [options.memory_limit]))
     config.assign(pairs, is_start=True)
     node = Node(config, Random(1), START_MS, clock_us)
+    if has_limit:
+        node.state.process = RunningProcess()
     node.start(b"", START_MS)
     for effect in node.take_effects():
         job = getattr(effect, "job", None)

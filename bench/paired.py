@@ -39,6 +39,7 @@ def main() -> None:
     parser.add_argument("--tests", default="all", help="Comma-separated commands in lower case, or all.")
     parser.add_argument("--cluster", action="store_true", help="Enable cluster mode.")
     parser.add_argument("--maxmemory", default="0", help="Value of the maxmemory directive.")
+    parser.add_argument("--memory-limit", default="", help="Hard memory limit, for the builds that have one.")
     parser.add_argument("--worker", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.worker:

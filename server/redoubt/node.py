@@ -18,6 +18,7 @@ from redoubt.clients import authentication, blocking, pauses, tracking
 from redoubt.clients.key_waits import KeyWaitListener
 from redoubt.clients.keyspace_events import KeyspaceEvents
 from redoubt.clients.limits import ClientLimits
+from redoubt.clients.memory import evict_if_large
 from redoubt.clients.tracking import TrackingListener
 from redoubt.clients.users import load_configured_users
 from redoubt.clients.watches import WatchListener
@@ -280,6 +281,12 @@ class Node(LifecycleHook):
         """Check the output limits after a partial write. `link.unsent_bytes` is the remainder."""
         if isinstance(link, Session):
             self.clients.check_output(link, now_ms)
+            self.governor.note(link.unsent_bytes)
+
+    def before_write(self, link: Link) -> None:
+        """Drop output that cannot be buffered. The driver calls this while `state.memory.is_overfull`."""
+        if isinstance(link, Session):
+            evict_if_large(link)
 
     def drained(self, link: Link, now_ms: int) -> None:
         self.state.now_ms = now_ms

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
 # A client with less pending input than this is measured only by the rounds.
 INPUT_BYTES_NOTED: Final = 16 * 1024
+# Under a hard limit, disconnecting a client with smaller buffers would gain nothing.
+LARGE_CLIENT_BYTES: Final = 32 * 1024
 
 log = logging.getLogger("redoubt")
 
@@ -72,13 +74,29 @@ def evict_largest(state: ServerState, wanted_bytes: int, client_bytes_min: int) 
     for session in candidates:
         if freed_bytes >= wanted_bytes:
             break
-        log.info("Evicting client: %s", client_line(session).decode("latin-1"))
         freed_bytes += session.counted_bytes
-        state.client_bytes -= session.counted_bytes
-        session.counted_bytes = 0
-        state.statistics.evicted_clients += 1
-        state.close(session)
+        _evict(session)
     return freed_bytes
+
+
+def evict_if_large(session: Session) -> None:
+    """Close a client instead of writing its large output, for which the hard limit leaves no room.
+
+    One iteration can have output for thousands of subscribers. Closing the largest clients afterwards would
+    be too late, because a connection frees its buffer only in the next iteration.
+    """
+    if session.occupied_bytes() > LARGE_CLIENT_BYTES and may_be_evicted(session):
+        session.out.clear()
+        _evict(session)
+
+
+def _evict(session: Session) -> None:
+    state = session.state
+    log.info("Evicting client: %s", client_line(session).decode("latin-1"))
+    state.client_bytes -= session.counted_bytes
+    session.counted_bytes = 0
+    state.statistics.evicted_clients += 1
+    state.close(session)
 
 
 def may_be_evicted(session: Session) -> bool:

@@ -22,6 +22,8 @@ from redoubt.state.server import ServerState, Session, TrackedPrefix
 CHANNEL: Final = b"__redis__:invalidate"
 # Bounds the work of one tick on an oversized table. The next tick then follows after a millisecond.
 INVALIDATIONS_PER_TICK: Final = 200
+# The size of the table while the memory budget is used up, which is about 1 MB.
+TIGHT_KEYS_MAX: Final = 20_000
 
 
 class TrackingListener(KeyListener):
@@ -149,7 +151,7 @@ def flush(state: ServerState) -> None:
 
 
 def tick(state: ServerState) -> None:
-    """Evict some old keys if the table exceeds tracking-table-max-keys."""
+    """Evict some old keys if the table exceeds tracking-table-max-keys or the memory budget."""
     readers = state.tracking.readers
     target = readers.reader_count - INVALIDATIONS_PER_TICK
     while _is_oversized(state) and readers.reader_count > target:
@@ -162,7 +164,10 @@ def next_tick_ms(state: ServerState) -> int:
 
 
 def _is_oversized(state: ServerState) -> bool:
-    return 0 < state.config.tracking_table_max_keys < len(state.tracking.readers)
+    count = len(state.tracking.readers)
+    return 0 < state.config.tracking_table_max_keys < count or (
+        state.memory.is_tight and count > TIGHT_KEYS_MAX
+    )
 
 
 def _overlap(one: bytes, other: bytes) -> bool:

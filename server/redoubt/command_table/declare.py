@@ -20,7 +20,7 @@ from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
 from redoubt.command_table import gates as gate
-from redoubt.command_table import keyspecs, renaming, stoppable, usage
+from redoubt.command_table import keyspecs, memory_use, renaming, usage
 from redoubt.command_table.built_in_modules import VECTOR_SET_MODULE, module_of
 from redoubt.command_table.keyspecs import (
     ACCESS,
@@ -394,7 +394,7 @@ def _complete(row: Row, arity: int, categories: tuple[str, ...] | None) -> None:
     row.gates = _gates(row)
     complexity = row.documentation.complexity
     row.is_timed = not row.flags & FAST and (not complexity.startswith("O(1)") or "O(N" in complexity)
-    row.is_stoppable = stoppable.is_stoppable(row.name, row.documentation.group, row.flags & READONLY != 0)
+    row.is_stoppable = memory_use.is_stoppable(row.name, row.documentation.group, row.flags & READONLY != 0)
     group_category = _CATEGORIES.get(row.documentation.group) or acl_category_of(row.documentation.group)
     chosen = set(categories if categories is not None else (group_category,) if group_category else ())
     row.categories = _with_implied_categories(row.flags, chosen)
@@ -437,7 +437,7 @@ def _gates(row: Row) -> int:
         gates |= gate.GATE_CLUSTER
     if (gates & gate.GATE_CLUSTER or flags & (WRITE | READONLY)) and not flags & PUBSUB:
         gates |= gate.GATE_SYNCHRONOUS | gate.GATE_NO_QUORUM
-    gates |= gates_of_flags(flags)
+    gates |= gates_of_flags(flags) | memory_use.gates_of(row.name)
     if flags & STOPS_ON_DISK_ERROR:
         gates |= gate.GATE_DISK
     if flags & MAY_REPLICATE and row.key_specs:

@@ -32,6 +32,7 @@ GATE_TRACKING: Final = 1 << 18  # CLIENT TRACKING: record the keys that are read
 GATE_NO_TOUCH: Final = 1 << 19  # CLIENT NO-TOUCH: do not update LRU or LFU data
 GATE_SYNCHRONOUS: Final = 1 << 20  # synchronous master: data commands record what their replies await
 GATE_NO_QUORUM: Final = 1 << 21  # synchronous master that cannot commit: data commands
+GATE_OVERFULL: Final = 1 << 22  # close to the hard memory limit: commands that accumulate memory
 GATE_REDIRECT: Final = 1 << 24  # CLIENT CAPA redirect: a replica redirects reads and writes
 
 # While one of these gates is raised, no background task may change the dataset. A partly loaded dataset has

@@ -144,7 +144,6 @@ class StreamRead:
         count = group.pending.total if word != b">" or self.claim_idle_ms >= 0 else 0
         if word == b">" and stream.last_id > group.last_id:
             count += stream.lag_of(group) or stream.length
-            ctx.require_growth(STREAM_ENTRY_BYTES)  # Even single entries make the pending list grow.
         require_elements(ctx, stream, min(count, self.count or count), STREAM_ENTRY_BYTES)
 
     def attempt(self, ctx: Session) -> Reply:

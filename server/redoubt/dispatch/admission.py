@@ -40,6 +40,7 @@ from redoubt.command_table.gates import (
     GATE_MULTI,
     GATE_NO_QUORUM,
     GATE_NO_TOUCH,
+    GATE_OVERFULL,
     GATE_PAUSED,
     GATE_PUSHES,
     GATE_REDIRECT,
@@ -235,6 +236,8 @@ def write_refusal(ctx: Session, gates: int, flags: int) -> ErrorReply | None:
     """Check the conditions that stop writes: maxmemory, disk errors, min-replicas and the replica role."""
     if gates & GATE_MEMORY and flags & DENYOOM and not ctx.state.maintenance.has_room():
         return memory_refusal(ctx.state)
+    if gates & GATE_OVERFULL:
+        return ErrorReply(ctx.state.memory.refusal("the command").text)
     if gates & GATE_DISK:
         error = ctx.state.persistence.disk_refusal()
         return ErrorReply(LOG_ERROR % error.encode()) if error else DISK

@@ -10,6 +10,7 @@ it has allocated. Without a hard limit, everything fits.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from mypy_extensions import mypyc_attr
@@ -68,6 +69,8 @@ class MemoryBudget:
         self.unmeasured_bytes_left = UNLIMITED_BYTES
         # Whether the budget was used up at the latest measurement.
         self.is_tight = False
+        # Whether real memory was so close to the limit that even small allocations are refused.
+        self.is_overfull = False
         # Whether writes must wait until memory has been reclaimed.
         self.holds_writes = False
         # A limit of the dataset below maxmemory, or 0. The hard limit of a replica can impose it too.
@@ -87,8 +90,11 @@ class MemoryBudget:
         """Measure real memory and act on it. Values may move, so this must run between commands."""
         self.unmeasured_bytes_left = UNLIMITED_BYTES
 
-    def make_way(self) -> bool:
-        """Like `check`, for a script or a transaction, which cannot wait. Return whether it may write."""
+    def make_way(self, keep_alive: Callable[[], object]) -> bool:
+        """Like `check`, for a script, which cannot be postponed. Return whether the script may write.
+
+        This blocks while writes must wait, and calls `keep_alive` between the time slices.
+        """
         return True
 
     def reclaim_now(self) -> None:

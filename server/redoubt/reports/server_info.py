@@ -18,6 +18,7 @@ from redoubt.clients import hot_keys, key_waits, pauses, watches
 from redoubt.command_table.built_in_modules import MODULE_VERSION, MODULES
 from redoubt.command_table.declare import DURATION_BITS_MAX, Row, all_rows
 from redoubt.config.kinds import format_percentile
+from redoubt.hooks.memory import RECLAIMING
 from redoubt.reports import info
 from redoubt.reports.memory_limit import limit_fields
 from redoubt.reports.memory_report import MemoryReport, human
@@ -189,7 +190,7 @@ def memory(state: ServerState) -> Fields:
         ("mem_overhead_db_hashtable_rehashing", 0),
         ("mem_aof_buffer", report.log_bytes),
         ("mem_allocator", "cpython"),
-        ("active_defrag_running", 0),
+        ("active_defrag_running", int(state.memory.pressure() == RECLAIMING)),
         (
             "lazyfree_pending_objects",
             sum([keyspace.discarded.pending_objects for keyspace in state.keyspaces]),

@@ -202,6 +202,8 @@ class Runtime(Reactor):
                 lanes[lane] = []
                 for link in links:
                     link.is_dirty = False
+                    if state.memory.is_overfull:
+                        node.before_write(link)
                     handle = link.handle
                     if isinstance(handle, Stream):
                         handle.flush()

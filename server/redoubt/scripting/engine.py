@@ -217,7 +217,11 @@ class ScriptEngine:
         """Return whether a write stays below the hard limit, which stops even a script that has written."""
         memory = self.state.memory
         memory.unmeasured_bytes_left -= request_bytes(argv)
-        if memory.unmeasured_bytes_left >= 0 or memory.make_way() or not session.is_refusable():
+        if (
+            memory.unmeasured_bytes_left >= 0
+            or memory.make_way(self.send_heartbeat)
+            or not session.is_refusable()
+        ):
             return True
         memory.unmeasured_bytes_left = -1  # A script that ignores the error is checked again at once.
         return not row.flags & DENYOOM
@@ -333,9 +337,7 @@ class ScriptEngine:
             if self.loading_since_ms >= 0 and now_ms - self.loading_since_ms > LOAD_TIMEOUT_MS:
                 return b"ERR FUNCTION LOAD timeout"
             return None
-        if now_ms - run.heartbeat_ms >= HEARTBEAT_INTERVAL_MS:
-            run.heartbeat_ms = now_ms
-            process.send_heartbeat()
+        self.send_heartbeat()
         threshold_ms = self.state.config.busy_reply_threshold
         if not run.is_timed_out:
             elapsed_ms = now_ms - run.started_ms
@@ -355,6 +357,13 @@ class ScriptEngine:
             log.warning("Lua script killed by user with SCRIPT KILL.")
             return b"ERR Script killed by user with SCRIPT KILL..."
         return None
+
+    def send_heartbeat(self) -> None:
+        """Serve the cluster bus and the health port, if the running script has kept them waiting."""
+        run, now_ms = self.run, self.state.process.monotonic_ms()
+        if run is not None and now_ms - run.heartbeat_ms >= HEARTBEAT_INTERVAL_MS:
+            run.heartbeat_ms = now_ms
+            self.state.process.send_heartbeat()
 
     def busy_refusal(self) -> ErrorReply:
         """Return the BUSY error for the running script or function."""

@@ -2,6 +2,9 @@
 
 import pytest
 
+from redoubt.clients.tracking import TIGHT_KEYS_MAX
+from redoubt.command_table.declare import all_rows
+from redoubt.command_table.memory_use import ACCUMULATING, BUILDERS
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.hooks.memory import SHED_BUFFERS, SHED_CACHES, SHED_READERS, MemoryHolder
 from redoubt.hooks.process import ProcessHook
@@ -278,3 +281,29 @@ def test_a_script_cannot_allocate_more_than_the_process_has_left():
     process.cgroup_limit = 0
     client.harness.advance(100)
     assert client.ask("EVAL", "return #string.rep('x', 2e7)", 0) == 2 * 10**7
+
+
+def test_commands_that_accumulate_memory_are_refused_only_as_a_last_resort():
+    assert {row.name for row in all_rows()} >= ACCUMULATING | BUILDERS
+    harness, process, client = server("--maxmemory", "1")
+    process.fixed = LEVELS.writes
+    harness.advance(200)
+    assert client.pipeline("EXPIRE a 9", "WATCH a") == [0, OK]
+    process.fixed = LEVELS.critical
+    harness.advance(200)
+    assert all(reply.text.startswith(b"OOM") for reply in client.pipeline("EXPIRE a 9", "SUBSCRIBE a"))
+    assert client.pipeline("DEL a", "GET a", "FLUSHALL") == [0, None, OK]
+    process.fixed = 0
+    harness.advance(200)
+    assert client.ask("EXPIRE", "a", 9) == 0
+
+
+def test_the_tracking_table_shrinks_when_the_budget_is_used_up():
+    harness, process, client = server()
+    client.ask("CLIENT", "TRACKING", "ON")
+    client.ask("MGET", *range(TIGHT_KEYS_MAX + 3000))
+    harness.advance(200)
+    assert len(harness.node.state.tracking.readers) == TIGHT_KEYS_MAX + 3000
+    process.fixed = LEVELS.work + 1
+    harness.advance(400)
+    assert len(harness.node.state.tracking.readers) == TIGHT_KEYS_MAX

@@ -1,8 +1,10 @@
 """A real server with a hard limit refuses results that do not fit, and keeps its data and its connections."""
 
+import socket
+
 import pytest
 
-from redoubt.resp.replies import ErrorReply
+from redoubt.resp.replies import ErrorReply, encode_command
 from testbed.processes import server_process
 
 pytestmark = pytest.mark.process
@@ -60,6 +62,22 @@ def test_a_long_range_is_deleted_from_a_full_server(full):
     server, connection = full
     assert connection.ask("ZREMRANGEBYRANK", "sorted", COUNT // 2, -2) == COUNT // 2 - 1
     assert peak_anonymous_bytes(server) < LIMIT
+
+
+def test_subscribers_that_never_read_are_disconnected_before_their_buffers_cross_the_limit(full):
+    server, connection = full
+    keys = connection.ask("DBSIZE")
+    subscribers = [server.connect() for _ in range(150)]
+    for subscriber in subscribers:
+        subscriber.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        subscriber.ask("SUBSCRIBE", "news")
+    receivers = len(subscribers)
+    while receivers > 100:
+        connection.send(encode_command([b"PUBLISH", b"news", bytes(500)]) * 1000)
+        receivers = [connection.read() for _ in range(1000)][-1]
+    for subscriber in subscribers:
+        subscriber.close()
+    assert peak_anonymous_bytes(server) < LIMIT and connection.ask("DBSIZE") == keys
 
 
 def peak_anonymous_bytes(server):

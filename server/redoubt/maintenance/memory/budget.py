@@ -42,6 +42,7 @@ class Budget(MemoryBudget):
         self.peak_bytes = max(self.peak_bytes, self.real_bytes)
         taken = self.real_bytes + self.reserved_bytes
         self.is_tight = taken > levels.work
+        self.is_overfull = taken > levels.overfull
         self.unmeasured_bytes_left = max(levels.writes - taken, levels.margin) // AMPLIFICATION_MAX
         return taken
 
@@ -73,7 +74,7 @@ class Budget(MemoryBudget):
             if self.unmeasured_bytes_left < 0:
                 self.measure()
                 self.unmeasured_bytes_left = -1  # The next chance to call `check` must not be missed.
-            return self.real_bytes <= self.levels.critical - self.levels.margin // 2
+            return not self.is_overfull
         if self._growth_room() < size_bytes < self.levels.writes:
             self.reclaim_now()
         self.unmeasured_bytes_left -= size_bytes

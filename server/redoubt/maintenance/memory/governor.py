@@ -23,7 +23,8 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import pauses
-from redoubt.clients.memory import evict_largest
+from redoubt.clients.memory import LARGE_CLIENT_BYTES, evict_largest
+from redoubt.command_table.gates import GATE_OVERFULL
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.hooks.memory import (
     LIMITING,
@@ -51,8 +52,6 @@ PAUSE_MS_MIN: Final = 1000
 SHEDDING_MS: Final = 50
 # How long a large command may wait for a pass, during which the server does nothing else.
 BLOCKING_US_MAX: Final = 500_000
-# Disconnecting a client with smaller buffers would gain nothing.
-LARGE_CLIENT_BYTES: Final = 32 * 1024
 
 
 class Governor(Budget):
@@ -88,7 +87,8 @@ class Governor(Budget):
             self._settled_overhead = process.startup_bytes()
             self.capacity_bytes = max(self.levels.work - process.startup_bytes(), 1) if limit else 0
             self.unmeasured_bytes_left = 0 if limit else UNLIMITED_BYTES
-            self.is_tight = False
+            self.is_tight = self.is_overfull = False
+            self._set_overfull_gate()
             self._release_writes()
             if self.on_limit is not None:
                 self.on_limit()
@@ -117,7 +117,8 @@ class Governor(Budget):
         levels = self.levels
         taken = self.measure()
         self._settled_bytes = min(self._settled_bytes, taken)
-        if taken > levels.critical - levels.margin // 2:
+        self._set_overfull_gate()
+        if self.is_overfull:
             # Making the writers wait does not stop the buffers of clients from growing.
             self._note_shed(evict_largest(self.state, taken - levels.writes, LARGE_CLIENT_BYTES))
         if taken > self._holding_level():
@@ -128,11 +129,12 @@ class Governor(Budget):
             self.run_slice()
         self.state.scripting.limit_memory(max(levels.writes - taken, 0))
 
-    def make_way(self) -> bool:
+    def make_way(self, keep_alive: Callable[[], object]) -> bool:
         self.check()
         reclaim = self.reclaim
         while self.holds_writes and reclaim is not None and reclaim is self.reclaim:
             self.run_slice()
+            keep_alive()
         return self.real_bytes + self.reserved_bytes <= self.levels.writes
 
     def reclaim_now(self) -> None:
@@ -205,6 +207,10 @@ class Governor(Budget):
         self._relax(taken)
 
     # Writers.
+
+    def _set_overfull_gate(self) -> None:
+        if self.is_overfull != bool(self.state.gates & GATE_OVERFULL):
+            self.state.set_gate(GATE_OVERFULL, self.is_overfull)
 
     def _holding_level(self) -> int:
         """Return the level above which writes wait. A pass that gained nothing is not repeated at once."""

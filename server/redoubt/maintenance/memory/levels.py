@@ -1,7 +1,7 @@
 """The levels of real memory at which the server acts, as distances below the hard limit.
 
-The levels are one margin apart, so that each action has room to take effect before the next level. Writes
-have a higher level than reads, which is why a read cannot push the server into eviction.
+Each action has room to take effect before the next level. Writes have a higher level than reads, which is why
+a read cannot push the server into eviction.
 """
 
 from __future__ import annotations
@@ -24,6 +24,8 @@ class Levels:
         self.margin = margin
         # Even work that cannot be refused stops: a replica no longer applies its master's writes.
         self.critical = limit_bytes - margin
+        # Clients with large buffers are disconnected at once, and commands such as EXPIRE are refused too.
+        self.overfull = limit_bytes - 3 * margin // 2
         # Writes wait for memory to be reclaimed. If none can be, the server evicts keys or refuses writes.
         self.writes = limit_bytes - 2 * margin
         # Work outside the dataset waits or fails.
