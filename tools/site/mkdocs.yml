@@ -81,6 +81,7 @@ nav:
       - concepts/synchronous-replication.md
       - concepts/persistence.md
       - concepts/memory.md
+      - concepts/memory-limit.md
       - concepts/transactions.md
       - concepts/pubsub.md
       - concepts/streams.md
