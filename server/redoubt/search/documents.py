@@ -13,16 +13,21 @@ from redoubt.data.encodings.json_text import JsonError, decoded
 from redoubt.data.json import nodes
 from redoubt.data.json.path_parser import parse_path
 from redoubt.data.json.query import Query
-from redoubt.data.json.tree import STRING, Node
+from redoubt.data.json.tree import STRING, Node, length_of
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.json_document import JsonDocument
 from redoubt.data.types.value import Value
 from redoubt.resp.replies import CommandError
+from redoubt.search.footprint import require_running
 from redoubt.search.languages import shown
 from redoubt.search.schema import Definition
 
 # From this dialect on, a JSONPath returns all of its values as an array.
 MULTI_VALUE_DIALECT: Final = 3
+# The objects of one field in a result.
+FIELD_BYTES: Final = 256
+# The text of a large JSON value exists as parts, and then as a whole.
+TEXT_COPIES: Final = 2
 _LITERALS: Final = {b"true": b"1", b"false": b"0", b"null": None}
 
 
@@ -30,6 +35,8 @@ class Document(ABC):
     """The fields of one key."""
 
     key: bytes
+    # A query may fail for lack of memory. Indexing may not, although a query's time slice can include it.
+    is_for_query = False
 
     @abstractmethod
     def get(self, path: bytes, dialect: int = 2) -> bytes | None:
@@ -42,6 +49,10 @@ class Document(ABC):
     @abstractmethod
     def all_fields(self, dialect: int = 2) -> dict[bytes, bytes]:
         """Return the content for a query without RETURN."""
+
+    def _require(self, size_bytes: int) -> None:
+        if self.is_for_query:
+            require_running(size_bytes)
 
 
 def read(definition: Definition, key: bytes, value: Value | None, now_ms: int) -> Document | None:
@@ -68,12 +79,18 @@ class _HashFields(Document):
         return [] if value is None else [value]
 
     def all_fields(self, dialect: int = 2) -> dict[bytes, bytes]:
+        self._require(self._hash.size_bytes() + FIELD_BYTES * self._hash.count())
         fields = dict(self._hash.pairs(self._now_ms))
         definition = self._definition
         for special in (definition.language_field, definition.score_field, definition.payload_field):
             if special is not None:
                 fields.pop(special, None)
         return fields
+
+
+class _LimitedQuery(Query):
+    def require(self, size_bytes: int) -> None:
+        require_running(size_bytes)
 
 
 class _JsonFields(Document):
@@ -85,6 +102,7 @@ class _JsonFields(Document):
         found = self._select(path)
         if not found:
             return None
+        self._require(TEXT_COPIES * sum(map(length_of, found)))
         if dialect >= MULTI_VALUE_DIALECT:
             return b"[%b]" % b",".join(map(nodes.text_of, found))
         if nodes.first_byte(found[0]) == STRING:
@@ -99,6 +117,7 @@ class _JsonFields(Document):
         ]
 
     def all_fields(self, dialect: int = 2) -> dict[bytes, bytes]:
+        self._require(TEXT_COPIES * length_of(self._root))
         text = nodes.text_of(self._root)
         return {b"$": b"[%b]" % text if dialect >= MULTI_VALUE_DIALECT else text}
 
@@ -107,7 +126,8 @@ class _JsonFields(Document):
             steps = parse_path(path).steps
         except JsonError:  # RETURN and LOAD accept any name, and omit a name that selects nothing.
             return []
+        query = _LimitedQuery(self._root, True) if self.is_for_query else Query(self._root, True)
         try:
-            return [match.value for match in Query(self._root, True).select(steps, self._root)]
+            return [match.value for match in query.select(steps, self._root)]
         except JsonError as error:
             raise CommandError(b"Cannot read %b: %b" % (shown(path), shown(str(error).encode()))) from None

@@ -52,15 +52,22 @@ class Footprint:
         added = 0 if previous is None else self._level_bytes - previous
         self._grown_bytes = max(self._grown_bytes + added, 0)
         if added > 0 and self._grown_bytes > UNCHECKED_BYTES:
-            memory, headroom = self._state.memory, int(HEADROOM_SHARE * self.size_bytes())
-            if memory.available_bytes() < headroom:
-                memory.require(self.size_bytes() + headroom, QUERY)
+            self.require(max(int(HEADROOM_SHARE * self.size_bytes()), UNCHECKED_BYTES + 1))
+
+    def require(self, size_bytes: int) -> None:
+        self._state.memory.require(size_bytes, QUERY)
 
 
 def check_running(metered_bytes: int) -> None:
     """Check the running query in the middle of a time slice. `metered_bytes` estimates its results."""
     if (footprint := _RUNNING.get()) is not None:
         footprint.check(metered_bytes)
+
+
+def require_running(size_bytes: int) -> None:
+    """Raise an OOM CommandError unless the running query can allocate this much in one piece."""
+    if size_bytes > UNCHECKED_BYTES and (footprint := _RUNNING.get()) is not None:
+        footprint.require(size_bytes)
 
 
 def require_room_for(state: ServerState, result: object) -> None:

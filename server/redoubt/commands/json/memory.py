@@ -45,7 +45,7 @@ class ReplyBudget:
     def spend(self, size_bytes: int) -> None:
         """Count more bytes, and raise CommandError if the reply is too large."""
         self._size_bytes += size_bytes
-        if self._size_bytes > self._size_bytes_max and _can_refuse(self._ctx):
+        if self._size_bytes > self._size_bytes_max and self._ctx.is_refusable():
             self._size_bytes_max = check_reply_size(self._ctx, self._size_bytes)
         if self._size_bytes > self._checked_bytes + UNCHECKED_BYTES:
             self._checked_bytes = self._size_bytes
@@ -55,7 +55,7 @@ class ReplyBudget:
 
 def require_temporary(ctx: Session, size_bytes: int, work: str = "the command") -> None:
     """Raise CommandError unless the budget has room for memory that the command frees again."""
-    if size_bytes > UNCHECKED_BYTES and _can_refuse(ctx):
+    if size_bytes > UNCHECKED_BYTES and ctx.is_refusable():
         ctx.state.memory.require(size_bytes, work)
 
 
@@ -64,7 +64,7 @@ def require_multiplied(ctx: Session, size_bytes: int) -> None:
 
     As in Redis, the arguments alone may take the dataset past maxmemory.
     """
-    if size_bytes <= UNCHECKED_BYTES or not _can_refuse(ctx):
+    if size_bytes <= UNCHECKED_BYTES or not ctx.is_refusable():
         return
     config = ctx.state.config
     kept_bytes = 0 if config.maxmemory_policy.startswith("allkeys") else used_memory(ctx.state.keyspaces)
@@ -74,7 +74,3 @@ def require_multiplied(ctx: Session, size_bytes: int) -> None:
         raise CommandError(_ABOVE_MAXMEMORY % (size_bytes, config.maxmemory))
     # Copies of a large value share their memory only until the next restart or full sync.
     ctx.require_growth(size_bytes)
-
-
-def _can_refuse(ctx: Session) -> bool:
-    return ctx.now_ms != 0 and not ctx.is_master_link

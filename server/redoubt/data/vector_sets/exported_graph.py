@@ -42,7 +42,6 @@ class ExportedGraph:
         self.ids = ids
         self.m = members.shape.m
         self.layers: list[dict[int, array[int]]] = [{} for _ in range(LAYERS_MAX)]
-        self.size_bytes = len(ids) * (NODE_BYTES + 8 * min(self.m, len(ids)))  # an estimate for after `build`
         self.is_chain = False
 
     def build(self) -> Work[None]:
@@ -51,13 +50,14 @@ class ExportedGraph:
             store.budget,
             4 * store.options.dimensions * min(len(self.ids), GRAPH_VECTORS_MIN),
         )
-        needed = self.size_bytes + min(block_bytes, BLOCK_BYTES_MAX)
+        needed = len(self.ids) * (NODE_BYTES + 8 * min(self.m, len(self.ids)))
+        needed += min(block_bytes, BLOCK_BYTES_MAX)
         if needed > UNCHECKED_BYTES and needed > BUDGET_SHARE * budget.available_bytes():
             log.warning(
                 "The graph of a vector set with %d elements does not fit in the memory limit, so the "
                 "snapshot has all vectors but no usable graph. Only Redis needs that graph.", len(self.ids),
             )  # fmt: skip
-            self.size_bytes, self.is_chain = 0, True
+            self.is_chain = True
             return
         budget.reserve(needed)
         try:

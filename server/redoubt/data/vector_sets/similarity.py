@@ -11,6 +11,7 @@ from typing import Final
 
 from pyroaring import BitMap
 
+from redoubt.data.json.nodes import CONTAINER_EXPANSION
 from redoubt.data.vector_sets.filters import Filter
 from redoubt.data.vector_sets.members import UNUSED, Members
 from redoubt.data.vectors.decoding import Vector
@@ -80,6 +81,8 @@ class Similarity:
         ids, distances, work = [], [], 0
         for member_id, distance in zip(*candidates, strict=True):
             attributes = self.members.attributes[member_id]
+            if len(attributes) > FILTER_STEP_BYTES:
+                self.members.store.budget.require(CONTAINER_EXPANSION * len(attributes), "the query")
             if member_id not in rejected and condition.matches(attributes):
                 ids.append(member_id)
                 distances.append(distance)

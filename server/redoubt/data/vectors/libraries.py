@@ -7,6 +7,7 @@ would exceed a container's limits and would not survive a fork, so both librarie
 from __future__ import annotations
 
 import os
+import sys
 from functools import cache
 from importlib import import_module
 from typing import Final
@@ -15,11 +16,18 @@ from redoubt.build import install_advice
 from redoubt.resp.replies import CommandError
 
 LIBRARIES: Final = ("numpy", "pyroaring", "sortedcontainers", "faiss")
+# The private memory that the libraries and the search modules take.
+LOADED_BYTES: Final = 17 << 20
 
 
 def limit_threads() -> None:
     """Configure one thread. This takes effect only before the first import of numpy and faiss."""
     os.environ.update(OMP_NUM_THREADS="1", OPENBLAS_NUM_THREADS="1")
+
+
+def unloaded_bytes() -> int:
+    """Return the memory that `load` would take."""
+    return 0 if "faiss" in sys.modules else LOADED_BYTES
 
 
 @cache

@@ -41,8 +41,9 @@ def write_set(view: VectorSetView, out: ModuleWriter) -> Iterator[None]:
         out.unsigned(shape.input_dimensions)
         yield from out.long_string(partial(matrix_slice, shape), matrix_bytes(shape))
     graph = ExportedGraph(view.members, view.ids)
+    # The links come from the memory budget. As held bytes of the view, they would make the snapshot hurry
+    # through the whole set, and its output is far larger than the links.
     yield from graph.build()
-    view.hold(graph.size_bytes)
     for member_id, (name, attributes, blob, scales) in view.elements():
         for text in (name, attributes, blob) if view.has_attributes else (name, blob):
             if out.string(text):
@@ -54,7 +55,6 @@ def write_set(view: VectorSetView, out: ModuleWriter) -> Iterator[None]:
             parameters += [len(links), capacity, *[other + 1 for other in links]]
         if out.unsigned_list([len(parameters) + 1, *parameters, int.from_bytes(scales, "little")]):
             yield from out.pause()
-    view.hold(-graph.size_bytes)
 
 
 class VectorSetReader(ValueReader):

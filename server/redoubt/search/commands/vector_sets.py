@@ -55,7 +55,7 @@ _VECTOR: Final = "FP32 blob | VALUES num:integer value:double [value:double ...]
     summary="Add an element to a vector set, or replace its vector. A missing key is created.",
 )
 def vadd(ctx: Session, argv: list[bytes]) -> Reply:
-    return _handler("adding", "add")(ctx, argv)
+    return _run("adding", "add", ctx, argv)
 
 
 @vector_command(
@@ -67,7 +67,7 @@ def vadd(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Restore a quantized element of a vector set. Only Redoubt's AOF rewrite uses this command.",
 )
 def vload(ctx: Session, argv: list[bytes]) -> Reply:
-    return _handler("adding", "load")(ctx, argv)
+    return _run("adding", "load", ctx, argv)
 
 
 @vector_command(
@@ -78,7 +78,7 @@ def vload(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Return the elements that are most similar to a vector or to an element.",
 )
 def vsim(ctx: Session, argv: list[bytes]) -> Reply:
-    return _handler("searching", "similar")(ctx, argv)
+    return _run("searching", "similar", ctx, argv)
 
 
 @vector_command(
@@ -88,14 +88,14 @@ def vsim(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Return an element's neighbors in each graph layer.",
 )
 def vlinks(ctx: Session, argv: list[bytes]) -> Reply:
-    return _handler("searching", "links")(ctx, argv)
+    return _run("searching", "links", ctx, argv)
 
 
 @vector_command(
     "VEMB", "key element [RAW]", flags=READONLY | FAST, summary="Return the approximate vector of an element."
 )
 def vemb(ctx: Session, argv: list[bytes]) -> Reply:
-    return _handler("searching", "embedding")(ctx, argv)
+    return _run("searching", "embedding", ctx, argv)
 
 
 @vector_command(
@@ -227,6 +227,12 @@ def vrange(ctx: Session, argv: list[bytes]) -> Reply:
     inclusive = (start.startswith(b"["), end.startswith(b"["))
     names = vector_set.members.sorted_names.irange(start[1:] or None, end[1:] or None, inclusive)
     return list(islice(names, count if count >= 0 else None))
+
+
+def _run(module: str, name: str, ctx: Session, argv: list[bytes]) -> Reply:
+    if size_bytes := libraries.unloaded_bytes():
+        ctx.require_growth(size_bytes)
+    return _handler(module, name)(ctx, argv)
 
 
 @cache

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from redoubt.data.vectors import libraries
 from redoubt.resp.replies import OK, CommandError, Reply
 from redoubt.search.index.optional_libraries import require_field_libraries
 from redoubt.search.languages import shown
@@ -98,6 +99,7 @@ class Editor:
 
     def _validated(self, arguments: list[bytes]) -> Definition:
         self.service.indexes.require_libraries()
+        self.ctx.require_growth(libraries.unloaded_bytes())
         definition = supported_definition(arguments)
         require_field_libraries(definition)
         return definition

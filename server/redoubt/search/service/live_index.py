@@ -92,7 +92,10 @@ class LiveIndex:
 
     def document(self, key: bytes) -> documents.Document | None:
         """Return the current document of a key, without recording an access or deleting an expired key."""
-        return self._read(self.keyspace, key)[0]
+        document = self._read(self.keyspace, key)[0]
+        if document is not None:
+            document.is_for_query = True
+        return document
 
     def retire(self) -> None:
         """Stop indexing. The unfinished work refers to this object, and would keep the index in memory."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import logging
 
 import pytest
@@ -116,6 +117,17 @@ def test_one_row_and_a_query_in_a_transaction_stay_within_the_budget() -> None:
         assert names_the_limit(client.run(f"FT.SEARCH items * RETURN 150 {COPIES}"))
         replies = client.pipeline("MULTI", f"FT.AGGREGATE items * LOAD 1 body {computed}", "EXEC")
         assert names_the_limit(replies[-1][0])
+
+
+def test_a_document_that_is_larger_than_the_budget_is_not_copied() -> None:
+    client = client_of(Harness())
+    client.run("FT.CREATE items ON JSON SCHEMA $.n AS n NUMERIC")
+    client.ask("JSON.SET", "k", "$", json.dumps({"n": 1, "texts": ["x" * 1000] * 3000}))
+    assert client.found("items") == [b"k"]
+    with budget_of(client, MIB, 0):
+        assert names_the_limit(client.run("FT.SEARCH items *"))
+        assert names_the_limit(client.run("FT.AGGREGATE items * LOAD 1 $.texts"))
+        assert client.run("FT.SEARCH items * RETURN 1 n") == [1, b"k", [b"n", b"1"]]
 
 
 def test_the_budget_can_take_back_caches_cursors_and_queries() -> None:
