@@ -13,7 +13,6 @@ import time
 from typing import TYPE_CHECKING, Final
 
 from redoubt.cluster.model.ports import dials_tls
-from redoubt.data.native import heap
 from redoubt.hooks.process import ProcessHook
 from redoubt.interfaces import Link
 from redoubt.runtime.busy.blocking_request import send_blocking_request
@@ -70,7 +69,6 @@ class RunningProcess(ProcessHook):
         self._memory.allow_huge_pages(is_allowed)
 
     def release_memory(self) -> bool:
-        heap.release_pages(0, sys.maxsize)
         self._free_pages.give_all()
         return self._free_pages.is_possible
 

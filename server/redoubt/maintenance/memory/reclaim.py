@@ -74,7 +74,6 @@ def release_steps(state: ServerState, clock_us: Callable[[], int]) -> Iterator[N
     """Free deleted data and return free pages. This moves nothing, so it may run inside a command."""
     while release_slice(state.keyspaces, clock_us):
         yield
-    yield from _for_all_slabs(heap.release_pages, SLABS_RELEASED)
     while state.process.release_memory_slice():
         yield
 

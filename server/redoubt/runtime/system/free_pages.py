@@ -5,19 +5,21 @@ and a `free` that joins a large free block to the end of the heap. This module d
 of the first, it allocates the free blocks with `malloc`, largest first. Nothing else can use those blocks, so
 their pages can be dropped gradually. Finally, all blocks are freed again.
 
-Python's arenas and other C libraries release their own memory. Sources: mallopt(3), malloc_trim(3),
-madvise(2), proc(5).
+The slab heap (`redoubt.data.native.heap`) returns its free pages first. Python's arenas and other C libraries
+release their own memory. Sources: mallopt(3), malloc_trim(3), madvise(2), proc(5).
 """
 
 from __future__ import annotations
 
 import ctypes
 import mmap
+import sys
 import time
 from collections.abc import Iterator
 from typing import Final
 
 from redoubt.data.keyspace.lazy_free import LONG_STRING_BYTES
+from redoubt.data.native import heap
 
 M_TRIM_THRESHOLD: Final = -1
 M_MMAP_THRESHOLD: Final = -3
@@ -27,6 +29,7 @@ MAPPED_BYTES_MIN: Final = LONG_STRING_BYTES
 BORROWED_BYTES: Final = [64 << 20, 8 << 20, 1 << 20, 128 << 10, 32 << 10, 12 << 10]
 # One huge page, which then need not be split.
 DROPPED_BYTES_MAX: Final = 2 << 20
+SLABS_RELEASED: Final = 8
 SLICE_NS: Final = 200_000
 # The index of start_brk in /proc/self/stat, counted after the process name.
 HEAP_START_FIELD: Final = 44
@@ -52,6 +55,7 @@ class FreePages:
         """Release all free pages now, however long that takes."""
         while self._steps is not None:
             self.give_some()
+        heap.release_pages(0, sys.maxsize)
         if self.is_possible:
             self._system.malloc_trim(0)
 
@@ -69,6 +73,10 @@ class FreePages:
         return False
 
     def _borrow_and_drop(self) -> Iterator[None]:
+        position = heap.release_pages(0, SLABS_RELEASED)
+        while position:
+            yield
+            position = heap.release_pages(position, SLABS_RELEASED)
         system = self._system
         heap_end: int = system.sbrk(0)
         borrowed: list[int] = []
