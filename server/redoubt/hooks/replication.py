@@ -168,6 +168,10 @@ class ReplicationHook:
         """Return the number of online replicas."""
         return 0
 
+    def is_throttling(self) -> bool:
+        """Return whether writes are waiting for a replica. Other producers of the stream must wait too."""
+        return False
+
     def unsent_bytes(self) -> int:
         """Return the unsent bytes on the links of all online replicas."""
         return 0

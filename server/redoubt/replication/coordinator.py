@@ -176,6 +176,9 @@ class Replication(ReplicationHook):
     def replica_capacity_bytes(self) -> int:
         return 0 if self.is_replica else lowest_capacity(self.master.peers)
 
+    def is_throttling(self) -> bool:
+        return self.master.budget.throttle.is_paused
+
     def unsent_bytes(self) -> int:
         return self.master.unsent_bytes()
 

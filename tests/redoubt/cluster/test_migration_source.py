@@ -22,6 +22,7 @@ from tests.redoubt.cluster.movers import (
 )
 from tests.redoubt.cluster.peers import Stage
 from tests.redoubt.harness import Client
+from tests.redoubt.replication.limited import MIB, limit_memory
 
 FIRST, LAST = 1, 500
 OK = SimpleString(b"OK")
@@ -204,6 +205,16 @@ def test_a_target_that_is_too_slow_fails_the_move_instead_of_taking_memory() -> 
         move.stage.talk(10)
     assert move.row()["message"] == b"The target is too slow: pending changes exceed the buffer limit"
     assert move.client.ask("SET", move.keys[0], "1") == OK
+
+
+def test_the_changes_for_a_slow_target_stay_within_the_memory_budget() -> None:
+    move = Move(keys=5)
+    move.begin()
+    limit_memory(move.stage, spare_bytes=4 * MIB)
+    for _ in range(100):
+        assert move.client.ask("SET", move.keys[0], b"x" * 50_000) == OK
+        move.stage.talk(10)
+    assert move.row()["message"] == b"The target is too slow: pending changes exceed the memory limit"
 
 
 def test_a_silent_target_is_given_up() -> None:

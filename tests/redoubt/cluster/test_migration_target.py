@@ -11,6 +11,7 @@ from redoubt.resp.replies import ErrorReply, SimpleString, encode_command
 from tests.redoubt.cluster.movers import ME, NAME, OTHER, Source, batch_of, keys_in, migrations_at, stage_of
 from tests.redoubt.cluster.peers import Stage
 from tests.redoubt.harness import Client
+from tests.redoubt.replication.limited import MIB, limit_memory
 
 FIRST, LAST = 5461, 6000
 OK = SimpleString(b"OK")
@@ -58,6 +59,26 @@ def test_every_batch_is_acknowledged_with_the_bytes_applied_so_far() -> None:
     second = source.changes([b"SET", key, b"w"])[0]
     assert [first[2], second[2]] == [b"ACK", b"ACK"]
     assert int(second[3]) > int(first[3]) > 0
+
+
+def test_the_source_is_stalled_while_a_replica_of_the_target_lags() -> None:
+    stage = stage_of("--repl-diskless-sync-delay", "0")
+    replica = stage.connect()
+    replica.ask("REPLCONF", "listening-port", 7, "capa", "eof", "capa", "redoubt")
+    replica.send(b"PSYNC ? -1\r\n")
+    stage.talk(100)
+    replica.send(b"REPLCONF ACK 0\r\n")
+    limit_memory(stage, spare_bytes=4 * MIB)
+    stage.connect().ask("CONFIG", "SET", "maxmemory", 2 * MIB)
+    source, (key,) = Source(stage), keys_in(FIRST, LAST, 1)
+    assert source.establish(FIRST, LAST) == [OK]
+    stage.talk(100)
+    replica.reads = False
+    acknowledged = [int(source.changes([b"SET", key, b"x" * 50_000])[0][3]) for _ in range(140)]
+    assert 4 * MIB < acknowledged[-1] == acknowledged[-10] < 6 * MIB
+    replica.read_again()
+    stage.talk(100)
+    assert int(source.replies()[-1][3]) > 140 * 50_000
 
 
 def test_batches_that_have_piled_up_take_turns_with_the_clients() -> None:

@@ -130,8 +130,10 @@ class Import:
         self.send(b"ACK", b"%d" % self._acknowledged_bytes)
 
     def _is_behind(self) -> bool:
-        """Return whether batches wait, or old keys of these slots that the switch would have to free."""
-        return self.staging.is_behind or self.context.sweeper.mask & self.job.mask != 0
+        """Return whether batches wait, a replica lags, or the switch would have to free old keys."""
+        if self.staging.is_behind or self.state.replication.is_throttling():
+            return True
+        return self.context.sweeper.mask & self.job.mask != 0
 
     def prepare(self, attempt: int, now_ms: int) -> None:
         """Handle PAUSED: send READY once the replicas have caught up."""
