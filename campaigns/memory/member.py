@@ -22,7 +22,7 @@ from typing import Final
 from campaigns.memory.client import Client, Violation
 from campaigns.memory.limits import Limit
 from redoubt.resp.replies import ErrorReply
-from redoubt_operator.resource.directives import directives, maxmemory_for
+from redoubt_operator.resource.directives import MEMORY_LIMIT, directives, maxmemory_for, sized_directives
 from redoubt_operator.resource.spec import ClusterSpec, EvictionPolicy
 from redoubt_operator.resource.topology import topology_directives
 from testbed.ports import BUS_OFFSET, free_port
@@ -90,6 +90,10 @@ class Member:
                 raise Violation(self.fault())
             del self.directives[found[-1]]
             self.rejected.append(found[-1])
+        # The operator sends these directives to each running server that knows its hard limit.
+        if self.client.must("CONFIG", "GET", MEMORY_LIMIT):
+            sized = sized_directives(self.settings.spec, self.settings.limit_bytes)
+            self.client.must("CONFIG", "SET", *[word for pair in sized.items() for word in pair])
 
     def stop(self) -> None:
         """Shut the server down as the kubelet does. The shutdown must succeed."""
