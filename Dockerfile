@@ -1,7 +1,7 @@
 # Builds two images: `--target server` and `--target operator`.
 #
-# The server image has the compiled, profile-guided wheel. The operator image has the interpreted wheel: the operator
-# parses only a few hundred replies per second, and the compiled modules would cost it memory. Each image contains
+# Both images have the same compiled, profile-guided wheel, which is built once. The operator image needs it because
+# job Pods run that image and start a temporary server, which must hold a full shard. Each image contains
 # Python and one virtual environment without pip. Both run as user 10001 with a read-only root file system. The server
 # writes only to /data.
 #   docker build --target server -t redoubt-server:0.1.0 .
@@ -40,14 +40,12 @@ ARG PROFILED=1
 COPY bench bench
 # The build downloads the source of Lua with pip, from the same index as the packages above.
 RUN REDOUBT_REVISION=${REVISION} REDOUBT_MYPYC=1 REDOUBT_OPT_LEVEL=${OPT_LEVEL} REDOUBT_PROFILED=${PROFILED} \
-    venv/bin/pip wheel --no-deps --no-build-isolation --wheel-dir dist . \
- && venv/bin/pip --python /opt/redoubt-server/bin/python install --no-deps dist/*.whl
-
-FROM tools AS interpreted
-ARG REVISION=00000000
-# The client's thousand generated models are never imported: without their bytecode the image is 25 MB smaller.
-RUN REDOUBT_REVISION=${REVISION} REDOUBT_MYPYC=0 venv/bin/pip wheel --no-deps --no-build-isolation --wheel-dir dist . \
- && venv/bin/pip --python /opt/redoubt-operator/bin/python install --no-deps dist/*.whl \
+    venv/bin/pip wheel --no-deps --no-build-isolation --wheel-dir dist .
+# The Kubernetes client's thousand generated models are never imported. Without their bytecode, the operator image is
+# 25 MB smaller.
+RUN for extra in server operator; do \
+      venv/bin/pip --python "/opt/redoubt-$extra/bin/python" install --no-deps dist/*.whl || exit 1; \
+    done \
  && find /opt/redoubt-operator -path '*/kubernetes/*client/models/__pycache__' -exec rm -rf {} +
 
 FROM ${BASE} AS server
@@ -77,7 +75,7 @@ LABEL org.opencontainers.image.title="redoubt-operator" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
-COPY --from=interpreted /opt/redoubt-operator /opt/redoubt-operator
+COPY --from=compiled /opt/redoubt-operator /opt/redoubt-operator
 ENV PATH=/opt/redoubt-operator/bin:$PATH PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1
 WORKDIR /
 USER 10001:10001
