@@ -1,7 +1,8 @@
 """Run a temporary server that loads a backup for `verify` or replays an archive for `restore`.
 
-The server is a child process that listens only on a Unix socket in a private directory. Without memory or
-size limits, the server keeps every key. `scratch_process.py` ensures that the server never outlives the tool.
+The server is a child process that listens only on a Unix socket in a private directory. Without maxmemory or
+size limits, the server keeps every key. In a container, the server shares the hard memory limit with the
+tool. `scratch_process.py` ensures that the server never outlives the tool.
 """
 
 from __future__ import annotations
@@ -21,7 +22,6 @@ from redoubt.client.nodes import ClusterError, Node
 from redoubt.client.options import ConnectionOptions
 from redoubt.client.transfer.connections import TransferClient, info_fields
 from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.persist.rdb.reader import RdbReader, RdbSink
 
 DATABASES: Final = 10000
 """The largest value that the `databases` directive accepts."""
@@ -32,6 +32,7 @@ STALL_S_MAX: Final = 120.0
 POLL_S: Final = 0.05
 LOG_CHARACTERS: Final = 600
 """The end of the log must fit in a Pod's termination message."""
+NEEDS_MEMORY: Final = "It needs enough memory for the largest shard"
 _LOAD_FAILED: Final = "Fatal error loading the DB"
 _DIRECTIVES: Final = (
     *("--port", "0", "--save", "", "--appendonly", "no", "--databases", str(DATABASES)),
@@ -80,9 +81,8 @@ def scratch_server(*directives: str) -> Iterator[Node]:
             raise
 
 
-def read_dataset(node: Node, sink: RdbSink) -> None:
-    """Stream a scratch server's dataset into a sink. Valid only inside the `scratch_server` block."""
-    reader = RdbReader("the temporary server", sink, text_bytes_max=VALUE_BYTES_MAX)
+def stream_dataset(node: Node) -> Iterator[bytes]:
+    """Yield a scratch server's dataset as an RDB stream. Valid only inside the `scratch_server` block."""
     client = TransferClient(node.client.options)
     try:
         client.connect()
@@ -90,9 +90,7 @@ def read_dataset(node: Node, sink: RdbSink) -> None:
         client.exchange([b"REPLCONF", b"rdb-only", b"1"])
         client.send([b"PSYNC", b"?", b"-1"])
         sync.read_line(client)
-        for data in sync.payload(client, sync.read_announcement(client)):
-            reader.take(data)
-        reader.finish()
+        yield from sync.payload(client, sync.read_announcement(client))
     finally:
         client.close()
 
@@ -132,7 +130,7 @@ def _failure(process: subprocess.Popen[bytes], log: Path, error: Exception) -> T
     if process.returncode is None:
         what = f"failed: {' '.join(str(error).split())}"
     elif process.returncode < 0:
-        what = f"was killed by signal {-process.returncode}. It needs enough memory for the largest shard"
+        what = f"was killed by signal {-process.returncode}. {NEEDS_MEMORY}"
     else:
         what = f"exited with code {process.returncode}"
     text = f"the temporary server {what}. Its log ends with: {logged[-LOG_CHARACTERS:]}"

@@ -206,6 +206,7 @@ class Config:
     maxmemory_eviction_tenacity: int = 10
     maxmemory_clients: int = 0
     maxmemory_container_percent: int = 0
+    maxmemory_overcommit_percent: int = 0
     memory_limit: int = 0
     memory_limit_from_cgroup: bool = True
     replica_ignore_maxmemory: bool = True
@@ -375,6 +376,10 @@ class Config:
         self.users: list[list[str]] = []
         self.file_path = ""  # Absolute path of the loaded file, for CONFIG REWRITE and INFO.
         self._listeners: list[tuple[str, Callable[[], str]]] = []
+
+    def dataset_bytes_max(self) -> int:
+        """Return maxmemory with the overcommit of a restore, or 0 for no limit."""
+        return self.maxmemory + self.maxmemory * self.maxmemory_overcommit_percent // 100
 
     def on_change(self, name: str, listener: Callable[[], str]) -> None:
         """Call `listener` after the directive changes. A non-empty result is an error and reverts the

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 
 _DIRECTIVES: Final = (
     "maxmemory",
+    "maxmemory-overcommit-percent",
     "maxmemory-policy",
     "maxmemory-samples",
     "maxmemory-eviction-tenacity",
@@ -87,7 +88,7 @@ class Maintenance(MaintenanceHook):
     def apply_limit(self) -> None:
         """Limit the dataset by maxmemory, or by less if a hard limit requires that."""
         state = self.state
-        maxmemory, lowered = state.config.maxmemory, state.memory.dataset_limit_bytes
+        maxmemory, lowered = state.config.dataset_bytes_max(), state.memory.dataset_limit_bytes
         self.evictor.limit_bytes = min(maxmemory, lowered) if maxmemory and lowered else maxmemory or lowered
         is_limited = self.evictor.limit_bytes > 0 or state.memory.limit_bytes > 0
         if is_limited != bool(state.gates & GATE_MEMORY):
@@ -222,7 +223,7 @@ class Maintenance(MaintenanceHook):
     def key_evicted(self, database: int, key: bytes) -> None:
         """Count, notify and propagate an eviction."""
         self.state.statistics.evicted_keys += 1
-        if self.evictor.limit_bytes != self.state.config.maxmemory:
+        if self.evictor.limit_bytes == self.state.memory.dataset_limit_bytes:
             self.state.statistics.limit_evicted_keys += 1
         if self.state.search.is_active:
             self.state.search.key_evicted(database, key)

@@ -92,7 +92,7 @@ def backup_pod(
     _use_cluster_credentials(builder, spec.cluster_name, cluster, names.MEMBER_USER)
     owner = _owner(names.BACKUP_KIND, backup, uid)
     pod = _pod(names.backup_pod_name(backup), namespace, owner, builder, cluster, attempt, image)
-    size_job_pod(pod, cluster, shards_loaded=int(spec.verify is Verification.RESTORE), parses_values=False)
+    size_job_pod(pod, cluster, shards_loaded=int(spec.verify is Verification.RESTORE), value_bytes_max=0)
     return pod
 
 
@@ -148,7 +148,7 @@ def restore_pod(
     # A replay loads one archived shard, which may be as large as all new shards together. The operator cannot
     # read the store, so each retry doubles the estimate.
     shards_loaded = 0 if wanted.time is None else min(2 ** (attempt - 1), cluster.shards)
-    size_job_pod(pod, cluster, shards_loaded=shards_loaded)
+    size_job_pod(pod, cluster, shards_loaded=shards_loaded, value_bytes_max=None)
     return pod
 
 

@@ -32,16 +32,23 @@ VALUE_BYTES_MAX: Final = 1024 * MIB  # Two copies of the longest string that a s
 
 
 def size_job_pod(
-    pod: Manifest, cluster: ClusterSpec, *, shards_loaded: int = 0, parses_values: bool = True
+    pod: Manifest,
+    cluster: ClusterSpec,
+    *,
+    shards_loaded: int = 0,
+    value_bytes_max: int | None = VALUE_BYTES_MAX,
 ) -> None:
-    """Set the resources of a job Pod, whose temporary server holds the data of `shards_loaded` shards."""
+    """Set the resources of a job Pod, whose temporary server holds the data of `shards_loaded` shards.
+
+    The job holds one value at a time, of up to `value_bytes_max`. None means a value that fills a server.
+    """
     server = {(kind, name): quantity.parse(value) for kind, name, value in wanted_resources(cluster)}
     cpu_limit, memory_limit = server.get(("limits", "cpu")), server.get(("limits", "memory"))
     loaded_bytes = shards_loaded * (server.get(("requests", "memory")) or Decimal(0))
     requests = {"cpu": min(CPU_REQUEST, cpu_limit or CPU_REQUEST), "memory": REQUEST_BYTES + loaded_bytes}
     limits = {"cpu": min(cpu_limit, CPU_LIMIT_MAX)} if cpu_limit else {}
     if memory_limit:
-        value_bytes = min(memory_limit, Decimal(VALUE_BYTES_MAX if parses_values else 0))
+        value_bytes = memory_limit if value_bytes_max is None else min(memory_limit, Decimal(value_bytes_max))
         data_bytes = max(shards_loaded * memory_limit, value_bytes)
         limits["memory"] = PROGRAM_BYTES + STREAM_BYTES * cluster.shards + data_bytes
     given = cluster.job_pod_template.resources or Resources()

@@ -4,7 +4,9 @@ For one shard at a time, a scratch server loads the snapshot and the log as an a
 expires there. A log with slot migrations is loaded in cluster mode, where the server applies the migrations
 exactly as a replica does.
 
-A restore needs local disk space for one shard's snapshot and log, and memory for its data.
+The replayed dataset goes to a file, which is read after the server has exited. Otherwise a large value would
+be in the memory of both processes. A restore therefore needs local disk space for one shard's snapshot and
+log, and memory for its data.
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ from redoubt.backup.archive.marks import Cut, Ledger
 from redoubt.backup.format.manifest import ShardCopy
 from redoubt.backup.format.packing import unpack
 from redoubt.backup.restore.restore_point import ShardData, check_identity
-from redoubt.backup.scratch_server import read_dataset, scratch_server
+from redoubt.backup.scratch_server import VALUE_BYTES_MAX, scratch_server, stream_dataset
 from redoubt.backup.stores.store import Store
 from redoubt.backup.times import precise_time_text
 from redoubt.client.transfer.connections import info_fields
@@ -41,6 +43,8 @@ from redoubt.resp.replies import encode_command
 DIRECTORY: Final = "appendonlydir"
 BASE: Final = "appendonly.aof.1.base.rdb"
 INCREMENT: Final = "appendonly.aof.1.incr.aof"
+REPLAYED: Final = "replayed.rdb"
+READ_BYTES: Final = 1 << 20
 AOF_MANIFEST: Final = f"file {BASE} seq 1 type b\nfile {INCREMENT} seq 1 type i\n"
 CLUSTER_DIRECTIVES: Final = ("--cluster-enabled", "yes", "--cluster-databases", str(CLUSTER_DATABASES_MAX))
 MIGRATION: Final = b"SYNCSLOTS"
@@ -98,7 +102,10 @@ class _Replay:
                 if failed := int(info_fields(node, "persistence")["aof_load_failed_commands"]):
                     text = f"{self.name}: {failed} archived commands of shard {base.index} fail when replayed"
                     raise TransferError(Reason.BACKUP_DAMAGED, f"{text}. Restore an earlier time")
-                read_dataset(node, sink)
+                replayed = Path(directory.name, REPLAYED)
+                Path(directory.name, DIRECTORY, BASE).unlink()  # This makes room for the new snapshot.
+                _write_snapshot(replayed, stream_dataset(node))
+            _read_snapshot(replayed, sink)
 
     def _write_files(self, files: Path, base: ShardCopy, stream: Iterator[bytes]) -> bool:
         """Write the append-only directory. Return whether the log may contain slot migrations."""
@@ -248,6 +255,22 @@ class _Fields(RdbSink):
 
     def entry(self, database: int, key: bytes, value: Value, expires_ms: int) -> None:
         pass
+
+
+def _write_snapshot(path: Path, stream: Iterator[bytes]) -> None:
+    try:
+        with path.open("wb") as file:
+            file.writelines(stream)
+    except OSError as error:
+        raise _disk_full(error) from None
+
+
+def _read_snapshot(path: Path, sink: RdbSink) -> None:
+    reader = RdbReader("the temporary server", sink, text_bytes_max=VALUE_BYTES_MAX)
+    with path.open("rb") as file:
+        while data := file.read(READ_BYTES):
+            reader.take(data)
+    reader.finish()
 
 
 def _stream_database(snapshot: Path) -> bytes:

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 import struct
 import time
-from array import array
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterator
 from typing import IO, Final, NamedTuple
 
+from redoubt.backup.restore.large_values import LargeValues
 from redoubt.backup.restore.restore_point import RestorePoint
 from redoubt.client.transfer.error_hints import FREE_TEMPORARY_SPACE
 from redoubt.client.transfer.errors import Reason, TransferError
@@ -29,6 +29,8 @@ from redoubt.search.service.catalog import Catalog, decode_records
 
 LARGE_BYTES: Final = 256 * 1024
 """A smaller value fits any `proto-max-bulk-len`, whose minimum is 1 MiB."""
+LARGE: Final = -1
+"""The fingerprint of a value that is sent in pieces. `hash` never returns this number."""
 _RECORD: Final = struct.Struct("<HI?qqI")
 
 
@@ -53,11 +55,14 @@ class Item(NamedTuple):
 class Inventory(RdbSink):
     """The keys and function libraries of a restore point, grouped by their future master."""
 
-    def __init__(self, target: Target, file: IO[bytes]) -> None:
+    def __init__(self, target: Target, file: IO[bytes], large_values: LargeValues) -> None:
+        self.large_values = large_values
         self.count = 0
         self.databases = {0}
         self.permanent: Counter[Group] = Counter()
-        self.gone_ms: defaultdict[Group, array[int]] = defaultdict(lambda: array("q"))
+        self.expiring: Counter[Group] = Counter()
+        self.first_gone_ms = 0
+        """When the first key disappears. 0 means never."""
         self.libraries: dict[str, bytes] = {}
         self.differing_libraries: set[str] = set()
         """The libraries whose code differs between shards. The last shard's version is restored."""
@@ -105,14 +110,19 @@ class Inventory(RdbSink):
         group = Group(self._target.owner(slot), database, expires_ms != 0)
         gone_ms = _gone_ms(value, expires_ms)
         if gone_ms:
-            self.gone_ms[group].append(gone_ms)
+            self.expiring[group] += 1
+            self.first_gone_ms = min(self.first_gone_ms or gone_ms, gone_ms)
         else:
             self.permanent[group] += 1
+        is_large = self.large_values.includes(group.master, value)
         if not 0 < expires_ms <= self._now_ms:
             self.databases.add(database)
-            self._measure(group.master, key, value)
+            if not is_large:
+                self._measure(group.master, key, value)
         self.count += 1
-        head = _RECORD.pack(slot, database, group.has_ttl, gone_ms, fingerprint(value), len(key))
+        head = _RECORD.pack(
+            slot, database, group.has_ttl, gone_ms, LARGE if is_large else fingerprint(value), len(key)
+        )
         try:
             self._file.write(head + key)
         except OSError as error:

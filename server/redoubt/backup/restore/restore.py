@@ -18,6 +18,7 @@ from typing import Final
 from redoubt.backup.interrupts import raise_if_interrupted
 from redoubt.backup.restore.indexes import Indexes
 from redoubt.backup.restore.inventory import Inventory, now_ms
+from redoubt.backup.restore.large_values import LargeValues
 from redoubt.backup.restore.marker import (
     Marker,
     clear_interrupted,
@@ -27,16 +28,17 @@ from redoubt.backup.restore.marker import (
     read_marker,
     write_marker,
 )
+from redoubt.backup.restore.overcommit import overcommitted
 from redoubt.backup.restore.preflight import check_target
 from redoubt.backup.restore.restore_point import RestorePoint
 from redoubt.backup.restore.rollback import Libraries, remove_keys
 from redoubt.backup.restore.target_verifier import TargetVerifier
-from redoubt.client.nodes import ClusterError
+from redoubt.client.nodes import ClusterError, SlotRange
 from redoubt.client.transfer.connections import transfer_error
 from redoubt.client.transfer.errors import TEMPORARY_REASONS, Reason, TransferError
 from redoubt.client.transfer.key_sender import Counts, KeySender, sender_slots
 from redoubt.client.transfer.progress import Progress
-from redoubt.client.transfer.targets import RESTORE_MARKER_KEY, Target
+from redoubt.client.transfer.targets import RESTORE_MARKER_KEY, Master, Target
 from redoubt.data.types.value import Value
 from redoubt.search.service.catalog import Catalog
 
@@ -66,10 +68,11 @@ def restore(
     try:
         # Reading a large backup takes long, so refuse a target with data first.
         interrupted_restore(target, point)
+        large_values = LargeValues(target)
         target.disconnect()
         point.check()
         with tempfile.SpooledTemporaryFile(INVENTORY_MEMORY_BYTES) as file:
-            inventory = Inventory(target, file)
+            inventory = Inventory(target, file, large_values)
             inventory.read(point)
             if skips_indexes:
                 inventory.catalog = Catalog()
@@ -100,6 +103,11 @@ class _Restore:
         self._marker = new_marker(target, point, inventory, self._libraries.added())
 
     def run(self) -> Restored:
+        with overcommitted(self._target) as masters:
+            self._verifier.overcommitted = masters
+            return self._write()
+
+    def _write(self) -> Restored:
         if self._earlier:
             clear_interrupted(self._target, self._point, self._earlier, self._marker.attempt)
             self._libraries.remove_leftovers()
@@ -125,7 +133,8 @@ class _Restore:
         for shard in self._point.shards():
             self._target.disconnect()
             slots = sender_slots(shard.slots)
-            shard.read(_Sender(self._target, slots, self._result, self._progress, replaces=resumes))
+            large_values = self._inventory.large_values
+            shard.read(_Sender(self._target, slots, self._result, self._progress, large_values, resumes))
             self._target.finish()
             self._verifier.check_masters()
         self._libraries.load()
@@ -204,6 +213,19 @@ class _Restore:
 class _Sender(KeySender):
     """Sends the keys. The functions, and a key that has the marker's name, are written later."""
 
+    def __init__(
+        self,
+        target: Target,
+        slots: tuple[SlotRange, ...],
+        counts: Counts,
+        progress: Progress,
+        large_values: LargeValues,
+        replaces: bool,
+    ) -> None:
+        super().__init__(target, slots, counts, progress, replaces=replaces)
+        self._large_values = large_values
+        self._replaces = replaces
+
     def entry(self, database: int, key: bytes, value: Value, expires_ms: int) -> None:
         if key == RESTORE_MARKER_KEY and not database:
             self._access_options = []
@@ -212,3 +234,15 @@ class _Sender(KeySender):
 
     def function(self, library: bytes) -> None:
         """Skip the library."""
+
+    def _write(
+        self, master: Master, database: int, key: bytes, value: Value, expires_ms: int, use: list[bytes]
+    ) -> None:
+        large = self._large_values
+        if not (
+            large.includes(master, value)
+            and large.send(master, database, key, value, replaces=self._replaces)
+        ):
+            super()._write(master, database, key, value, expires_ms, use)
+        elif expires_ms:
+            master.send(database, [b"PEXPIREAT", key, b"%d" % expires_ms])

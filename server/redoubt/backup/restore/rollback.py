@@ -1,17 +1,19 @@
 """Remove the writes of a failed restore, so that the target can accept another backup.
 
 A key is deleted only if the restore point contains the key and the target still has the restored value. Keys
-that another client created or changed stay. Function libraries return to their state before the restore.
+that another client created or changed stay. A large value may be incomplete and is too large to compare, so
+its key is always deleted. Function libraries return to their state before the restore.
 """
 
 from __future__ import annotations
 
 from typing import Any, Final
 
-from redoubt.backup.restore.inventory import Inventory, fingerprint
+from redoubt.backup.restore.inventory import LARGE, Inventory, fingerprint
 from redoubt.client.transfer.connections import text_of
 from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.client.transfer.targets import Master, Target, batches, refusal
+from redoubt.data.key_slot import key_slot
 from redoubt.persist.rdb import payload
 from redoubt.resp.replies import ErrorReply
 
@@ -21,7 +23,10 @@ DUMP_BATCH: Final = 100
 
 def remove_keys(target: Target, inventory: Inventory) -> None:
     """Delete the restored keys. Raises TransferError."""
-    for group, items in batches(((item.group, item) for item in inventory.items()), DUMP_BATCH):
+    for database, key in sorted(inventory.large_values.begun):
+        target.owner(key_slot(key)).send(database, [b"DEL", key])
+    small = ((item.group, item) for item in inventory.items() if item.fingerprint != LARGE)
+    for group, items in batches(small, DUMP_BATCH):
         master = group.master
         replies = master.query(group.database, [[b"DUMP", item.key] for item in items])
         for item, reply in zip(items, replies, strict=True):

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import time
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from redoubt.backup.restore.inventory import Group, Inventory, now_ms
+from redoubt.backup.restore.inventory import Group, Inventory, Item, now_ms
 from redoubt.backup.restore.marker import marker_owner
 from redoubt.client.nodes import UNREACHABLE_FLAGS
 from redoubt.client.transfer.errors import Reason, TransferError
@@ -22,6 +23,8 @@ REPLICA_STALL_S_MAX: Final = 60.0
 FULL_SYNC_S_MAX: Final = 900.0
 """The same during a full sync, whose progress the master does not report."""
 POLL_MS: Final = 100
+FULL_CACHE_PERCENT: Final = 102
+"""The backup of a full cache needs up to this share of the same maxmemory, because tables grow in steps."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +39,8 @@ class TargetVerifier:
     """Compares a target with its state before the restore. All methods raise TransferError."""
 
     def __init__(self, target: Target) -> None:
+        self.overcommitted: set[Master] = set()
+        """The masters that may exceed maxmemory during the restore."""
         self._target = target
         self._baselines = {master: self._baseline(master) for master in target.masters}
 
@@ -56,14 +61,15 @@ class TargetVerifier:
                 raise _does_not_fit(master, info, f"evicted {evicted} keys during the restore")
 
     def check_memory(self) -> None:
-        """Check that no master is about to evict keys."""
+        """Check that no master is about to evict more keys than a full cache does with its next writes."""
         for master in self._target.masters:
             info = master.info()
             used_bytes = int(info.get("used_memory", 0)) - int(info.get("mem_not_counted_for_evict", 0))
             policy = info.get("maxmemory_policy", "")
             has_ttls = any(expires for _, expires in keyspace_of(info).values())
             evicts = policy.startswith("allkeys") or (policy.startswith("volatile") and has_ttls)
-            if evicts and 0 < int(info.get("maxmemory", 0)) < used_bytes:
+            percent = FULL_CACHE_PERCENT if master in self.overcommitted else 100
+            if evicts and 0 < int(info.get("maxmemory", 0)) * percent // 100 < used_bytes:
                 raise _does_not_fit(master, info, "is over its memory limit and will evict keys")
 
     def wait_for_replicas(self) -> None:
@@ -79,22 +85,23 @@ class TargetVerifier:
         absent.
         """
         started_ms = {master: _latest_ms(master.info()) for master in self._target.masters}
-        present = _present_of_expired(inventory, started_ms)
+        gone_at_start, present = _look_up_expired(inventory, started_ms)
+        infos = {master: master.info() for master in self._target.masters}
+        ended_ms = {master: _latest_ms(info) for master, info in infos.items()}
+        gone_at_end = Counter(item.group for item in _gone(inventory, ended_ms))
         total = 0
-        for master in self._target.masters:
-            info = master.info()
-            ended_ms = _latest_ms(info)
+        for master, info in infos.items():
             found: Counter[Group] = Counter()
             for database, (keys, expires) in keyspace_of(info).items():
                 found[Group(master, database, True)] = expires
                 found[Group(master, database, False)] = keys - expires
             if master is marker_owner(self._target):
                 found[Group(master, 0, False)] -= 1
-            groups = dict.fromkeys([*found, *inventory.permanent, *inventory.gone_ms])
+            groups = dict.fromkeys([*found, *inventory.permanent, *inventory.expiring])
             for group in (group for group in groups if group.master is master):
-                gone_ms, permanent = inventory.gone_ms.get(group, ()), inventory.permanent[group]
-                least = permanent + sum(one > ended_ms for one in gone_ms)
-                unexpired = permanent + sum(one > started_ms[master] for one in gone_ms)
+                keys = inventory.permanent[group]
+                keys += inventory.expiring[group] if group.database in inventory.databases else 0
+                least, unexpired = keys - gone_at_end[group], keys - gone_at_start[group]
                 most = unexpired + present[group]
                 if not least <= found[group] <= most:
                     self.check_masters()
@@ -164,15 +171,23 @@ def _latest_ms(info: dict[str, str]) -> int:
     return max(now_ms(), int(info.get("server_time_usec", 0)) // 1000)
 
 
-def _present_of_expired(inventory: Inventory, times_ms: dict[Master, int]) -> Counter[Group]:
-    """Count the expired keys that still exist. A key that the user may not look up counts as existing."""
+def _look_up_expired(
+    inventory: Inventory, times_ms: dict[Master, int]
+) -> tuple[Counter[Group], Counter[Group]]:
+    """Count the expired keys, and those that still exist. A key that the user may not look up exists."""
+    expired: Counter[Group] = Counter()
     present: Counter[Group] = Counter()
-    if any(min(gone_ms) <= times_ms[group.master] for group, gone_ms in inventory.gone_ms.items()):
-        expired = (item for item in inventory.items() if 0 < item.gone_ms <= times_ms[item.group.master])
-        for group, keys in batches(((item.group, item.key) for item in expired), 1000):
-            replies = group.master.query(group.database, [[b"EXISTS", key] for key in keys])
-            present[group] += sum(reply != 0 for reply in replies)
-    return present
+    for group, keys in batches(((item.group, item.key) for item in _gone(inventory, times_ms)), 1000):
+        replies = group.master.query(group.database, [[b"EXISTS", key] for key in keys])
+        expired[group] += len(keys)
+        present[group] += sum(reply != 0 for reply in replies)
+    return expired, present
+
+
+def _gone(inventory: Inventory, times_ms: dict[Master, int]) -> Iterator[Item]:
+    """Yield the keys that have expired by their master's time. The file is read only if there are any."""
+    if 0 < inventory.first_gone_ms <= max(times_ms.values()):
+        yield from (item for item in inventory.items() if 0 < item.gone_ms <= times_ms[item.group.master])
 
 
 def _does_not_fit(master: Master, info: dict[str, str], what: str) -> TransferError:

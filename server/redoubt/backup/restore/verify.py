@@ -2,18 +2,26 @@
 
 The scratch server loads one shard at a time, so it needs the memory of the largest shard. Keys are loaded
 without their TTL, so that no key expires between loading and counting.
+
+A large value stays in this process, which has parsed the value with the server's own reader. The scratch
+server gets only its key. Otherwise a shard that is mostly one key would need three times its memory.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final
 
 from redoubt.backup.restore.restore_point import RestorePoint
-from redoubt.backup.scratch_server import scratch_server
+from redoubt.backup.scratch_server import NEEDS_MEMORY, scratch_server
 from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.client.transfer.key_sender import Counts, KeySender, sender_slots
 from redoubt.client.transfer.progress import Progress
-from redoubt.client.transfer.targets import Master, Target, key_count
+from redoubt.client.transfer.targets import OUT_OF_MEMORY, Master, Target, key_count
+from redoubt.data.types.value import Value, size_of
+
+SENT_BYTES_MAX: Final = 32 << 20
+"""Sending a value takes about four copies of the value."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,11 +42,14 @@ def verify(point: RestorePoint, progress: Progress) -> Verification:
         for index, shard in enumerate(point.shards()):
             counts = Counts()
             try:
-                shard.read(KeySender(target, sender_slots(shard.slots), counts, progress, keeps_expiry=False))
+                shard.read(_Sender(target, sender_slots(shard.slots), counts, progress, keeps_expiry=False))
                 target.finish()
             except TransferError as error:
                 if error.reason not in (Reason.TARGET_REFUSES, Reason.TARGET_NOT_EMPTY):
                     raise
+                if OUT_OF_MEMORY in str(error):
+                    text = f"{point.name}, shard {index}: the temporary server reached its memory limit"
+                    raise TransferError(Reason.TARGET_UNAVAILABLE, f"{text}. {NEEDS_MEMORY}") from None
                 cause = str(error).removeprefix(f"{node.client.address}: ")
                 cause = "a key occurs twice" if error.reason is Reason.TARGET_NOT_EMPTY else cause
                 text = f"{point.name}, shard {index}: the temporary server cannot load the data: {cause}"
@@ -51,3 +62,8 @@ def verify(point: RestorePoint, progress: Progress) -> Verification:
             node.execute_checked("FUNCTION", "FLUSH")
             keys += counts.restored
     return Verification(keys)
+
+
+class _Sender(KeySender):
+    def entry(self, database: int, key: bytes, value: Value, expires_ms: int) -> None:
+        super().entry(database, key, value if size_of(value) <= SENT_BYTES_MAX else b"", expires_ms)

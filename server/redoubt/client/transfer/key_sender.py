@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from redoubt.client.nodes import SlotRange
 from redoubt.client.transfer.progress import Progress
-from redoubt.client.transfer.targets import Target
+from redoubt.client.transfer.targets import Master, Target
 from redoubt.data.key_slot import SLOTS, key_slot
 from redoubt.data.types.value import Value
 from redoubt.persist.rdb.reader import RdbSink
@@ -89,17 +89,7 @@ class KeySender(RdbSink):
         target = self._target
         if target.lacks_database(database):
             raise target.missing_database(database)
-        master = target.owner(slot)
-        words = [
-            b"RESTORE",
-            key,
-            b"%d" % expires_ms,
-            master.payload(key, value),
-            b"ABSTTL",
-            *self._tail,
-            *use,
-        ]
-        master.send(database, words)
+        self._write(target.owner(slot), database, key, value, expires_ms, use)
         self._counts.restored += 1
         if not self._counts.restored % 1000:
             self._progress.add(keys=1000)
@@ -108,3 +98,10 @@ class KeySender(RdbSink):
         """Load a function library into every master."""
         for master in self._target.masters:
             master.send(0, [b"FUNCTION", b"LOAD", b"REPLACE", library])
+
+    def _write(
+        self, master: Master, database: int, key: bytes, value: Value, expires_ms: int, use: list[bytes]
+    ) -> None:
+        """Write one key. `use` has the options for its idle time or access frequency."""
+        payload = master.payload(key, value)
+        master.send(database, [b"RESTORE", key, b"%d" % expires_ms, payload, b"ABSTTL", *self._tail, *use])

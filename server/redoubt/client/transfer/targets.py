@@ -28,6 +28,7 @@ BATCH_COMMANDS: Final = 1000
 RESTORE_MARKER_KEY: Final = b"redoubt:restore"
 """The key that marks a target during a restore. See `backup/restore/marker.py`."""
 KEY_TEXT_BYTES_MAX: Final = 100
+OUT_OF_MEMORY: Final = "the data does not fit in maxmemory"
 _Group = TypeVar("_Group")
 _Item = TypeVar("_Item")
 
@@ -272,7 +273,7 @@ def refusal(address: str, text: str) -> TransferError:
         cause = "a key of the backup already exists: stop other clients from writing to the target"
         return TransferError(Reason.TARGET_NOT_EMPTY, f"{address}: {cause}")
     if text.startswith("OOM"):
-        cause = "the data does not fit in maxmemory. Give the target more memory or more shards"
+        cause = f"{OUT_OF_MEMORY}. Give the target more memory or more shards"
         return TransferError(Reason.TARGET_REFUSES, f"{address}: {cause}")
     if text.startswith(("MOVED", "CLUSTERDOWN", "READONLY", "LOADING", "MASTERDOWN", "TRYAGAIN", "ASK")):
         return TransferError(Reason.TARGET_UNAVAILABLE, f"{address}: the target's masters changed: {text}")

@@ -77,6 +77,12 @@ ROWS: Final[list[Directive]] = [
         alias="slave-ignore-maxmemory",
     ),
     Directive(
+        "maxmemory-overcommit-percent",
+        Integer(0, 100),
+        "Percentage by which the dataset may exceed `maxmemory` before the server evicts keys or refuses "
+        "writes. `redoubt-backup` sets this directive for the duration of a restore.",
+    ),
+    Directive(
         "import-mode",
         YesNo(),
         "Suspend expiration and eviction while data is imported from another server. The source server "

@@ -300,7 +300,7 @@ class Governor(Budget):
     def apply_dataset_limit(self) -> None:
         state = self.state
         limit = _lower(self._own_limit_bytes, state.replication.replica_capacity_bytes())
-        if 0 < state.config.maxmemory <= limit:
+        if 0 < state.config.dataset_bytes_max() <= limit:
             limit = 0
         if limit != self.dataset_limit_bytes:
             self.dataset_limit_bytes = limit

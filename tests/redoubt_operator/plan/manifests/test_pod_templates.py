@@ -120,7 +120,8 @@ def test_a_job_pod_inherits_policy_settings_but_no_sidecar() -> None:
 def test_defaults_grow_with_the_data_that_a_job_loads() -> None:
     assert sized(backup(spec(resources=SIZE))) == ("256Mi", "408Mi")
     assert sized(backup(spec(resources=SIZE)), "cpu") == ("100m", "2000m")
-    assert sized(archive(resources=SIZE)) == sized(restore(1, name="b")) == ("256Mi", "1432Mi")
+    assert sized(archive(resources=SIZE)) == ("256Mi", "1432Mi")
+    assert sized(restore(1, name="b")) == ("256Mi", "4504Mi")
     assert sized(backup(spec(resources=SIZE), verify="Restore")) == ("2304Mi", "4504Mi")
     replays = [sized(restore(attempt, time="latest"))[1] for attempt in (1, 2, 3, 4)]
     assert replays == ["4504Mi", "8600Mi", "12696Mi", "12696Mi"]
