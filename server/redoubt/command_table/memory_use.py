@@ -14,6 +14,8 @@ from redoubt.command_table.gates import GATE_OVERFULL
 # These reads limit their own memory. They change internal state as they run, or use libraries such as orjson
 # that do not expect an allocation to fail.
 SELF_LIMITING_GROUPS: Final = frozenset(("json", "scripting", "search", "vector_set"))
+# The most frequent reads return one stored element, and do not pay for the guard.
+SINGLE_READS: Final = frozenset(("exists", "get", "hget", "sismember", "ttl", "zscore"))
 # Writes that build their whole result first. Each must call `Session.begin_writing` before its first change.
 BUILDERS: Final = frozenset((
     "bitop", "copy", "georadius", "georadiusbymember", "geosearchstore", "restore", "restore-asking",
@@ -29,7 +31,9 @@ ACCUMULATING: Final = frozenset((
 
 def is_stoppable(name: str, group: str, is_read_only: bool) -> bool:
     """Return whether a command is a plain read or one of the BUILDERS."""
-    return name in BUILDERS or (is_read_only and group not in SELF_LIMITING_GROUPS)
+    return name in BUILDERS or (
+        is_read_only and group not in SELF_LIMITING_GROUPS and name not in SINGLE_READS
+    )
 
 
 def gates_of(name: str) -> int:

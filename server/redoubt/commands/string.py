@@ -53,7 +53,7 @@ from redoubt.commands.string_options import (
 )
 from redoubt.data.native.prefetch import KEYS_MAX, PREFETCH_MIN_TABLE_KEYS, prefetch_keys
 from redoubt.data.types.string import text_length
-from redoubt.data.types.value import Structure, text_bytes
+from redoubt.data.types.value import GrowableText, Structure, Text, text_bytes
 from redoubt.resp.replies import OK, CommandError, Reply
 
 if TYPE_CHECKING:
@@ -74,7 +74,7 @@ def get(ctx: Session, argv: list[bytes]) -> Reply:
     value = read_text(ctx, argv[1])
     if isinstance(value, bytes):
         return value
-    return None if value is None else text_bytes(value)
+    return None if value is None else _reply_bytes(ctx, value)
 
 
 @command(
@@ -103,7 +103,7 @@ def _set_with_options(ctx: Session, key: bytes, value: bytes, options: StringOpt
     old: bytes | None = None
     if given & GET:
         current = read_text(ctx, key)
-        old = None if current is None else text_bytes(current)
+        old = None if current is None else _reply_bytes(ctx, current)
     if given & CONDITIONS and ctx.db.touch(key, ctx.now_ms) == bool(given & NX):
         return old
     if given & COMPARISONS and not _comparison_allows(ctx, key, options):
@@ -206,7 +206,7 @@ def setnx(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def getset(ctx: Session, argv: list[bytes]) -> Reply:
     current = read_text(ctx, argv[1])
-    old = None if current is None else text_bytes(current)
+    old = None if current is None else _reply_bytes(ctx, current)
     store_string(ctx, argv[1], argv[2], False)
     ctx.rewrite([b"SET", argv[1], argv[2]])
     return old
@@ -226,7 +226,7 @@ def getdel(ctx: Session, argv: list[bytes]) -> Reply:
     current = read_text(ctx, argv[1])
     if current is None:
         return None
-    old = text_bytes(current)
+    old = _reply_bytes(ctx, current)
     ctx.db.delete(argv[1])
     ctx.notify(EVENT_GENERIC, b"del", argv[1])
     ctx.rewrite([b"DEL", argv[1]])
@@ -250,7 +250,7 @@ def getex(ctx: Session, argv: list[bytes]) -> Reply:
     if current is None:
         return None
     due_ms = options.due_ms(ctx.origin_ms(), b"getex")
-    value = text_bytes(current)
+    value = _reply_bytes(ctx, current)
     if due_ms and due_ms <= ctx.now_ms:  # only an absolute time can be in the past
         ctx.db.delete(key)
         ctx.notify(EVENT_GENERIC, b"del", key)
@@ -416,3 +416,10 @@ def strlen(ctx: Session, argv: list[bytes]) -> Reply:
     if isinstance(value, Structure):
         raise CommandError(WRONG_TYPE)
     return 0 if value is None else text_length(value)
+
+
+def _reply_bytes(ctx: Session, value: Text) -> bytes:
+    """Return a whole string for a reply. A growable string is copied, and the copy must fit in memory."""
+    if isinstance(value, GrowableText):
+        ctx.require_growth(len(value.buffer))
+    return text_bytes(value)

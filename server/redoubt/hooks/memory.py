@@ -90,12 +90,18 @@ class MemoryBudget:
         """Measure real memory and act on it. Values may move, so this must run between commands."""
         self.unmeasured_bytes_left = UNLIMITED_BYTES
 
-    def make_way(self, keep_alive: Callable[[], object]) -> bool:
+    def make_way(self, keep_alive: Callable[[], object] | None) -> bool:
         """Like `check`, for a script, which cannot be postponed. Return whether the script may write.
 
         This blocks while writes must wait, and calls `keep_alive` between the time slices.
         """
         return True
+
+    def before_replay(self, size_bytes: int) -> None:
+        """Account for writes that can neither be refused nor postponed, and block while writes must wait."""
+        self.unmeasured_bytes_left -= size_bytes
+        if self.unmeasured_bytes_left < 0:
+            self.make_way(None)
 
     def reclaim_now(self) -> None:
         """Reclaim memory for a command that does not fit, and block the server meanwhile."""

@@ -80,6 +80,10 @@ class AppendLogHook:
     def flush(self, now_ms: int) -> None:
         """Emit the write effect for the buffer, before this iteration's replies are sent."""
 
+    def unwritten_bytes(self) -> int:
+        """Return the buffered bytes that wait for the disk."""
+        return 0
+
     def schedule(self) -> None:
         """Rewrite the AOF as soon as possible."""
 

@@ -156,6 +156,10 @@ class ReplicationHook:
     def follow_memory(self) -> None:
         """On a replica, stop or resume applying writes as the memory budget says, and report the capacity."""
 
+    def unapplied_bytes(self) -> int:
+        """Return the size of the incomplete command or transaction that this replica has received."""
+        return 0
+
     def replica_capacity_bytes(self) -> int:
         """Return the largest dataset that all replicas can hold, or 0 if none has a limit."""
         return 0

@@ -173,6 +173,9 @@ class Replication(ReplicationHook):
         if self.link is not None:
             self.link.follow_memory()
 
+    def unapplied_bytes(self) -> int:
+        return 0 if self.link is None else self.link.unapplied_bytes
+
     def replica_capacity_bytes(self) -> int:
         return 0 if self.is_replica else lowest_capacity(self.master.peers)
 

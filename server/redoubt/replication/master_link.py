@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.command_table.renaming import with_original_name
+from redoubt.hooks.memory import request_bytes
 from redoubt.interfaces import LANE_REPLICA, Dial, Link, LinkOwner
 from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue
 from redoubt.persist.codec.formats import CAPABILITY, VALKEY_RELEASE_READ
@@ -95,7 +96,7 @@ class MasterLink(LinkOwner):
     def _begin_stream(self) -> None:
         # Received bytes that do not yet form a complete command or transaction.
         self._unapplied: list[bytes] = []
-        self._unapplied_bytes = 0
+        self.unapplied_bytes = 0
         self._applied_bytes = 0
         # Why the stream cannot be applied any further. Empty while it can.
         self.failure = ""
@@ -424,7 +425,7 @@ class MasterLink(LinkOwner):
         if not data or session is None:
             return
         self._unapplied.append(data)
-        self._unapplied_bytes += len(data)
+        self.unapplied_bytes += len(data)
         session.parser.feed(data)
         whole_bytes = self._run_commands(session)
         if self.session is not session:
@@ -434,8 +435,8 @@ class MasterLink(LinkOwner):
         self.stream.database = session.database
         if size:
             # Any earlier read ended inside a command or transaction, so the applied bytes end in this read.
-            applied, rest_bytes = self._unapplied, self._unapplied_bytes - size
-            self._unapplied, self._unapplied_bytes = [], rest_bytes
+            applied, rest_bytes = self._unapplied, self.unapplied_bytes - size
+            self._unapplied, self.unapplied_bytes = [], rest_bytes
             if rest_bytes:
                 applied[-1] = data[:-rest_bytes]
                 self._unapplied.append(data[-rest_bytes:])
@@ -520,6 +521,7 @@ class MasterLink(LinkOwner):
             bulk_bytes_max = self.state.config.proto_max_bulk_len
             for command in transaction.commands(self._unapplied, self._applied_bytes, bulk_bytes_max):
                 if not self.failure:
+                    self.state.memory.before_replay(request_bytes(command))
                     self._run(session, command)
         self.state.dispatcher.end_unit()
 

@@ -11,7 +11,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from redoubt.data.keyspace.memory import parts_of
-from redoubt.persist.aof.log import AppendLog
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
@@ -27,8 +26,7 @@ class MemoryReport:
         self.client_bytes = state.client_bytes
         self.replica_bytes = sum([session.occupied_bytes() for session in state.replica_sessions.values()])
         self.backlog_bytes = state.replication.backlog_bytes()
-        log = state.log
-        self.log_bytes = log.writer.pending_bytes if isinstance(log, AppendLog) else 0
+        self.log_bytes = state.log.unwritten_bytes()
         beyond = max(self.backlog_bytes - state.config.repl_backlog_size, 0)
         if state.memory.limit_bytes:
             beyond = self.backlog_bytes + self.client_bytes

@@ -6,6 +6,7 @@ from redoubt.clients.tracking import TIGHT_KEYS_MAX
 from redoubt.command_table.declare import all_rows
 from redoubt.command_table.memory_use import ACCUMULATING, BUILDERS
 from redoubt.data.keyspace.memory import used_memory
+from redoubt.data.keyspace.snapshot_cursor import SnapshotCursor
 from redoubt.hooks.memory import SHED_BUFFERS, SHED_CACHES, SHED_READERS, MemoryHolder
 from redoubt.hooks.process import ProcessHook
 from redoubt.maintenance.memory.levels import Levels
@@ -307,3 +308,18 @@ def test_the_tracking_table_shrinks_when_the_budget_is_used_up():
     process.fixed = LEVELS.work + 1
     harness.advance(400)
     assert len(harness.node.state.tracking.readers) == TIGHT_KEYS_MAX
+
+
+def test_writers_wait_for_a_snapshot_to_end_instead_of_evicting():
+    harness, process, client = server("--maxmemory-policy", "allkeys-lru")
+    write(harness.advance, client, range(300))
+    cursor = SnapshotCursor(harness.node.state.keyspaces[0])
+    process.fixed = LEVELS.writes - (5 << 19)
+    harness.advance(100)
+    assert client.pipeline("SET a 1") == []
+    harness.advance(3000)
+    assert client.replies() == []
+    cursor.finish()
+    process.fixed = 0
+    harness.advance(200)
+    assert client.replies() == [OK] and client.ask("DBSIZE") == 301

@@ -301,6 +301,7 @@ def _handle_from_source(
     if word in (b"KEYS", b"STREAM") and len(argv) == 5:
         if arriving.is_committed:
             return
+        ctx.state.memory.before_replay(len(argv[4]))
         if not ctx.state.maintenance.has_room():
             arriving.fail(OUT_OF_MEMORY, now_ms)
             return

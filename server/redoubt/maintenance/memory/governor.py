@@ -50,6 +50,8 @@ PAUSE_FACTOR: Final = 100
 PAUSE_MS_MIN: Final = 1000
 # The buffers of a closed connection are freed in a later iteration. Until then, a pass proves nothing.
 SHEDDING_MS: Final = 50
+# The backlog keeps 1 MB in any case.
+IN_TRANSIT_BYTES_MIN: Final = 2 << 20
 # How long a large command may wait for a pass, during which the server does nothing else.
 BLOCKING_US_MAX: Final = 500_000
 
@@ -129,12 +131,13 @@ class Governor(Budget):
             self.run_slice()
         self.state.scripting.limit_memory(max(levels.writes - taken, 0))
 
-    def make_way(self, keep_alive: Callable[[], object]) -> bool:
+    def make_way(self, keep_alive: Callable[[], object] | None) -> bool:
         self.check()
         reclaim = self.reclaim
         while self.holds_writes and reclaim is not None and reclaim is self.reclaim:
             self.run_slice()
-            keep_alive()
+            if keep_alive is not None:
+                keep_alive()
         return self.real_bytes + self.reserved_bytes <= self.levels.writes
 
     def reclaim_now(self) -> None:
@@ -195,7 +198,7 @@ class Governor(Budget):
             self._begin_pass()
             return
         self._settled_overhead = taken - used_memory(self.state.keyspaces)
-        if self._is_snapshot_to_blame(taken):
+        if self._is_relief_coming(taken):
             self._relax(taken)
             return
         self._settled_bytes = taken
@@ -229,7 +232,7 @@ class Governor(Budget):
         """Return whether writes wait although no pass runs. A master's policy handles all other cases."""
         if taken > self.levels.critical and self.state.replication.is_replica:
             return True
-        return taken > self.levels.writes and self._is_snapshot_to_blame(taken)
+        return taken > self.levels.writes and self._is_relief_coming(taken)
 
     def _release_writes(self) -> None:
         if self.holds_writes:
@@ -257,12 +260,14 @@ class Governor(Budget):
         if size_bytes > self.levels.margin // 8:
             self._shedding_until_ms = self.state.now_ms + SHEDDING_MS
 
-    def _is_snapshot_to_blame(self, taken: int) -> bool:
-        """Return whether the end of a snapshot would bring relief. Writers wait for that, and no key goes."""
-        keyspaces = self.state.keyspaces
-        if taken <= self.levels.work or not any(keyspace.snapshots for keyspace in keyspaces):
+    def _is_relief_coming(self, taken: int) -> bool:
+        """Return whether a snapshot or unwritten output is to blame. If so, the dataset need not shrink."""
+        state, levels = self.state, self.levels
+        if taken <= levels.work or used_memory(state.keyspaces) + state.process.startup_bytes() > levels.work:
             return False
-        return used_memory(keyspaces) + self.state.process.startup_bytes() < self.levels.reclaim
+        # Once it has been shed, the backlog holds only what replicas have yet to be sent.
+        in_transit = state.replication.backlog_bytes() + state.log.unwritten_bytes()
+        return in_transit > IN_TRANSIT_BYTES_MIN or any(keyspace.snapshots for keyspace in state.keyspaces)
 
     def _limit_dataset(self, taken: int) -> None:
         if not self._own_limit_bytes:
@@ -282,7 +287,7 @@ class Governor(Budget):
 
     def _capacity(self, taken: int) -> int:
         """Return the dataset that would fit without this server's readers, whom a master must not pay for."""
-        readers = self.state.client_bytes + self.reserved_bytes
+        readers = self.state.client_bytes + self.reserved_bytes + self.state.replication.unapplied_bytes()
         for holders in self.holders:
             readers += sum([holder.held_bytes() for holder in holders])
         target = self.levels.writes - self.levels.margin // 2

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.command_table.renaming import with_original_name
+from redoubt.hooks.memory import request_bytes
 from redoubt.interfaces import NO_SUCH_FILE, Exit, FileJob, ReadFile
 from redoubt.persist.aof.manifest import Manifest, ManifestEntry, read_manifest
 from redoubt.persist.aof.position import MARK, read_position
@@ -376,6 +377,7 @@ class CommandFile:
             self._chunks = kept
             self._chunks_at = self.read_bytes - self.start - sum([len(chunk) for chunk in kept])
             self._is_transaction_new = False
+        self.load.state.memory.before_replay(len(data))
         self._chunks.append(data)
         self.read_bytes += len(data)
         parser = self.parser
@@ -449,5 +451,6 @@ class CommandFile:
             transaction, self._transaction = self._transaction, None
             bulk_bytes_max = self.load.state.config.proto_max_bulk_len
             for command in transaction.commands(self._chunks, self._chunks_at, bulk_bytes_max):
+                self.load.state.memory.before_replay(request_bytes(command))
                 self._run(command)
         return True

@@ -150,6 +150,9 @@ class AppendLog(AppendLogHook):
 
     # Rewrites.
 
+    def unwritten_bytes(self) -> int:
+        return self.writer.pending_bytes
+
     def schedule(self) -> None:
         """Schedule a rewrite, and clear any back-off."""
         if self.files.stage == OFF:
