@@ -77,6 +77,7 @@ def json_resp(ctx: Session, argv: list[bytes]) -> Reply:
     if length <= TEXT_BYTES_MAX or ctx.is_script_session:  # a script would only decode the reply again
         require_temporary(ctx, REPLY_EXPANSION * length, "the reply")
         return _one_or_all([_resp_form(value) for value in values], path)
+    require_temporary(ctx, 2 * length, "the reply")  # saves the work for most replies that cannot fit
     budget, out = ReplyBudget(ctx), bytearray(b"" if path.is_legacy else b"*%d\r\n" % len(values))
     for value in values:
         _encode(value, ctx.resp, budget, out)
