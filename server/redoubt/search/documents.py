@@ -7,6 +7,7 @@ pause. Indexes call `values`, and replies use `get` and `all_fields`.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Callable
 from typing import Any, Final
 
 from redoubt.data.encodings.json_text import JsonError, decoded
@@ -18,7 +19,6 @@ from redoubt.data.types.hash import Hash
 from redoubt.data.types.json_document import JsonDocument
 from redoubt.data.types.value import Value
 from redoubt.resp.replies import CommandError
-from redoubt.search.footprint import require_running
 from redoubt.search.languages import shown
 from redoubt.search.schema import Definition
 
@@ -28,6 +28,8 @@ MULTI_VALUE_DIALECT: Final = 3
 FIELD_BYTES: Final = 256
 # The text of a large JSON value exists as parts, and then as a whole.
 TEXT_COPIES: Final = 2
+# The words of a text and their postings, if most of the words are new.
+INDEXED_TEXT_EXPANSION: Final = 16
 _LITERALS: Final = {b"true": b"1", b"false": b"0", b"null": None}
 
 
@@ -35,8 +37,8 @@ class Document(ABC):
     """The fields of one key."""
 
     key: bytes
-    # A query may fail for lack of memory. Indexing may not, although a query's time slice can include it.
-    is_for_query = False
+    # Raises CommandError unless this much memory fits. The owner sets it, for a query or for indexing.
+    require: Callable[[int], None] | None = None
 
     @abstractmethod
     def get(self, path: bytes, dialect: int = 2) -> bytes | None:
@@ -51,8 +53,8 @@ class Document(ABC):
         """Return the content for a query without RETURN."""
 
     def _require(self, size_bytes: int) -> None:
-        if self.is_for_query:
-            require_running(size_bytes)
+        if self.require is not None:
+            self.require(size_bytes)
 
 
 def read(definition: Definition, key: bytes, value: Value | None, now_ms: int) -> Document | None:
@@ -76,7 +78,10 @@ class _HashFields(Document):
 
     def values(self, path: bytes) -> list[Any]:
         value = self._hash.get(path, self._now_ms)
-        return [] if value is None else [value]
+        if value is None:
+            return []
+        self._require(INDEXED_TEXT_EXPANSION * len(value))
+        return [value]
 
     def all_fields(self, dialect: int = 2) -> dict[bytes, bytes]:
         self._require(self._hash.size_bytes() + FIELD_BYTES * self._hash.count())
@@ -89,8 +94,16 @@ class _HashFields(Document):
 
 
 class _LimitedQuery(Query):
+    def __init__(self, root: Node, require: Callable[[int], None]) -> None:
+        super().__init__(root, True)
+        self._require = require
+
     def require(self, size_bytes: int) -> None:
-        require_running(size_bytes)
+        self._require(size_bytes)
+
+
+def _indexed_bytes(node: Node) -> int:
+    return max(nodes.decoding_bytes(node), INDEXED_TEXT_EXPANSION * length_of(node))
 
 
 class _JsonFields(Document):
@@ -111,9 +124,11 @@ class _JsonFields(Document):
         return _LITERALS.get(text, text.removesuffix(b".0"))
 
     def values(self, path: bytes) -> list[Any]:
+        found = self._select(path)
+        self._require(sum(map(_indexed_bytes, found)))
         return [
             nodes.content_of(node) if nodes.first_byte(node) == STRING else decoded(nodes.text_of(node))
-            for node in self._select(path)
+            for node in found
         ]
 
     def all_fields(self, dialect: int = 2) -> dict[bytes, bytes]:
@@ -126,7 +141,7 @@ class _JsonFields(Document):
             steps = parse_path(path).steps
         except JsonError:  # RETURN and LOAD accept any name, and omit a name that selects nothing.
             return []
-        query = _LimitedQuery(self._root, True) if self.is_for_query else Query(self._root, True)
+        query = _LimitedQuery(self._root, self._require)
         try:
             return [match.value for match in query.select(steps, self._root)]
         except JsonError as error:

@@ -26,6 +26,7 @@ from redoubt.data.types.expiry_index import ExpiryIndex
 from redoubt.data.types.hash import Hash
 from redoubt.data.work import Work, finish
 from redoubt.search import documents
+from redoubt.search.footprint import require_running
 from redoubt.search.index.index import Failures, Index
 from redoubt.search.pipeline.document_filter import DocumentFilter
 
@@ -43,6 +44,9 @@ log = logging.getLogger("redoubt")
 # indexing, and bounds both the wait of a query and the memory that maxmemory has not seen yet.
 CHANGED_KEYS_MAX: Final = 512
 KEYS_PER_SCAN: Final = 64
+# A document that needs more memory can fail like an invalid one. The margins below the hard limit cover this
+# much, so an ordinary document is indexed under any pressure.
+UNCHECKED_DOCUMENT_BYTES: Final = 8 << 20
 
 
 class LiveIndex:
@@ -94,7 +98,7 @@ class LiveIndex:
         """Return the current document of a key, without recording an access or deleting an expired key."""
         document = self._read(self.keyspace, key)[0]
         if document is not None:
-            document.is_for_query = True
+            document.require = require_running
         return document
 
     def retire(self) -> None:
@@ -225,6 +229,8 @@ class LiveIndex:
     def _index_key(self, key: bytes) -> Work[None]:
         try:
             document, due_ms = self._read(self._holder(key), key)
+            if document is not None and self.state.memory.limit_bytes:
+                document.require = self._require_for_indexing
             if due_ms:
                 self._deadlines.set(key, due_ms)
             else:
@@ -241,6 +247,10 @@ class LiveIndex:
             self.index.failures = Failures(self.index.failures.count + 1, b"Internal error", key)
             with suppress(Exception):  # queries lose the old document even if a field then fails again
                 self.index.remove(key)
+
+    def _require_for_indexing(self, size_bytes: int) -> None:
+        if size_bytes > UNCHECKED_DOCUMENT_BYTES:
+            self.state.memory.require(size_bytes, "indexing the document")
 
     def _holder(self, key: bytes) -> Keyspace:
         """Return the database, or the staging keyspace of the slot import that has the key."""

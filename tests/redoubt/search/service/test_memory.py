@@ -130,6 +130,16 @@ def test_a_document_that_is_larger_than_the_budget_is_not_copied() -> None:
         assert client.run("FT.SEARCH items * RETURN 1 n") == [1, b"k", [b"n", b"1"]]
 
 
+def test_a_document_whose_field_is_too_large_to_index_is_stored_and_counted_as_a_failure() -> None:
+    client = client_of(Harness())
+    client.run("FT.CREATE items ON JSON SCHEMA $.n AS n NUMERIC")
+    client.ask("JSON.SET", "small", "$", '{"n":[1,2]}')
+    client.ask("JSON.SET", "large", "$", json.dumps({"n": [10**15] * 15_000}))
+    with budget_of(client, MIB, 0):
+        assert client.found("items") == [b"small"]
+    assert b"memory limit" in described(client)[b"Index Errors"][3]
+
+
 def test_the_budget_can_take_back_caches_cursors_and_queries() -> None:
     client = shop(800, 10_000)
     state, reader = client.session.state, client_of(client.harness)
