@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from redoubt.resp.inline import split_words
 from redoubt.resp.replies import CommandError, Reply
-from redoubt.scripting.engine import ScriptEngine, failure_reply
+from redoubt.scripting.engine import ScriptEngine
 from redoubt.scripting.lua_state import LuaState
 from redoubt.scripting.run import FLAGS, ScriptRun
 from redoubt.scripting.values import Callback, Failure
@@ -77,7 +77,7 @@ class Libraries:
             outcome = self.lua.interpreter().call(function.callback, argv, key_count)
         finally:
             engine.end(run)
-        return failure_reply(run, outcome) if isinstance(outcome, Failure) else outcome
+        return self.lua.failure_reply(run, outcome) if isinstance(outcome, Failure) else outcome
 
     def load(self, code: bytes, replaces: bool, has_timeout: bool = True) -> bytes:
         """Compile and add a library, and return its name. Raise CommandError on failure."""

@@ -9,9 +9,12 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.hooks.memory import UNLIMITED_BYTES
+from redoubt.resp.replies import ErrorReply
 from redoubt.scripting.api import RedisFunctions, Registrar
-from redoubt.scripting.engine import ScriptEngine
+from redoubt.scripting.engine import ScriptEngine, failure_reply
 from redoubt.scripting.interpreter import Interpreter
+from redoubt.scripting.run import ScriptRun
+from redoubt.scripting.values import NO_MEMORY, Failure
 
 # A Lua value may be copied into a command or a reply, and from there into the replication stream.
 COPIES: Final = 3
@@ -28,13 +31,16 @@ class LuaState:
         self.current: Interpreter | None = None
         # The memory of the interpreter when no script was running.
         self._resting_bytes = 0
+        # The limit that the interpreter has.
+        self._applied_bytes = 0
 
     def interpreter(self) -> Interpreter:
         """Return the interpreter, and create it if there is none."""
         current = self.current
         if current is None:
             functions = RedisFunctions(self.engine, self.register)
-            current = Interpreter(functions, self._memory_max(), self.register is not None)
+            self._applied_bytes = self._memory_max()
+            current = Interpreter(functions, self._applied_bytes, self.register is not None)
             self.current = current
         return current
 
@@ -49,7 +55,16 @@ class LuaState:
         if self.current is not None:
             if self.engine.run is None:
                 self._resting_bytes = self.current.memory_bytes()
-            self.current.limit_memory(self._memory_max())
+            self._applied_bytes = self._memory_max()
+            self.current.limit_memory(self._applied_bytes)
+
+    def failure_reply(self, run: ScriptRun, failure: Failure) -> ErrorReply:
+        """Return the reply of a failed run. If the hard limit left too little memory, name that limit."""
+        state = self.engine.state
+        is_lowered = self._applied_bytes != state.config.lua_memory_limit
+        if is_lowered and failure.text.endswith(NO_MEMORY.text):
+            return ErrorReply(state.memory.refusal("the script").text)
+        return failure_reply(run, failure)
 
     def _memory_max(self) -> int:
         configured = self.engine.state.config.lua_memory_limit

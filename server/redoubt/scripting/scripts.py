@@ -11,7 +11,7 @@ import hashlib
 from typing import Any, Final
 
 from redoubt.resp.replies import CommandError, Reply
-from redoubt.scripting.engine import ScriptEngine, failure_reply
+from redoubt.scripting.engine import ScriptEngine
 from redoubt.scripting.lua_state import LuaState
 from redoubt.scripting.run import ScriptRun, parse_shebang
 from redoubt.scripting.values import Failure
@@ -113,4 +113,4 @@ class ScriptCache:
             outcome = self.lua.interpreter().run(script.function, argv, key_count)
         finally:
             engine.end(run)
-        return failure_reply(run, outcome) if isinstance(outcome, Failure) else outcome
+        return self.lua.failure_reply(run, outcome) if isinstance(outcome, Failure) else outcome

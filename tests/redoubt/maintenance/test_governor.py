@@ -278,7 +278,7 @@ def test_the_limit_stops_a_script_that_has_already_written(call):
 def test_a_script_cannot_allocate_more_than_the_process_has_left():
     _, process, client = server()
     assert client.ask("EVAL", "return #string.rep('x', 1e6)", 0) == 10**6
-    assert b"memory" in client.ask("EVAL", "return #string.rep('x', 2e7)", 0).text
+    assert client.ask("EVAL", "return #string.rep('x', 2e7)", 0).text.startswith(b"OOM the script does not")
     process.cgroup_limit = 0
     client.harness.advance(100)
     assert client.ask("EVAL", "return #string.rep('x', 2e7)", 0) == 2 * 10**7
