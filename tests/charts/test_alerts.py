@@ -45,6 +45,12 @@ FAILED = f'redoubt_operator_backup_failed{{{CLUSTER},schedule="nightly"}}'
 OVERDUE = f'redoubt_operator_backup_overdue_seconds{{{CLUSTER},schedule="nightly"}}'
 BLOCKED = f'redoubt_operator_shard_durability{{{SHARD},state="Blocked"}}'
 DEGRADED = BLOCKED.replace("Blocked", "Degraded")
+NEAR_LIMIT = {
+    f"redoubt_pod_memory_unreclaimable_bytes{{{POD}}}": "940x9",
+    f"redoubt_pod_memory_limit_bytes{{{POD}}}": "1000x9",
+}
+REACHED = f"redoubt_pod_memory_limit_reached{{{POD}}}"
+THROTTLED = f"redoubt_pod_writes_throttled_share{{{POD}}}"
 CASES = {
     "a shard stays blocked": Case("RedoubtWritesBlocked", {BLOCKED: "1x9"}, 3, True),
     "a shard was blocked during a failover": Case("RedoubtWritesBlocked", {BLOCKED: "1 stale"}, 2, False),
@@ -111,6 +117,17 @@ CASES = {
         7,
         False,
     ),
+    "the hard limit restricts clients": Case(
+        "RedoubtMemoryLimitReached", NEAR_LIMIT | {REACHED: "1x9"}, 7, True
+    ),
+    "a server near its hard limit only compacts": Case(
+        "RedoubtMemoryLimitReached", NEAR_LIMIT | {REACHED: "0x9"}, 7, False
+    ),
+    "one large query was refused": Case(
+        "RedoubtMemoryLimitReached", NEAR_LIMIT | {REACHED: "0 1 1 0x9"}, 7, False
+    ),
+    "writes keep waiting for a replica": Case("RedoubtWritesThrottled", {THROTTLED: "0.5x9"}, 7, True),
+    "writes waited during a full sync": Case("RedoubtWritesThrottled", {THROTTLED: "0.5 0.5 0x9"}, 7, False),
     "keys are evicted all the time": Case(
         "RedoubtEvicting", {f"redoubt_pod_evicted_per_second{{{POD}}}": "3x20"}, 17, True
     ),

@@ -52,7 +52,7 @@ def scraped(text: str, **target: str) -> Iterator[Series]:
 
 def of_server(pod: str, *words: str) -> Iterator[Series]:
     """Scrape a server that was asked for something, once in vain, and has a replica."""
-    harness = Harness("--maxmemory", "100mb", *words)
+    harness = Harness("--maxmemory", "100mb", "--memory-limit", "1gb", *words)
     client = harness.connect()
     for command in (("SET", "a", "1"), ("GET", "a"), ("INCR", "a", "b")):
         client.ask(*command)

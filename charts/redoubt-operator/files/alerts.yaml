@@ -104,6 +104,16 @@
   annotations:
     summary: '{{ $labels.namespace }}/{{ $labels.pod }} uses {{ $value | humanizePercentage }} of maxmemory'
     description: With the noeviction policy, writes fail at 100%. Raise resources.limits.memory, or add shards.
+- alert: RedoubtMemoryLimitReached
+  expr: >-
+    redoubt_pod_memory_unreclaimable_bytes / redoubt_pod_memory_limit_bytes
+    and redoubt_pod_memory_limit_reached > 0
+  for: 5m
+  labels:
+    severity: warning
+  annotations:
+    summary: '{{ $labels.namespace }}/{{ $labels.pod }} restricts clients at {{ $value | humanizePercentage }} of its memory limit'
+    description: The server delays writes, refuses commands or evicts keys below maxmemory, so that no member of its shard is OOM-killed. Raise resources.limits.memory.
 - alert: RedoubtEvicting
   expr: redoubt_pod_evicted_per_second > 0
   for: 15m
@@ -120,6 +130,14 @@
   annotations:
     summary: Replica {{ $labels.namespace }}/{{ $labels.pod }} is {{ $value | humanize1024 }}B behind its master
     description: A failover to this replica would lose writes. Check the replica's log, CPU usage and network.
+- alert: RedoubtWritesThrottled
+  expr: redoubt_pod_writes_throttled_share > 0.1
+  for: 5m
+  labels:
+    severity: warning
+  annotations:
+    summary: Writes to {{ $labels.namespace }}/{{ $labels.pod }} wait for a replica {{ $value | humanizePercentage }} of the time
+    description: The master slows its clients so that a replica can catch up. Check the replica's CPU usage, volume and network.
 - alert: RedoubtPersistenceFails
   expr: redoubt_pod_persistence_failing > 0
   for: 2m

@@ -134,6 +134,31 @@ def _memory() -> list[Json]:
             link=TO_MEMBER,
         ),
         graph(
+            "Hard memory limit",
+            "Unreclaimable memory as a percentage of the container's limit. Near 100%, the server compacts "
+            "its heap, and then evicts keys or refuses commands.",
+            {
+                f"max by (pod) (redoubt_memory_unreclaimable_bytes{{{POD_LABELS}}} "
+                f"/ (redoubt_memory_limit_bytes{{{POD_LABELS}}} > 0))": EACH
+            },
+            unit="percentunit",
+            link=TO_MEMBER,
+        ),
+        graph(
+            "Memory pressure",
+            "0 means no pressure. At 1, the server reclaims memory in the background. At 2, a hard limit "
+            "delays writes, refuses writes or evicts keys.",
+            {f"max by (pod) (redoubt_memory_pressure{{{POD_LABELS}}})": EACH},
+            link=TO_MEMBER,
+        ),
+        graph(
+            "Write throttling",
+            "The share of time in which a master pauses its writers, so that a replica can catch up.",
+            {f"sum by (pod) ({rate('redoubt_replication_write_throttle_seconds_total', POD_LABELS)})": EACH},
+            unit="percentunit",
+            link=TO_MEMBER,
+        ),
+        graph(
             "Keys per shard",
             "Eviction, expiration, deletion and resharding all lower the key count. After a data loss, the "
             "RedoubtCluster has the condition DataLost.",

@@ -105,6 +105,33 @@ def _memory() -> list[Json]:
                 f"sum({rate('redis_expired_keys_total', OWN)})": "expired",
             },
         ),
+        graph(
+            "Hard memory limit",
+            "The memory that the kernel cannot reclaim, and the limit at which the kernel kills the server.",
+            {
+                f"max(redoubt_memory_unreclaimable_bytes{{{OWN}}})": "unreclaimable",
+                f"max(redoubt_memory_limit_bytes{{{OWN}}} > 0)": "limit",
+                f"sum({rate('redoubt_memory_compacted_bytes_total', OWN)})": "compacted per second",
+            },
+            unit="bytes",
+        ),
+        graph(
+            "Evictions and refusals at the hard limit",
+            "Keys evicted below maxmemory and commands refused, per second, to stay within a hard limit.",
+            {
+                f"sum({rate('redoubt_memory_limit_evicted_keys_total', OWN)})": "evicted",
+                f"sum({rate('redoubt_memory_limit_refusals_total', OWN)})": "refused",
+            },
+        ),
+        graph(
+            "Write delays",
+            "The share of time in which writes wait for memory to be reclaimed, or for a replica.",
+            {
+                f"sum({rate('redoubt_memory_limit_wait_seconds_total', OWN)})": "memory",
+                f"sum({rate('redoubt_replication_write_throttle_seconds_total', OWN)})": "replica",
+            },
+            unit="percentunit",
+        ),
     ]
 
 

@@ -426,6 +426,10 @@ class SlotStats:
 NOT_QUERIED: Unknown = Unknown("not asked", 0.0)
 
 
+NOTABLE_WAIT_SHARE: Final = 0.05
+"""Writes wait briefly whenever a full server compacts its heap. That is not a fault."""
+
+
 @dataclass(frozen=True, slots=True)
 class Sample:
     """The newest scrape of a server's metrics, with rates computed from the previous scrapes."""
@@ -445,6 +449,20 @@ class Sample:
     connected_clients: int = 0
     is_save_failed: bool = False  # The last RDB save, foreground or background.
     is_aof_failed: bool = False  # The last AOF write or rewrite.
+    memory_limit_bytes: int = 0  # The hard limit. 0 means none, or a server that does not know its limit.
+    unreclaimable_bytes: int = 0
+    # The next four fields say what the server does for its own hard limit or for that of a replica.
+    is_limiting_writes: bool = False
+    limit_evicted_per_s: float = 0.0
+    limit_refusals_per_s: float = 0.0  # Reads and writes.
+    limit_wait_share: float = 0.0  # The share of time in which writes wait for memory.
+    throttled_share: float = 0.0  # The share of time in which writes wait for a replica.
+
+    @property
+    def is_at_hard_limit(self) -> bool:
+        """Whether clients notice the hard limit. The rates keep this true between two bursts."""
+        has_failures = self.limit_evicted_per_s > 0 or self.limit_refusals_per_s > 0
+        return self.is_limiting_writes or has_failures or self.limit_wait_share >= NOTABLE_WAIT_SHARE
 
     @property
     def memory_share(self) -> float | None:

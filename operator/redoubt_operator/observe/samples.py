@@ -37,11 +37,24 @@ LOGGED: Final = "redis_aof_last_write_status"
 REWRITTEN: Final = "redis_aof_last_bgrewrite_status"
 DEGRADED: Final = "redoubt_synchronous_degraded"
 BLOCKED: Final = "redoubt_synchronous_blocked"
+# Older servers lack these series.
+HARD_LIMIT: Final = "redoubt_memory_limit_bytes"
+UNRECLAIMABLE: Final = "redoubt_memory_unreclaimable_bytes"
+PRESSURE: Final = "redoubt_memory_pressure"
+PRESSURE_LIMITING: Final = 2
+LIMIT_EVICTED: Final = "redoubt_memory_limit_evicted_keys_total"
+LIMIT_REFUSED: Final = "redoubt_memory_limit_refusals_total"
+LIMIT_WAITED: Final = "redoubt_memory_limit_wait_seconds_total"
+THROTTLED: Final = "redoubt_replication_write_throttle_seconds_total"
 SERIES: Final = (
     *(USED, LIMIT, KEYS, EVICTED, EXPIRED, COMMANDS, HITS, MISSES, CLIENTS, OFFSET, SLOTS, SYNCED),
     *(SAVED, LOGGED, REWRITTEN, ERRORS, DEGRADED, BLOCKED),
+    *(HARD_LIMIT, UNRECLAIMABLE, PRESSURE, LIMIT_EVICTED, LIMIT_REFUSED, LIMIT_WAITED, THROTTLED),
 )
-_COUNTERS: Final = (EVICTED, EXPIRED, COMMANDS, HITS, MISSES, ERRORS)
+_COUNTERS: Final = (
+    *(EVICTED, EXPIRED, COMMANDS, HITS, MISSES, ERRORS),
+    *(LIMIT_EVICTED, LIMIT_REFUSED, LIMIT_WAITED, THROTTLED),
+)
 # Interns the names, because the scrapes of thousands of Pods stay in memory.
 _NAMES: Final = {name: name for name in SERIES}
 QUERY: Final = "&".join(f"name[]={name}" for name in SERIES)
@@ -118,6 +131,13 @@ class History:
             connected_clients=int(last.get(CLIENTS, 0.0)),
             is_save_failed=last.get(SAVED) == 0.0,
             is_aof_failed=0.0 in (last.get(LOGGED), last.get(REWRITTEN)),
+            memory_limit_bytes=int(last.get(HARD_LIMIT, 0.0)),
+            unreclaimable_bytes=int(last.get(UNRECLAIMABLE, 0.0)),
+            is_limiting_writes=last.get(PRESSURE) == PRESSURE_LIMITING,
+            limit_evicted_per_s=rate(LIMIT_EVICTED),
+            limit_refusals_per_s=rate(LIMIT_REFUSED),
+            limit_wait_share=rate(LIMIT_WAITED),
+            throttled_share=rate(THROTTLED),
         )
 
     def newest(self, name: str) -> float | None:

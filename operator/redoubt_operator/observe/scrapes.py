@@ -82,6 +82,7 @@ class SampleSummary:
     memory_steps: int = 0
     is_evicting: bool = False
     is_out_of_memory: bool = False
+    is_at_hard_limit: bool = False
     is_persistence_failing: bool = False
     serves_slots: bool = False
     is_synced: bool = False
@@ -98,6 +99,7 @@ def summarize(sample: Seen[Sample], history: History | None) -> SampleSummary:
         memory_steps=int((sample.memory_share or 0.0) * NOTABLE_STEPS),
         is_evicting=sample.evicted_per_s > 0,
         is_out_of_memory=sample.oom_errors_per_s > 0,
+        is_at_hard_limit=sample.is_at_hard_limit,
         is_persistence_failing=sample.is_save_failed or sample.is_aof_failed,
         serves_slots=history.newest(SLOTS) not in (None, 0.0),
         is_synced=history.newest(SYNCED) not in (None, 0.0),

@@ -270,6 +270,26 @@ _POD_GAUGES: Final[tuple[tuple[str, str, Callable[[Sample], float | None]], ...]
     ("memory_used_bytes", "Used memory of the server.", lambda sample: sample.used_memory_bytes),
     ("memory_max_bytes", "maxmemory, or 0 if there is no limit.", lambda sample: sample.maxmemory_bytes),
     ("memory_share", "Used memory as a fraction of maxmemory.", lambda sample: sample.memory_share),
+    (
+        "memory_limit_bytes",
+        "Hard memory limit of the server. Absent if the server knows none.",
+        lambda sample: sample.memory_limit_bytes or None,
+    ),
+    (
+        "memory_unreclaimable_bytes",
+        "Memory that counts toward the hard limit. Absent if the server does not report it.",
+        lambda sample: sample.unreclaimable_bytes or None,
+    ),
+    (
+        "memory_limit_reached",
+        "1 if the hard memory limit delays writes, refuses commands or evicts keys, otherwise 0.",
+        lambda sample: int(sample.is_at_hard_limit),
+    ),
+    (
+        "writes_throttled_share",
+        "Fraction of time in which writes wait for a replica.",
+        lambda sample: sample.throttled_share,
+    ),
     ("keys", "Number of keys.", lambda sample: sample.keys),
     ("evicted_per_second", "Evicted keys per second.", lambda sample: sample.evicted_per_s),
     ("expired_per_second", "Expired keys per second.", lambda sample: sample.expired_per_s),

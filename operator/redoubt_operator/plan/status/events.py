@@ -39,6 +39,7 @@ TRANSITIONS: Final[dict[tuple[str, str], tuple[Kind, str]]] = {
     ("Paused", "True"): ("Normal", "Paused"),
     ("Paused", "False"): ("Normal", "Resumed"),
 }
+HARD_LIMIT_EVENT: Final[tuple[Kind, str]] = ("Warning", "MemoryLimitReached")
 
 EVIDENCE_LENGTH_MAX: Final = 500  # An Event holds 1024 characters, including the hint.
 REPORTED_INITIALLY: Final = ("Ready", "CertificateExpires")
@@ -78,6 +79,9 @@ def _transitions(view: ClusterView, conditions: Sequence[Condition], draft: Draf
         event = TRANSITIONS.get((condition.type, condition.status))
         is_first = before is None or (before == "Unknown" and condition.status == "True")
         is_new = before != condition.status and not (is_first and condition.type not in REPORTED_INITIALLY)
+        if condition.reason == "HardLimitReached":  # This may follow NearlyFull, which has the same status.
+            event = HARD_LIMIT_EVENT
+            is_new = previous_condition(view.seen, condition.type).get("reason") != condition.reason
         if condition.type in ("Ready", "Archived") and draft.is_hibernating:
             is_new = False  # The user requested the hibernation.
         if event is not None and is_new and not (before is None and condition.status == "False"):

@@ -5,7 +5,7 @@ MemoryHealthy and Evicting use hysteresis, so that a value near the threshold do
 
 from typing import Final
 
-from redoubt_operator.model.observation import NOT_SCRAPED, Unknown
+from redoubt_operator.model.observation import NOT_SCRAPED, Sample, Unknown
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, Condition, age_s, previous_condition
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server
@@ -14,6 +14,7 @@ from redoubt_operator.resource.spec import ClusterSpec
 MEMORY_HIGH: Final = 0.90  # MemoryHealthy turns false at this share of maxmemory.
 MEMORY_RELIEVED: Final = 0.80  # MemoryHealthy turns true again below this share.
 MORE_MEMORY: Final = "Raise the memory limit, add shards, or delete keys."
+MORE_HEADROOM: Final = "Raise the memory limit, or reduce large commands, queries and slow clients."
 EVICTING_CLEAR_S: Final = 60.0  # Minimum duration of Evicting, because evictions come in bursts.
 
 
@@ -33,13 +34,15 @@ def _not_sampled(view: ClusterView, type_: str) -> Condition:
 
 
 def memory_healthy(spec: ClusterSpec, view: ClusterView) -> Condition:
-    """Return the MemoryHealthy condition. A full cache counts as healthy."""
+    """Return the MemoryHealthy condition. A full cache is healthy, unless it reaches the hard limit."""
     type_ = "MemoryHealthy"
     samples = [(one.pod.name, one.sample) for one in view.servers if not isinstance(one.sample, Unknown)]
     if not samples:
         return _not_sampled(view, type_)
+    if limited := {pod: sample for pod, sample in samples if sample.is_at_hard_limit}:
+        return Condition(type_, "False", "HardLimitReached", _hard_limit_message(limited))
     shares = {pod: sample.memory_share for pod, sample in samples}
-    was_high = previous_condition(view.seen, type_).get("status") == "False"
+    was_high = previous_condition(view.seen, type_).get("reason") == "NearlyFull"
     limit = MEMORY_RELIEVED if was_high else MEMORY_HIGH
     high = sorted(pod for pod, share in shares.items() if share is not None and share >= limit)
     if all(share is None for share in shares.values()):
@@ -58,6 +61,17 @@ def memory_healthy(spec: ClusterSpec, view: ClusterView) -> Condition:
         message = f"Memory usage is above {limit:.0%} of maxmemory on {named('Pod', high)}. {MORE_MEMORY}"
         return Condition(type_, "False", "NearlyFull", message)
     return Condition(type_, "True", "Headroom", f"Every member uses less than {limit:.0%} of maxmemory.")
+
+
+def _hard_limit_message(samples: dict[str, Sample]) -> str:
+    """Say what the servers do about the limit. Numbers would change the status with every scrape."""
+    actions = {
+        "evict keys below maxmemory": any(one.limit_evicted_per_s for one in samples.values()),
+        "refuse commands": any(one.limit_refusals_per_s for one in samples.values()),
+        "delay writes": any(one.limit_wait_share for one in samples.values()),
+    }
+    done = " and ".join(action for action, is_done in actions.items() if is_done) or "limit writes"
+    return f"The hard memory limit makes {named('Pod', sorted(samples))} {done}. {MORE_HEADROOM}"
 
 
 def evicting(view: ClusterView, now_s: float) -> Condition:

@@ -125,6 +125,36 @@ def test_a_full_cache_is_healthy():
     assert (world.condition("MemoryHealthy"), world.condition("Evicting")) == ("True", "True")
 
 
+@pytest.mark.parametrize("policy", ["noeviction", "allkeys-lru"])
+@pytest.mark.parametrize(
+    ("fields", "action"),
+    [
+        ({"is_limiting_writes": True}, "limit writes"),
+        ({"limit_refusals_per_s": 0.1}, "refuse commands"),
+        (
+            {"limit_evicted_per_s": 9.0, "limit_wait_share": 0.2},
+            "evict keys below maxmemory and delay writes",
+        ),
+    ],
+)
+def test_the_hard_limit_is_reported_once_with_what_the_server_does(policy, fields, action):
+    world = running({"memory": {"evictionPolicy": policy}})
+    sampled(world, 0.95)
+    world.reconcile()
+    server = world.hosts["demo-1-0"].server
+    server.sample = replace(server.sample, **fields)
+    world.reconcile()
+    world.reconcile()
+    [message] = [one.because for one in world.events if one.reason == "MemoryLimitReached"]
+    assert message.startswith(f"The hard memory limit makes Pod demo-1-0 {action}. Raise")
+    assert condition(world, "MemoryHealthy")["reason"] == "HardLimitReached"
+
+    sampled(world, 0.85)
+    server.sample = replace(server.sample, limit_wait_share=0.01)
+    world.reconcile()
+    assert world.condition("MemoryHealthy") == "True"
+
+
 def test_a_member_that_cannot_write_its_files_is_named_until_it_can():
     world = running()
     sampled(world, 0.5)

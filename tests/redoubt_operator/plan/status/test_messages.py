@@ -76,6 +76,18 @@ def test_only_oom_errors_count_as_failed_writes_and_they_trigger_a_reconcile():
     assert summarize(before, history) != summarize(after, history)
 
 
+def test_a_refusal_at_the_hard_limit_triggers_a_reconcile_and_an_older_server_has_no_limit():
+    history = History()
+    history.add(100.0, read_series("redis_memory_used_bytes 5\n"))
+    older = history.sample()
+    lines = ("limit_bytes 1000", "unreclaimable_bytes 900", "pressure 1", "limit_refusals_total 10")
+    history.add(105.0, read_series("".join(f"redoubt_memory_{line}\n" for line in lines)))
+    newer = history.sample()
+    assert (older.memory_limit_bytes, older.is_at_hard_limit) == (0, False)
+    assert (newer.memory_limit_bytes, newer.unreclaimable_bytes, newer.is_at_hard_limit) == (1000, 900, True)
+    assert summarize(older, history) != summarize(newer, history)
+
+
 def wait_with_pending_pod(world: World, seconds: float) -> None:
     """Reconcile for this long while no container starts."""
     for _ in range(5):
