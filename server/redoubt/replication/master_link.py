@@ -62,6 +62,8 @@ ACKNOWLEDGE_MS: Final = 1000
 LINE_BYTES_MAX: Final = 16 * 1024
 # The number of harmless failures that are logged. More would repeat the same message.
 FAILURES_LOGGED: Final = 10
+# The replica makes room for a command or transaction above this size.
+LARGE_UNIT_BYTES: Final = 1024 * 1024
 
 
 class MasterLink(LinkOwner):
@@ -426,6 +428,8 @@ class MasterLink(LinkOwner):
             return
         self._unapplied.append(data)
         self.unapplied_bytes += len(data)
+        if self.unapplied_bytes > LARGE_UNIT_BYTES:
+            self.replica.displace_backlog(self.unapplied_bytes)
         session.parser.feed(data)
         whole_bytes = self._run_commands(session)
         if self.session is not session:
@@ -513,6 +517,11 @@ class MasterLink(LinkOwner):
 
     def _run_transaction(self, session: Session, transaction: OpenTransaction) -> None:
         self._transaction = None
+        if (
+            self.unapplied_bytes > LARGE_UNIT_BYTES
+            and self.state.memory.available_bytes() < self.unapplied_bytes
+        ):
+            self.state.memory.reclaim_now()  # the transaction can neither wait nor be refused once it runs
         self.state.dispatcher.begin_unit()
         if transaction.unknown is not None:
             # An unknown command runs first and fails, so that no part of its transaction takes effect.

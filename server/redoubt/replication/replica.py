@@ -49,6 +49,12 @@ class Replica:
                 self.master.feed(data)
             self.state.log.append(data)
 
+    def displace_backlog(self, size_bytes: int) -> None:
+        """Free the part of the backlog that a large transaction will push out, before it needs the memory."""
+        backlog = self.stream.backlog
+        if backlog is not None and self.state.memory.limit_bytes:
+            backlog.shrink(backlog.size_bytes_max - size_bytes)
+
     def synced(self, now_ms: int) -> None:
         """Record that the sync is complete and the stream is flowing."""
         self.is_expendable = False

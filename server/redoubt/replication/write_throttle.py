@@ -52,6 +52,7 @@ class WriteThrottle:
         self._peers: list[Peer] = []
         self._ticked_ms = state.now_ms
         self._changed_ms = 0  # when writes were last paused or resumed
+        self._is_pause_new = False  # no tick has seen the pause yet
         self._paused_ms_before = 0  # `paused_ms` at the start of this period
 
     def tick(self, peers: list[Peer], room_bytes: int, now_ms: int) -> None:
@@ -70,10 +71,12 @@ class WriteThrottle:
             if peer.sync is not None:
                 peer.sync.set_alarm(max(1, room_bytes - peer.queue_bytes))
         if self.is_paused:
-            self.paused_ms += now_ms - self._changed_ms
+            # A pause can begin at the end of a long script, whose clock reading is from its start.
+            self.paused_ms += 0 if self._is_pause_new else now_ms - self._changed_ms
             self._changed_ms = now_ms
         if any(peer.cost_bytes() > peer.ceiling_bytes for peer in peers):
             self.pause()
+            self._is_pause_new = False
         elif self.is_paused:
             self.is_paused = False
             pauses.unpause(self.state, REASON)
@@ -92,7 +95,7 @@ class WriteThrottle:
         """Pause writes from the next command on, until `tick` resumes them."""
         if self.is_paused or self.state.replication.is_replica:
             return
-        self.is_paused = True
+        self.is_paused = self._is_pause_new = True
         self._changed_ms = self.state.now_ms
         pauses.pause(self.state, REASON, holds_reads=False, until_ms=0)
         if not self.is_active and self._peers:

@@ -93,3 +93,13 @@ def test_units_above_the_output_limit_wait_for_the_replica_instead_of_dropping_i
     assert [client.replies() for client in clients] == [[None]] * 3
     assert dataset(replica) == dataset(master) != {}
     assert master.node.state.statistics.sync_full == 1 and peak_bytes < 16 * MIB
+
+
+def test_a_large_unit_takes_the_place_of_the_replicas_backlog_while_it_arrives():
+    network, _, replica = pair("--repl-backlog-size", "3mb")
+    limit_memory(replica, spare_bytes=16 * MIB)
+    link, backlog = network.cables[0].ends[0][1].link, replication_of(replica).stream.backlog
+    write = encode_command([b"SET", b"key", b"x" * 100_000])
+    for data in [write] * 30 + [encode_command([b"MULTI"])] + [write] * 20:
+        replica.node.received(link, data, replica.now_ms)
+    assert MIB < backlog.size_bytes < 1.2 * MIB
