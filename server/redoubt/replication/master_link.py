@@ -517,11 +517,6 @@ class MasterLink(LinkOwner):
 
     def _run_transaction(self, session: Session, transaction: OpenTransaction) -> None:
         self._transaction = None
-        if (
-            self.unapplied_bytes > LARGE_UNIT_BYTES
-            and self.state.memory.available_bytes() < self.unapplied_bytes
-        ):
-            self.state.memory.reclaim_now()  # the transaction can neither wait nor be refused once it runs
         self.state.dispatcher.begin_unit()
         if transaction.unknown is not None:
             # An unknown command runs first and fails, so that no part of its transaction takes effect.
