@@ -23,6 +23,9 @@ CAPACITY_S_MAX: Final = 60.0
 # A cache receives this multiple of maxmemory in each value size.
 CACHE_TURNOVER: Final = 1.5
 ENTRY_OVERHEAD_BYTES: Final = 50
+TTL_MS_MAX: Final = 3000
+# As in Redis, active expiry slows down when few keys are expired. A read deletes the rest.
+STALE_SHARE: Final = 0.5
 
 
 def value_sizes(round: Round) -> None:
@@ -70,21 +73,26 @@ def expiry(round: Round) -> None:
     data.make_room(0.2)
     series = data.new_series(ExpiringStrings, round.random.choice(SMALL_BYTES))
     data.fill(round.random.choice(LEVELS), [series])
-    for batch in series.batches(index for index in series.present() if index % 8):
-        commands = [b"PEXPIRE %b %d\r\n" % (series.kind.key(index), 1 + index % 3000) for index in batch]
+    expiring = list(series.batches(index for index in series.present() if index % 8))
+    for batch in expiring:
+        commands = [b"PEXPIRE %b %d\r\n" % (series.kind.key(index), 1 + index % TTL_MS_MAX) for index in batch]
         if has_error(raw := client.exchange(b"".join(commands))):
             raise Violation(f"PEXPIRE failed: {raw[raw.index(b'-') :][:200]!r}")
         for index in batch:
             series.versions[index] = 0
+    all_expired_s = time.monotonic() + TTL_MS_MAX / 1000
     larger = data.new_series(Strings, round.random.choice(LARGE_BYTES))
     with_ttl = sum(one.count for one in data.series if isinstance(one.kind, ExpiringStrings))
 
     def has_expired() -> bool:
         data.fill(0.9, [larger])
         keyspace = client.info("keyspace")["db0"]
-        return int(keyspace.partition("expires=")[2].partition(",")[0]) <= with_ttl
+        expires = int(keyspace.partition("expires=")[2].partition(",")[0])
+        return expires <= with_ttl * (1 + STALE_SHARE) and time.monotonic() > all_expired_s
 
     wait_until(has_expired, "the keys have expired")
+    for batch in expiring:
+        client.exchange(b"".join(b"EXISTS %b\r\n" % series.kind.key(index) for index in batch))
     data.fill(1.0, [larger])
 
 

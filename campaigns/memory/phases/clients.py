@@ -31,6 +31,7 @@ from campaigns.memory.values import (
 from redoubt.resp.replies import ErrorReply
 
 MEGABYTE: Final = 1_000_000
+RANDOM_COUNT_MAX: Final = 1_000_000
 READERS: Final = 4
 SLOW_CLIENTS: Final = 12
 INDEX: Final = "documents"
@@ -55,7 +56,7 @@ def large_replies(round: Round) -> None:
     reads = [
         encode("KEYS", "*"),
         encode("HGETALL", fields.kind.name),
-        encode("HRANDFIELD", fields.kind.name, -limit_bytes // 200, "WITHVALUES"),
+        encode("HRANDFIELD", fields.kind.name, -min(limit_bytes // 200, RANDOM_COUNT_MAX), "WITHVALUES"),
         encode("DUMP", fields.kind.name),
         encode("ZRANGE", members.kind.name, 0, -1, "WITHSCORES"),
         encode("ZUNION", 2, members.kind.name, members.kind.name),
