@@ -23,6 +23,7 @@ from redoubt.data.vector_sets.shape import Q8, Element, Shape
 from redoubt.data.vector_sets.value import VectorSet
 from redoubt.data.work import finish
 from redoubt.persist.codec.checksum import crc64
+from redoubt.persist.snapshot.forkless import begin_snapshot
 from redoubt.resp.replies import OK, CommandError, ErrorReply, encode_command
 from testbed.processes import ServerProcess, free_port, server_command, until
 from tests.redoubt.data.test_vector_memory import Budget
@@ -119,6 +120,13 @@ def test_a_snapshot_without_memory_for_the_links_has_all_vectors_and_a_chain(fil
     assert [list(graph.pop(node)[0]) for node in (0, 1, 3, COUNT - 1)] == [[1], [0, 3], [1, 4], [COUNT - 2]]
     assert filled.ask("RESTORE", "w", "0", filled.ask("DUMP", "v")) == OK
     assert filled.ask("DEBUG", "DIGEST-VALUE", "w") == filled.ask("DEBUG", "DIGEST-VALUE", "v")
+
+
+def test_a_snapshot_that_must_catch_up_does_not_derive_all_links_at_once(filled):
+    snapshot, results = begin_snapshot(filled.session.state), []
+    while not snapshot.is_done:
+        results.append(snapshot.advance_briefly())
+    assert results.count(False) >= 2
 
 
 @pytest.mark.parametrize(("sets", "elements"), [(200, 1), (1, 500)])

@@ -25,7 +25,7 @@ log = logging.getLogger("redoubt")
 # Redis accepts layers 0 to 16.
 LAYERS_MAX: Final = 17
 NODES_PER_STEP: Final = 8
-# The decoded vectors of one block.
+# The decoded vectors of one block, unless memory is short.
 BLOCK_BYTES_MAX: Final = 16 << 20
 # The array of one node's links in layer 0 and its dictionary entry, without the links.
 NODE_BYTES: Final = 192
@@ -45,23 +45,23 @@ class ExportedGraph:
         self.is_chain = False
 
     def build(self) -> Work[None]:
-        store = self.members.store
-        budget, block_bytes = (
-            store.budget,
-            4 * store.options.dimensions * min(len(self.ids), GRAPH_VECTORS_MIN),
-        )
+        budget = self.members.store.budget
+        room = max(int(BUDGET_SHARE * budget.available_bytes()), UNCHECKED_BYTES)
         needed = len(self.ids) * (NODE_BYTES + 8 * min(self.m, len(self.ids)))
-        needed += min(block_bytes, BLOCK_BYTES_MAX)
-        if needed > UNCHECKED_BYTES and needed > BUDGET_SHARE * budget.available_bytes():
+        if needed > room:
             log.warning(
                 "The graph of a vector set with %d elements does not fit in the memory limit, so the "
                 "snapshot has all vectors but no usable graph. Only Redis needs that graph.", len(self.ids),
             )  # fmt: skip
             self.is_chain = True
             return
+        vector_bytes = 4 * self.members.shape.dimensions
+        block_bytes = min(max(room - needed, UNCHECKED_BYTES), BLOCK_BYTES_MAX)
+        block_size = min(block_bytes // vector_bytes + 1, GRAPH_VECTORS_MIN, len(self.ids))
+        needed += block_size * vector_bytes
         budget.reserve(needed)
         try:
-            yield from self._link_all()
+            yield from self._link_all(block_size)
         finally:
             budget.reserve(-needed)
 
@@ -73,7 +73,7 @@ class ExportedGraph:
         top = max(layer for layer, links in enumerate(self.layers) if node in links)
         return [links.pop(node, array("I")) for links in self.layers[: top + 1]]
 
-    def _link_all(self) -> Work[None]:
+    def _link_all(self, block_size: int) -> Work[None]:
         previous: list[int] = []
         for position, node in enumerate(self.ids, 1):
             self._link(0, node, previous)
@@ -92,7 +92,6 @@ class ExportedGraph:
         if len(unlinked) < min(len(self.ids), GRAPH_VECTORS_MIN):
             yield from self._link_by_searching(unlinked)
             return
-        block_size = min(GRAPH_VECTORS_MIN, BLOCK_BYTES_MAX // (4 * self.members.shape.dimensions))
         for start in range(0, len(unlinked), block_size):
             yield from self._link_block(list(unlinked[start : start + block_size]))
 

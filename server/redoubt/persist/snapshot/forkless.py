@@ -50,6 +50,9 @@ CHUNK_BYTES: Final = 1024 * 1024
 # The size and time limits of a slice. This many bytes take 0.2 ms for long values and 5 ms for counters.
 SLICE_BYTES: Final = 128 * 1024
 SLICE_US: Final = 1_000
+# A vector set derives its links for seconds before its first output. A snapshot that must catch up lets the
+# event loop run after this many steps, or the other nodes would suspect this node.
+STEPS_WITHOUT_OUTPUT_MAX: Final = 64
 # Long values get larger slices. Otherwise a save would spend a fifth of its time copying and the rest
 # waiting.
 LONG_SLICE_BYTES: Final = 1024 * 1024
@@ -200,6 +203,17 @@ class Snapshot:
         """Serialize until `bytes_wanted` are pending or the snapshot is done."""
         while not self.is_done and self.pending_bytes < bytes_wanted:
             self._write_next()
+
+    def advance_briefly(self) -> bool:
+        """Serialize until there is more output. Return False if a value needs too many steps for that."""
+        pending_bytes, steps = self.pending_bytes, 0
+        while not self.is_done and self.pending_bytes == pending_bytes:
+            if not self._queue.is_empty():
+                steps += 1
+                if steps > STEPS_WITHOUT_OUTPUT_MAX:
+                    return False
+            self._write_next()
+        return True
 
     def write_slice(self, clock_us: Callable[[], int]) -> None:
         """Serialize for one time slice."""

@@ -96,7 +96,8 @@ class SlicedFile:
         """Serialize up to a chunk while the snapshot is over a limit. `spill` runs again after a write."""
         snapshot = self.snapshot
         while not snapshot.is_done and snapshot.pending_bytes < CHUNK_BYTES and self._is_behind():
-            snapshot.advance(snapshot.pending_bytes + 1)
+            if not snapshot.advance_briefly():
+                return
 
     def _is_behind(self) -> bool:
         """Return whether queued values, or the keys to skip, take more than their share.
