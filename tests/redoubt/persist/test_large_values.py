@@ -232,7 +232,8 @@ def test_what_the_writes_of_a_turn_make_pending_is_written_at_its_end(command, i
     before = held_by(state)
     harness.disk_error = "No space left on device" if is_failing else ""
     client.send(b"".join(b"SET %d new\r\n" % number for number in range(3000)))
-    assert job.file.snapshot.keys_written >= 3000 and job.file.snapshot.pending_bytes < SLICE_BYTES
+    assert job.file.snapshot.keys_written >= (1000 if is_failing else 3000)  # A failure ends the snapshot.
+    assert job.file.snapshot.pending_bytes < SLICE_BYTES
     assert job.file.snapshot.is_done == is_failing
     if not is_failing:
         harness.advance(3000)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from redoubt.data.key_slot import SLOTS
 from redoubt.data.keyspace.lazy_free import LazyFreeQueue
 from redoubt.data.native import entries
 from redoubt.data.storage.hash_table import Table
@@ -14,49 +15,54 @@ from redoubt.data.storage.sizes import BUCKET_BYTES, size_of_key
 
 # The spare capacity of a bucket per key, which is larger without packing.
 SLACK_BYTES: Final = 8 if entries.IS_PACKED else 56
+# A snapshot visits the slots in order. The table of a few slots stays in the CPU's cache meanwhile.
+SLOTS_PER_TABLE: Final = 128
 _put: Final = entries.put
 _discard: Final = entries.discard
 
 
 class KeySet:
-    """Keys in the packed buckets of a hash table."""
+    """Keys in the packed buckets of hash tables. Outside cluster mode, the slot of a key is 0."""
 
     def __init__(self) -> None:
-        self._table = Table(is_compact=True)
+        # The memory that the keys have added to the empty set.
+        self.size_bytes = 0
+        self._tables: list[Table | None] = [None] * (SLOTS // SLOTS_PER_TABLE)
 
-    @property
-    def size_bytes(self) -> int:
-        """Return the memory that the keys have added to the empty set."""
-        table = self._table
-        return table.content_bytes + BUCKET_BYTES * (table.bucket_count() - 1)
+    def has_any(self, slot: int) -> bool:
+        """Return False if the set certainly has no key of this slot."""
+        return self._tables[slot // SLOTS_PER_TABLE] is not None
 
-    def is_empty(self) -> bool:
-        return self._table.key_count == 0
-
-    def add(self, key: bytes) -> bool:
+    def add(self, slot: int, key: bytes) -> bool:
         """Add a key, and return whether it is new."""
-        table = self._table
+        table = self._tables[slot // SLOTS_PER_TABLE]
+        if table is None:
+            table = self._tables[slot // SLOTS_PER_TABLE] = Table(is_compact=True)
         if _put(table.bucket_of(key).values, key, b"", None, False) is not None:
             return False
         table.key_count += 1
-        table.content_bytes += size_of_key(key) + SLACK_BYTES
+        self.size_bytes += size_of_key(key) + SLACK_BYTES
         if table.wants_split():
             table.split()
+            self.size_bytes += BUCKET_BYTES
         return True
 
-    def remove(self, key: bytes) -> bool:
+    def remove(self, slot: int, key: bytes) -> bool:
         """Remove a key, and return whether it was present."""
-        table = self._table
-        if _discard(table.bucket_of(key).values, key) is None:
+        table = self._tables[slot // SLOTS_PER_TABLE]
+        if table is None or _discard(table.bucket_of(key).values, key) is None:
             return False
         table.key_count -= 1
-        table.content_bytes -= size_of_key(key) + SLACK_BYTES
+        self.size_bytes -= size_of_key(key) + SLACK_BYTES
         if table.wants_merge():
             table.merge()
+            self.size_bytes -= BUCKET_BYTES
         return True
 
     def clear(self, discarded: LazyFreeQueue) -> None:
         """Remove all keys. A large set is freed incrementally."""
-        table, self._table = self._table, Table(is_compact=True)
-        if table.bucket_count() > 1:
-            discarded.add_buckets([], table.buckets, 0)
+        self.size_bytes = 0
+        for index, table in enumerate(self._tables):
+            self._tables[index] = None
+            if table is not None and table.bucket_count() > 1:
+                discarded.add_buckets([], table.buckets, 0)

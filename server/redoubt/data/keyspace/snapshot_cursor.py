@@ -86,7 +86,7 @@ class SnapshotCursor(ChangeReceiver):
             return
         if slot == self._slot and self._has_passed(table, index_of(key, table.mask, table.bucket_count())):
             return
-        if self.skipped.add(key):
+        if self.skipped.add(slot, key):
             value: Value | None = value_in(bucket.values, key)
             if value is not None:
                 self.take(bucket, [(key, value, _expiry_of(bucket.values, key))], True)
@@ -133,9 +133,9 @@ class SnapshotCursor(ChangeReceiver):
         self._is_passed[index] = 1
         bucket = table.buckets[index]
         items = bucket_items(bucket)
-        skipped = self.skipped
-        if not skipped.is_empty():
-            items = [item for item in items if not skipped.remove(item[0])]
+        skipped, slot = self.skipped, self._slot
+        if skipped.has_any(slot):
+            items = [item for item in items if not skipped.remove(slot, item[0])]
         if items:
             self.take(bucket, items, is_early)
 
