@@ -25,6 +25,8 @@ BATCH_ENTRIES_MAX: Final = 2000
 FULL: Final = 0.97
 # Up to this share of maxmemory, replacing entries with others of the same size always fits.
 ROOMY: Final = 0.95
+# Write rates in bytes per second.
+RATES: Final = (5e6, 20e6, float("inf"))
 # During a slot migration, a write bounces between the shards until both know the new owner.
 REDIRECTS_MAX: Final = 200
 REDIRECT_PAUSE_S: Final = 0.01
@@ -133,9 +135,9 @@ class Dataset:
         self.apply(one, changes)
         return len(changes) * one.kind.size_bytes
 
-    def overwrite_until(self, condition: Callable[[], object], what: str) -> None:
-        """Replace entries until a condition holds, at a random rate that may be the client's full speed."""
-        bytes_per_s = self.random.choice((5e6, 20e6, float("inf")))
+    def overwrite_until(self, condition: Callable[[], object], what: str, bytes_per_s: float = 0.0) -> None:
+        """Replace entries until a condition holds. The default rate is random, up to full speed."""
+        bytes_per_s = bytes_per_s or self.random.choice(RATES)
         deadline = time.monotonic() + WAIT_S_MAX
         while not condition():
             began = time.monotonic()

@@ -51,7 +51,10 @@ class Shard:
 
     def is_replica_linked(self) -> bool:
         status = self.replica.status()
-        return status["link-up"] == "1" and status["synced"] == "1" and status["syncing"] == "0"
+        return (
+            all(status[name] == "1" for name in ("link-up", "synced", "cluster-ok"))
+            and status["syncing"] == "0"
+        )
 
     def wait_for_replica(self) -> None:
         """Wait until the replica has applied every write so far."""

@@ -75,7 +75,9 @@ def expiry(round: Round) -> None:
     data.fill(round.random.choice(LEVELS), [series])
     expiring = list(series.batches(index for index in series.present() if index % 8))
     for batch in expiring:
-        commands = [b"PEXPIRE %b %d\r\n" % (series.kind.key(index), 1 + index % TTL_MS_MAX) for index in batch]
+        commands = [
+            b"PEXPIRE %b %d\r\n" % (series.kind.key(index), 1 + index % TTL_MS_MAX) for index in batch
+        ]
         if has_error(raw := client.exchange(b"".join(commands))):
             raise Violation(f"PEXPIRE failed: {raw[raw.index(b'-') :][:200]!r}")
         for index in batch:

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final
 
 from campaigns.memory.client import Violation
-from campaigns.memory.dataset import Dataset
+from campaigns.memory.dataset import RATES, Dataset
 from campaigns.memory.member import Member
 from campaigns.memory.round import ROOMY_LEVELS, Round
 from campaigns.memory.shard import SLOT_LAST, Shard, wait_until
@@ -19,6 +19,8 @@ from redoubt_operator.resource.spec import PersistenceMode
 SMALL_BACKLOG_BYTES: Final = 16 * 1024
 # These writes push a disconnected replica's offset out of the small backlog.
 MISSED_BYTES: Final = 4 << 20
+# A slot migration must succeed at this write rate, even on a busy machine.
+SLOW_BYTES_PER_S: Final = 1e6
 FROZEN_S: Final = (1.0, 2.5)
 
 
@@ -145,11 +147,20 @@ def _write_during_sync(round: Round, syncs_before: int) -> None:
 def _migrate(data: Dataset, source: Shard, target: Shard, last_slot: int) -> None:
     node_id = target.master.status()["node-id"]
     slots = int(target.master.status()["slots"]) + last_slot + 1
-    source.master.client.must("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, last_slot, "NODE", node_id)
-    data.overwrite_until(lambda: source.master.status()["exports"] == "0", "the slot migration has ended")
-    if int(target.master.status()["slots"]) != slots:
+    # A migration never slows the writers. It may fail under faster writes, and the operator then retries.
+    for rate in (data.random.choice(RATES), SLOW_BYTES_PER_S):
+        source.master.client.must("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, last_slot, "NODE", node_id)
+        data.overwrite_until(
+            lambda: source.master.status()["exports"] == "0", "the migration has ended", rate
+        )
+        if int(target.master.status()["slots"]) == slots:
+            break
+        wait_until(lambda: target.master.status()["imports"] == "0", "the target has dropped the import")
+    else:
         job = source.master.client.must("CLUSTER", "GETSLOTMIGRATIONS")[0]
-        raise Violation(f"the slot migration failed: {job}")
+        raise Violation(
+            f"the slot migration failed at {rate / 1e6:.0f} MB/s: {job[job.index(b'message') + 1]}"
+        )
     wait_until(
         lambda: not source.master.client.must("CLUSTER", "COUNTKEYSINSLOT", last_slot), "slots are empty"
     )

@@ -1,0 +1,110 @@
+"""A short run of the memory campaign, and proof that its checks notice what they are meant to notice."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from campaigns.memory.campaign import Options, run_round
+from campaigns.memory.checks import check_contents
+from campaigns.memory.client import Violation
+from campaigns.memory.limits import Cgroup, Limit, find_cgroup_parent
+from campaigns.memory.member import Settings
+from campaigns.memory.round import Round
+from campaigns.memory.values import MIXTURE, Strings
+from redoubt_operator.resource.spec import ClusterSpec, Resources
+from testbed.processes import server_command
+
+pytestmark = pytest.mark.process
+LIMIT_BYTES = 256 << 20
+
+
+@pytest.fixture(scope="module")
+def running() -> Iterator[Round]:
+    spec = ClusterSpec(resources=Resources(limits={"memory": str(LIMIT_BYTES)}))
+    round = Round(Settings(tuple(server_command()), spec, LIMIT_BYTES, None), Random(1))
+    try:
+        round.begin()
+        yield round
+    finally:
+        round.end()
+
+
+@pytest.fixture
+def round(running: Round) -> Round:
+    running.shard.master.client.must("FLUSHALL")
+    running.data.series.clear()
+    return running
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(
+    ("policy", "phases"),
+    [("allkeys-lru", ("cache",)), ("noeviction", ("large-replies", "stale-replica"))],
+)
+def test_a_full_shard_stays_within_its_memory_limit(policy: str, phases: tuple[str, ...]) -> None:
+    version = subprocess.run([*server_command(), "--version"], capture_output=True, text=True, check=True)
+    if "build=compiled" not in version.stdout:
+        pytest.skip("only the compiled server compacts its heap")
+    options = Options(tuple(server_command()), LIMIT_BYTES, find_cgroup_parent(), phases, policy, "rdb")
+    assert run_round(options, 2, print) == ""
+
+
+def test_the_model_agrees_with_a_server_for_every_kind_of_entry(round: Round) -> None:
+    for kind, sizes in MIXTURE:
+        series = round.data.new_series(kind, sizes[0])
+        round.data.apply(series, [(index, 1) for index in series.extend(20)])
+        round.data.overwrite(series)
+    round.data.thin(0.3)
+    check_contents(round.data)
+
+
+@pytest.mark.parametrize(
+    ("command", "error"),
+    [
+        (("DEL", "{key}"), "but the acknowledged write was"),
+        (("APPEND", "{key}", "x"), "but the acknowledged write was"),
+        (("SET", "other", "x"), "has 4 keys instead of 3"),
+    ],
+)
+def test_a_lost_changed_or_additional_key_is_a_violation(
+    round: Round, command: tuple[str, ...], error: str
+) -> None:
+    series = round.data.new_series(Strings, 100)
+    round.data.apply(series, [(index, 1) for index in series.extend(3)])
+    round.shard.master.client.must(*(word.format(key=series.kind.key(1).decode()) for word in command))
+    with pytest.raises(Violation, match=error):
+        check_contents(round.data)
+
+
+def test_a_refusal_below_maxmemory_is_a_violation(round: Round) -> None:
+    with pytest.raises(Violation, match="failed at 0% of maxmemory"):
+        round.data.check_refusal(round.shard.master, "SET", "OOM command not allowed", 0.0)
+
+
+@pytest.mark.parametrize("uses_cgroups", [True, False])
+def test_a_process_that_exceeds_the_limit_is_killed(uses_cgroups: bool) -> None:
+    parent = find_cgroup_parent() if uses_cgroups else None
+    if uses_cgroups and parent is None:
+        pytest.skip("this user cannot create a memory cgroup")
+    limit = Limit(32 << 20, parent)
+    program = "hoard = b'x' * (64 << 20); input()"
+    with subprocess.Popen(limit.command([sys.executable, "-c", program]), stdin=subprocess.PIPE) as process:
+        limit.watch(process)
+        process.wait()
+    was_exceeded = limit.was_exceeded
+    limit.remove()
+    assert was_exceeded
+
+
+def test_a_cgroup_of_version_2_uses_its_own_files(tmp_path: Path) -> None:
+    (tmp_path / "cgroup.controllers").write_text("memory")
+    group = Cgroup(tmp_path, 1000)
+    (group.path / "memory.events").write_text("max 7\noom 3\noom_kill 2\noom_group_kill 0\n")
+    assert ((group.path / "memory.max").read_text(), group.oom_kills()) == ("1000", 2)
