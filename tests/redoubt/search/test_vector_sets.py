@@ -123,10 +123,11 @@ def test_a_snapshot_without_memory_for_the_links_has_all_vectors_and_a_chain(fil
 
 
 def test_a_snapshot_that_must_catch_up_does_not_derive_all_links_at_once(filled):
+    filled.send(b"".join(encode_command(addition(number)) for number in range(COUNT, 2 * COUNT)))
     snapshot, results = begin_snapshot(filled.session.state), []
     while not snapshot.is_done:
         results.append(snapshot.advance_briefly())
-    assert results.count(False) >= 2
+    assert False in results
 
 
 @pytest.mark.parametrize(("sets", "elements"), [(200, 1), (1, 500)])

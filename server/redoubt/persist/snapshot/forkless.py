@@ -52,7 +52,7 @@ SLICE_BYTES: Final = 128 * 1024
 SLICE_US: Final = 1_000
 # A vector set derives its links for seconds before its first output. A snapshot that must catch up lets the
 # event loop run after this many steps, or the other nodes would suspect this node.
-STEPS_WITHOUT_OUTPUT_MAX: Final = 64
+STEPS_WITHOUT_OUTPUT_MAX: Final = 512
 # Long values get larger slices. Otherwise a save would spend a fifth of its time copying and the rest
 # waiting.
 LONG_SLICE_BYTES: Final = 1024 * 1024
