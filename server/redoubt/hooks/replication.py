@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from mypy_extensions import mypyc_attr
 
+from redoubt.data.keyspace.database import Keyspace
 from redoubt.hooks.synchronous import QuorumHook, SynchronousHook
 from redoubt.interfaces import Link
 
@@ -155,6 +156,10 @@ class ReplicationHook:
 
     def follow_memory(self) -> None:
         """On a replica, stop or resume applying writes as the memory budget says, and report the capacity."""
+
+    def side_keyspaces(self) -> list[Keyspace]:
+        """Return the databases that a full sync is loading, and those that it has replaced but not freed."""
+        return []
 
     def unapplied_bytes(self) -> int:
         """Return the size of the incomplete command or transaction that this replica has received."""

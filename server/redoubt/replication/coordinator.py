@@ -15,6 +15,7 @@ from __future__ import annotations
 import logging
 
 from redoubt.clients import key_waits
+from redoubt.data.keyspace.database import Keyspace
 from redoubt.hooks.replication import ChangeListener, ReplicationHook
 from redoubt.interfaces import FindFiles, Link
 from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD
@@ -172,6 +173,10 @@ class Replication(ReplicationHook):
     def follow_memory(self) -> None:
         if self.link is not None:
             self.link.follow_memory()
+
+    def side_keyspaces(self) -> list[Keyspace]:
+        receiver = None if self.link is None else self.link.receiver
+        return self.replica.discard.keyspaces + ([] if receiver is None else receiver.keyspaces)
 
     def unapplied_bytes(self) -> int:
         return 0 if self.link is None else self.link.unapplied_bytes

@@ -16,19 +16,19 @@ class Discard:
     """The databases that remain to be freed."""
 
     def __init__(self) -> None:
-        self._keyspaces: list[Keyspace] = []
+        self.keyspaces: list[Keyspace] = []
 
     def add(self, keyspaces: list[Keyspace]) -> None:
         """Flush databases, and queue their contents for freeing."""
         for keyspace in keyspaces:
             keyspace.flush(at_once=1)
             if not keyspace.discarded.is_empty():
-                self._keyspaces.append(keyspace)
+                self.keyspaces.append(keyspace)
 
     def is_empty(self) -> bool:
-        return not self._keyspaces
+        return not self.keyspaces
 
     def tick(self, clock_us: Callable[[], int]) -> None:
         """Free for one time slice."""
-        if self._keyspaces and not release_slice(self._keyspaces, clock_us):
-            self._keyspaces = []
+        if self.keyspaces and not release_slice(self.keyspaces, clock_us):
+            self.keyspaces = []

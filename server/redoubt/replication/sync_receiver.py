@@ -217,7 +217,7 @@ class SyncReceiver:
             raise DoesNotFit(
                 f"the master's dataset exceeds the memory limit of {state.memory.limit_bytes} bytes"
             )
-        return has_memory
+        return has_memory and not state.memory.holds_writes
 
     def _drop_old(self, limit_name: str) -> bool:
         """Drop the old dataset if there is one, and return whether there was."""

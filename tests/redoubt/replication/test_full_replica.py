@@ -77,6 +77,20 @@ def test_the_hard_limit_drops_the_old_dataset_even_without_maxmemory():
     assert dataset(replica) == dataset(master) and peak_bytes < LIMIT_BYTES - 10 * MIB
 
 
+def test_a_replica_that_was_short_of_memory_while_loading_does_not_shrink_its_master():
+    network = Network()
+    master, replica = network.add(1, "--maxmemory-policy", "allkeys-lru"), network.add(2)
+    fill(master, "new", 200)
+    memory, expected = limit_memory(replica, spare_bytes=8 * MIB), dataset(master)
+    link, capacities = start_sync(network, replica), []
+    for number in range(300):
+        memory.base_bytes += {90: 5 * MIB, 95: -5 * MIB}.get(number, 0)
+        step(link)
+        capacities.append(replica.node.state.memory.capacity_bytes)
+    assert min(capacities) > 4 * MIB
+    assert dataset(replica) == dataset(master) == expected
+
+
 def test_a_dataset_that_exceeds_the_limit_fails_the_sync_with_a_reason():
     network = Network()
     master, replica = network.add(1), network.add(2)

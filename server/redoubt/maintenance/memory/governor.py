@@ -141,7 +141,7 @@ class Governor(Budget):
         return self.real_bytes + self.reserved_bytes <= self.levels.writes
 
     def reclaim_now(self) -> None:
-        overhead = self.measure() - used_memory(self.state.keyspaces)
+        overhead = self.measure() - self._data_bytes()
         if self.reclaim is None and overhead - self._settled_overhead < self.levels.margin // 4:
             return  # A client that repeats an oversized command must not block the server each time.
         self._begin_pass()
@@ -173,7 +173,7 @@ class Governor(Budget):
 
     def _has_overhead_grown(self, taken: int) -> bool:
         """Return whether a background pass would gain enough. Far below the limit, passes are rare."""
-        overhead = taken - used_memory(self.state.keyspaces)
+        overhead = taken - self._data_bytes()
         self._settled_overhead = min(self._settled_overhead, overhead)
         growth = overhead - self._settled_overhead
         if taken > self.levels.reclaim:
@@ -197,7 +197,7 @@ class Governor(Budget):
         if is_short and now_ms < self._shedding_until_ms:
             self._begin_pass()
             return
-        self._settled_overhead = taken - used_memory(self.state.keyspaces)
+        self._settled_overhead = taken - self._data_bytes()
         if self._is_relief_coming(taken):
             self._relax(taken)
             return
@@ -291,7 +291,11 @@ class Governor(Budget):
         for holders in self.holders:
             readers += sum([holder.held_bytes() for holder in holders])
         target = self.levels.writes - self.levels.margin // 2
-        return max(used_memory(self.state.keyspaces) + target - taken + readers, 1)
+        return max(self._data_bytes() + target - taken + readers, 1)
+
+    def _data_bytes(self) -> int:
+        """Return the size of the dataset, including the part that a full sync has loaded beside it."""
+        return used_memory(self.state.keyspaces) + used_memory(self.state.replication.side_keyspaces())
 
     def _relax(self, taken: int) -> None:
         """Raise the limits of the dataset. Only a pass may lower them, because gaps look like used memory."""

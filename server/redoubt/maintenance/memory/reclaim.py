@@ -62,7 +62,7 @@ class Reclaim:
             return
         yield from _for_all_slabs(heap.choose_sparse, SLABS_VISITED)
         self.is_compacting = True
-        compaction = Compaction(self.state.keyspaces)
+        compaction = Compaction(self.state.keyspaces + self.state.replication.side_keyspaces())
         while self.is_compacting and compaction.step():
             yield
         self.is_compacting = False
@@ -72,7 +72,7 @@ class Reclaim:
 
 def release_steps(state: ServerState, clock_us: Callable[[], int]) -> Iterator[None]:
     """Free deleted data and return free pages. This moves nothing, so it may run inside a command."""
-    while release_slice(state.keyspaces, clock_us):
+    while release_slice(state.keyspaces + state.replication.side_keyspaces(), clock_us):
         yield
     while state.process.release_memory_slice():
         yield

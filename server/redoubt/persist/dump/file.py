@@ -276,6 +276,8 @@ class Load(FileJob):
     def chunk(self, data: bytes, now_ms: int) -> None:
         if self.has_failed or self.reader.is_done:
             return
+        # Growing buckets leave gaps in the heap faster than the passes between two chunks can close them.
+        self.dump.state.memory.before_replay(len(data))
         try:
             self.reader.take(data)
         except CorruptFile as corrupt:
