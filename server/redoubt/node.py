@@ -18,7 +18,7 @@ from redoubt.clients import authentication, blocking, pauses, tracking
 from redoubt.clients.key_waits import KeyWaitListener
 from redoubt.clients.keyspace_events import KeyspaceEvents
 from redoubt.clients.limits import ClientLimits
-from redoubt.clients.memory import evict_if_large
+from redoubt.clients.memory import evict_unless_fitting
 from redoubt.clients.tracking import TrackingListener
 from redoubt.clients.users import load_configured_users
 from redoubt.clients.watches import WatchListener
@@ -283,10 +283,10 @@ class Node(LifecycleHook):
             self.clients.check_output(link, now_ms)
             self.governor.note(link.unsent_bytes)
 
-    def before_write(self, link: Link) -> None:
-        """Drop output that cannot be buffered. The driver calls this while `state.memory.is_overfull`."""
+    def before_copy(self, link: Link) -> None:
+        """Drop output whose copy would cross the hard limit. The driver calls this near the limit."""
         if isinstance(link, Session):
-            evict_if_large(link)
+            evict_unless_fitting(link)
 
     def drained(self, link: Link, now_ms: int) -> None:
         self.state.now_ms = now_ms

@@ -60,7 +60,9 @@ class ClientMemory:
             evict_largest(self.state, self.state.client_bytes - limit, 0)
 
 
-def evict_largest(state: ServerState, wanted_bytes: int, client_bytes_min: int) -> int:
+def evict_largest(
+    state: ServerState, wanted_bytes: int, client_bytes_min: int, spares_waiting: bool = False
+) -> int:
     """Close the largest clients above a size until they have freed `wanted_bytes`. Return what they held."""
     freed_bytes = 0
     if wanted_bytes <= 0 or state.client_bytes <= client_bytes_min:
@@ -69,6 +71,7 @@ def evict_largest(state: ServerState, wanted_bytes: int, client_bytes_min: int) 
         session
         for session in state.sessions.values()
         if session.counted_bytes >= client_bytes_min and may_be_evicted(session)
+        if not (spares_waiting and is_waiting_to_write(session))
     ]
     candidates.sort(key=_counted_bytes, reverse=True)
     for session in candidates:
@@ -79,13 +82,15 @@ def evict_largest(state: ServerState, wanted_bytes: int, client_bytes_min: int) 
     return freed_bytes
 
 
-def evict_if_large(session: Session) -> None:
+def evict_unless_fitting(session: Session) -> None:
     """Close a client instead of writing its large output, for which the hard limit leaves no room.
 
     One iteration can have output for thousands of subscribers. Closing the largest clients afterwards would
     be too late, because a connection frees its buffer only in the next iteration.
     """
-    if session.occupied_bytes() > LARGE_CLIENT_BYTES and may_be_evicted(session):
+    if session.occupied_bytes() <= LARGE_CLIENT_BYTES or not may_be_evicted(session):
+        return
+    if not session.state.memory.fits_copy(sum([len(piece) for piece in session.out])):
         session.out.clear()
         _evict(session)
 
@@ -97,6 +102,11 @@ def _evict(session: Session) -> None:
     session.counted_bytes = 0
     state.statistics.evicted_clients += 1
     state.close(session)
+
+
+def is_waiting_to_write(session: Session) -> bool:
+    """Return whether a client holds only input that will be freed when its postponed command may run."""
+    return session.postponed is not None and session.unsent_bytes < LARGE_CLIENT_BYTES
 
 
 def may_be_evicted(session: Session) -> bool:

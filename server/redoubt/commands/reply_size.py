@@ -34,13 +34,24 @@ ELEMENT_COPIES: Final = 3
 OBJECT_BYTES: Final = 64
 # A stream entry is several objects. Delivering it to a group adds a pending entry and an XCLAIM.
 STREAM_ENTRY_BYTES: Final = 1024
+# Under a hard limit, a reply is checked each time it has grown by this fraction (1/N). Its small objects take
+# several times their encoded size.
+RECHECK_SHARE: Final = 8
 REPLY_BYTES_UNCHECKED: Final = 64 * 1024
 # Limits sampling with repetition from smaller values. Each sample blocks the server for up to 1 us.
 RANDOM_COUNT_MAX: Final = 1_000_000
 
 
 def check_reply_size(ctx: Session, size_bytes: int) -> int:
-    """Return the reply size limit, or raise CommandError if `size_bytes` exceeds it."""
+    """Return the size at which to check again, or raise CommandError if `size_bytes` is too large."""
+    limit = _checked_limit(ctx, size_bytes)
+    if not ctx.state.memory.limit_bytes or not ctx.is_refusable():
+        return limit
+    ctx.state.memory.require(size_bytes, "the reply")
+    return min(limit, size_bytes + size_bytes // RECHECK_SHARE)
+
+
+def _checked_limit(ctx: Session, size_bytes: int) -> int:
     state = ctx.state
     limit = state.config.client_output_buffer_limit["normal"].hard_bytes
     if limit:

@@ -420,6 +420,6 @@ def strlen(ctx: Session, argv: list[bytes]) -> Reply:
 
 def _reply_bytes(ctx: Session, value: Text) -> bytes:
     """Return a whole string for a reply. A growable string is copied, and the copy must fit in memory."""
-    if isinstance(value, GrowableText):
-        ctx.require_growth(len(value.buffer))
+    if isinstance(value, GrowableText) and ctx.is_refusable():
+        ctx.state.memory.require(len(value.buffer), "the reply")
     return text_bytes(value)

@@ -31,6 +31,8 @@ def run_guarded(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
             if memory.guard_state != REFUSED:
                 raise
         finally:
+            if memory.guard_state > GUARDED:  # The command has allocated a lot.
+                memory.unmeasured_bytes_left = -1
             memory.guard_state = UNGUARDED
         if has_reclaimed:
             break

@@ -96,6 +96,8 @@ class ClientConnections(LinkOwner):
         parser.feed(data)
         if not link.is_blocked and not link.is_paused:
             self.drain(link)
+        if link.postponed is not None and self.state.memory.is_tight:
+            link.is_paused = True  # Further input would wait in this process instead of in the socket.
         if parser.gathered_bytes > BLOCKED_INPUT_BYTES_MAX:
             held_input.limit(link)
             limit_request(link)
@@ -186,6 +188,8 @@ class ClientConnections(LinkOwner):
             ctx.release_pushes()
         if out and not ctx.is_dirty:
             state.mark_dirty(ctx)
+        if out_bytes > TURN_OUTPUT_BYTES_MAX and state.memory.limit_bytes:
+            state.memory.expect_output(1)  # A long string is copied only if the socket is full or encrypted.
         state.memory.note(out_bytes)
 
     def close_with_error(self, ctx: Session, text: bytes) -> None:

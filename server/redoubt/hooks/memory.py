@@ -62,6 +62,8 @@ class MemoryBudget:
         # The total of `reserve`: memory that is promised but not yet allocated.
         self.reserved_bytes = 0
         self.holders: list[list[MemoryHolder]] = [[] for _ in range(SHED_BUFFERS + 1)]
+        # The part of the reservations for the copies that writing this iteration's replies can make.
+        self.unwritten_bytes = 0
         # The latest measurement, and the highest.
         self.real_bytes = 0
         self.peak_bytes = 0
@@ -145,6 +147,19 @@ class MemoryBudget:
     def reserve(self, size_bytes: int) -> None:
         """Withhold memory for work that allocates it later, as in a thread. A negative size returns it."""
         self.reserved_bytes += size_bytes
+
+    def expect_output(self, size_bytes: int) -> None:
+        """Reserve memory for writing a large reply, until `output_written`."""
+        self.unwritten_bytes += size_bytes
+        self.reserve(size_bytes)
+
+    def output_written(self) -> None:
+        self.reserve(-self.unwritten_bytes)
+        self.unwritten_bytes = 0
+
+    def fits_copy(self, size_bytes: int) -> bool:
+        """Return whether output of this size may be copied into a socket's buffer."""
+        return True
 
     def add_holder(self, holder: MemoryHolder, order: int) -> None:
         """Register a holder for the life of the server. `order` is a SHED_* constant."""

@@ -202,11 +202,11 @@ class Runtime(Reactor):
                 lanes[lane] = []
                 for link in links:
                     link.is_dirty = False
-                    if state.memory.is_overfull:
-                        node.before_write(link)
                     handle = link.handle
                     if isinstance(handle, Stream):
                         handle.flush()
+        if state.memory.unwritten_bytes:
+            state.memory.output_written()
         if self.network.paused:
             self.network.resume_reading()
         self.statistics.loop_turns += 1

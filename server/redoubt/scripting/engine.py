@@ -210,8 +210,12 @@ class ScriptEngine:
             tracking.record_reads(caller, row, argv)
         is_no_touch = caller is not None and caller.gates & GATE_NO_TOUCH != 0
         if run.replication_flags & REPLICATE_REPLICAS and not is_no_touch:
-            return self.state.dispatcher.call(session, row, argv)
-        return self.call_with_overrides(run, session, row, argv, is_no_touch)
+            reply = self.state.dispatcher.call(session, row, argv)
+        else:
+            reply = self.call_with_overrides(run, session, row, argv, is_no_touch)
+        if not row.flags & WRITE:
+            self.state.memory.note(0)  # Lua is about to copy the reply, within what the reply has left.
+        return reply
 
     def has_memory_for(self, session: Session, row: Row, argv: list[bytes]) -> bool:
         """Return whether a write stays below the hard limit, which stops even a script that has written."""

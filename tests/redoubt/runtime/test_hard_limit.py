@@ -5,7 +5,7 @@ import socket
 import pytest
 
 from redoubt.resp.replies import ErrorReply, encode_command
-from testbed.processes import server_process
+from testbed.processes import as_bytes, server_process
 
 pytestmark = pytest.mark.process
 
@@ -56,6 +56,21 @@ def test_a_result_that_does_not_fit_is_refused(full, line):
         connection.ask("EXISTS", "target") == 0 and len(connection.ask("LRANGE", "list", 0, 9999)) == 10_000
     )
     assert peak_anonymous_bytes(server) < LIMIT
+
+
+@pytest.mark.parametrize(
+    "words",
+    [("HKEYS", "hash"), ("ZRANGE", "sorted", 0, -1), ("EVAL_RO", "return redis.call('KEYS', '*')", 0)],
+)
+def test_large_replies_of_one_iteration_share_the_budget(full, words):
+    server, _ = full
+    readers = [server.connect() for _ in range(12)]
+    server.pause()
+    for reader in readers:
+        reader.send(encode_command([as_bytes(word) for word in words]) + b"QUIT\r\n")
+    server.resume()
+    assert {reader.read_to_end()[:4] for reader in readers} <= {b"*280", b"-OOM", b""}
+    assert peak_anonymous_bytes(server) < LIMIT * 0.94
 
 
 def test_a_long_range_is_deleted_from_a_full_server(full):

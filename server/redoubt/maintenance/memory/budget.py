@@ -80,6 +80,16 @@ class Budget(MemoryBudget):
         self.unmeasured_bytes_left -= size_bytes
         return size_bytes <= self._growth_room()
 
+    def reserve(self, size_bytes: int) -> None:
+        self.reserved_bytes += size_bytes
+        self.update_guard()
+
+    def update_guard(self) -> None:
+        self.state.process.guard(self, max(self.levels.work - self.reserved_bytes, 0))
+
+    def fits_copy(self, size_bytes: int) -> bool:
+        return self.measure() - self.unwritten_bytes + size_bytes <= self.levels.overfull
+
     def refusal(self, work: str) -> CommandError:
         self.state.statistics.limit_refusals += 1
         return CommandError(

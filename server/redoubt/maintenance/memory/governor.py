@@ -23,7 +23,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import pauses
-from redoubt.clients.memory import LARGE_CLIENT_BYTES, evict_largest
+from redoubt.clients.memory import LARGE_CLIENT_BYTES, evict_largest, is_waiting_to_write
 from redoubt.command_table.gates import GATE_OVERFULL
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.hooks.memory import (
@@ -100,6 +100,7 @@ class Governor(Budget):
     def tick(self) -> None:
         """Follow the limit, raise the limits of the dataset, and start a pass if one is due."""
         self.follow_limit()
+        self.output_written()
         if self.limit_bytes:
             self.check()
             taken = self.real_bytes + self.reserved_bytes
@@ -108,7 +109,7 @@ class Governor(Budget):
                 self._begin_pass()
         else:
             self.state.scripting.limit_memory(UNLIMITED_BYTES)
-        self.state.process.guard(self, max(self.levels.work - self.reserved_bytes, 0))
+        self.update_guard()
         self.state.process.allow_huge_pages(not self.limit_bytes or self.real_bytes <= self.levels.reclaim)
         self.apply_dataset_limit()
 
@@ -190,7 +191,11 @@ class Governor(Budget):
         self._quiet_until_ms = now_ms + max(PAUSE_MS_MIN, PAUSE_FACTOR * reclaim.spent_us // 1000)
         if not self.limit_bytes:
             return
-        taken = self.measure()
+        # The input of waiting writers is freed by letting them go, and not by anything else.
+        waiting = [
+            session for session in self.state.blocking.postponed.values() if is_waiting_to_write(session)
+        ]
+        taken = self.measure() - sum([session.input_bytes() for session in waiting])
         is_short = self.holds_writes and taken > levels.writes - levels.margin // 4
         if is_short and now_ms >= self._shedding_until_ms:
             self._shed(taken - levels.work)
@@ -253,7 +258,10 @@ class Governor(Budget):
                     holder.shed(wanted_bytes - shed_bytes)
                     shed_bytes += held - holder.held_bytes()
             if order == SHED_READERS:
-                shed_bytes += evict_largest(self.state, wanted_bytes - shed_bytes, LARGE_CLIENT_BYTES)
+                wanted_of_clients = wanted_bytes - shed_bytes
+                shed_bytes += evict_largest(
+                    self.state, wanted_of_clients, LARGE_CLIENT_BYTES, spares_waiting=True
+                )
         self._note_shed(shed_bytes)
 
     def _note_shed(self, size_bytes: int) -> None:
