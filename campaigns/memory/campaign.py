@@ -129,6 +129,7 @@ def _run_phase(round: Round, phase: str) -> str:
 def _report(round: Round, where: str, error: Exception) -> str:
     time.sleep(EXIT_S)
     lines = [f"FAILED: {where}: {round.fault() or error}"]
+    lines += [f"error: {error}"] if round.fault() else []
     steps = [frame for frame in traceback.extract_tb(error.__traceback__) if "memory" in frame.filename]
     lines.append("during " + " > ".join(f"{frame.name}:{frame.lineno}" for frame in steps[2:]))
     for member in round.members:

@@ -146,9 +146,14 @@ def read_at_once(member: Member, reads: Sequence[bytes]) -> None:
             client.begin(read)
         with ThreadPoolExecutor(len(clients)) as threads:
             heads = list(threads.map(Client.discard, clients))
-    for read, head in zip(reads, heads, strict=True):
+    names = [read.split(b"\r\n")[2].decode() for read in reads]
+    try:
+        member.client.must("PING")
+    except ConnectionError:
+        raise Violation(f"{member.name} did not survive {', '.join(names)}") from None
+    for name, head in zip(names, heads, strict=True):
         if head.startswith(b"-"):
-            check_limit_error(member, read.split(b"\r\n")[2].decode(), head[1:].partition(b"\r\n")[0])
+            check_limit_error(member, name, head[1:].partition(b"\r\n")[0])
 
 
 def check_limit_error(member: Member, what: str, error: bytes) -> None:
