@@ -111,7 +111,7 @@ from redoubt.commands import (
 from redoubt.commands import list as list_commands  # noqa: F401
 from redoubt.commands.json import arrays, inspection, reading, scalars, writing  # noqa: F401
 from redoubt.commands.key_transfer import Transfers
-from redoubt.commands.reply_size import check_reply_size
+from redoubt.commands.reply_size import check_reply_size, size_of
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.dispatch.dispatcher import CommandDispatcher
@@ -189,7 +189,7 @@ class Node(LifecycleHook):
         state.tracking.listener = TrackingListener(state)
         state.watches.listener = WatchListener(state)
         state.transfers = Transfers(state)
-        state.scripting = Scripting(state, check_reply_size)
+        state.scripting = Scripting(state, check_reply_size, size_of)
         for number in range(config.cluster_databases if config.is_cluster_mode else config.databases):
             keyspace = Keyspace(number, random, config.is_cluster_mode, state.limits.compression)
             keyspace.on_expired = self.dispatcher.key_expired

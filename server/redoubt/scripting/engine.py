@@ -66,6 +66,8 @@ log = logging.getLogger("redoubt")
 
 # How often a running script yields to the cluster bus. This suffices for a node timeout of one second.
 HEARTBEAT_INTERVAL_MS: Final = 100
+# A reply reaches Lua as encoded pieces, which are then joined.
+REPLY_COPIES: Final = 2
 # Redis: LOAD_TIMEOUT_MS.
 LOAD_TIMEOUT_MS: Final = 500
 UNKNOWN: Final = ErrorReply(b"ERR Unknown Redis command called from script")
@@ -101,9 +103,15 @@ BUSY_FUNCTION: Final = ErrorReply(
 class ScriptEngine:
     """Runs the scripts and functions of one server, one at a time."""
 
-    def __init__(self, state: ServerState, check_reply_size: Callable[[Session, int], int]) -> None:
+    def __init__(
+        self,
+        state: ServerState,
+        check_reply_size: Callable[[Session, int], int],
+        size_of: Callable[[object], int],
+    ) -> None:
         self.state = state
         self.check_reply_size = check_reply_size
+        self.size_of = size_of
         # Cached, because every command of a script needs it.
         self.is_cluster_mode = state.config.is_cluster_mode
         self.run: ScriptRun | None = None
@@ -213,8 +221,18 @@ class ScriptEngine:
             reply = self.state.dispatcher.call(session, row, argv)
         else:
             reply = self.call_with_overrides(run, session, row, argv, is_no_touch)
-        if not row.flags & WRITE:
-            self.state.memory.note(0)  # Lua is about to copy the reply, within what the reply has left.
+        if row.flags & WRITE or not self.state.memory.limit_bytes or not session.is_refusable():
+            return reply
+        return self.fitting_reply(reply)
+
+    def fitting_reply(self, reply: Reply) -> Reply:
+        """Return a read's reply, or an error if passing the reply to Lua would exceed the memory budget."""
+        memory = self.state.memory
+        try:
+            memory.require(REPLY_COPIES * self.size_of(reply), "the reply")
+        except CommandError as error:
+            return ErrorReply(error.text)
+        memory.note(0)  # This lowers the limit of Lua by what the reply has taken.
         return reply
 
     def has_memory_for(self, session: Session, row: Row, argv: list[bytes]) -> bool:

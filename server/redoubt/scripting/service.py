@@ -22,9 +22,14 @@ log = logging.getLogger("redoubt")
 class Scripting(ScriptingHook):
     """The engine, the script cache and the function libraries of one server."""
 
-    def __init__(self, state: ServerState, check_reply_size: Callable[[Session, int], int]) -> None:
+    def __init__(
+        self,
+        state: ServerState,
+        check_reply_size: Callable[[Session, int], int],
+        size_of: Callable[[object], int],
+    ) -> None:
         self.state = state
-        self.engine = ScriptEngine(state, check_reply_size)
+        self.engine = ScriptEngine(state, check_reply_size, size_of)
         self.scripts = ScriptCache(self.engine)
         self.libraries = Libraries(self.engine)
         state.config.on_change("lua-memory-limit", self.apply_memory_limit)

@@ -323,3 +323,10 @@ def test_writers_wait_for_a_snapshot_to_end_instead_of_evicting():
     process.fixed = 0
     harness.advance(200)
     assert client.replies() == [OK] and client.ask("DBSIZE") == 301
+
+
+def test_a_reply_that_only_refers_to_values_must_fit_before_a_script_gets_its_copy():
+    _, _, client = server()
+    client.ask("HSET", "hash", *[word for number in range(600) for word in (number, VALUE)])
+    reply = client.ask("EVAL", "return redis.pcall('HVALS', 'hash')", 0)
+    assert reply.text.startswith(b"OOM the reply does not fit")
