@@ -49,7 +49,7 @@ def check_recovery(data: Dataset) -> None:
 
 
 def check_emptied(data: Dataset) -> None:
-    """Check that used_memory falls with the data, because the campaign relies on it to judge refusals."""
+    """Check that used_memory falls with the data, because the campaign relies on it to check refusals."""
     data.thin(1.0)
     master = data.shard.master
     wait_until(lambda: master.fullness() < EMPTY, "the empty master reports little memory", RECOVERY_S_MAX)
