@@ -18,8 +18,8 @@ from redoubt.clients import authentication, blocking, pauses, tracking
 from redoubt.clients.key_waits import KeyWaitListener
 from redoubt.clients.keyspace_events import KeyspaceEvents
 from redoubt.clients.limits import ClientLimits
-from redoubt.clients.memory import evict_unless_fitting
-from redoubt.clients.tracking import TrackingListener
+from redoubt.clients.shedding import evict_unless_fitting
+from redoubt.clients.tracking import TrackingListener, TrackingTable
 from redoubt.clients.users import load_configured_users
 from redoubt.clients.watches import WatchListener
 from redoubt.cluster import report  # noqa: F401 - registers INFO fields and metrics
@@ -117,6 +117,7 @@ from redoubt.data.keyspace.memory import used_memory
 from redoubt.dispatch.dispatcher import CommandDispatcher
 from redoubt.dispatch.pipeline import ClientConnections
 from redoubt.dispatch.slow_commands import SlowCommands
+from redoubt.hooks.memory import SHED_CACHES
 from redoubt.hooks.process import LifecycleHook
 from redoubt.interfaces import (
     LISTEN_BUS,
@@ -187,6 +188,7 @@ class Node(LifecycleHook):
         self.dispatcher.slow_commands = SlowCommands(state, state.slow_log, state.latency)
         state.blocking.listener = KeyWaitListener(state)
         state.tracking.listener = TrackingListener(state)
+        state.memory.add_holder(TrackingTable(state), SHED_CACHES)
         state.watches.listener = WatchListener(state)
         state.transfers = Transfers(state)
         state.scripting = Scripting(state, check_reply_size, size_of)

@@ -21,8 +21,6 @@ if TYPE_CHECKING:
 
 # A client with less pending input than this is measured only by the rounds.
 INPUT_BYTES_NOTED: Final = 16 * 1024
-# Under a hard limit, disconnecting a client with smaller buffers would gain nothing.
-LARGE_CLIENT_BYTES: Final = 32 * 1024
 
 log = logging.getLogger("redoubt")
 
@@ -56,57 +54,25 @@ class ClientMemory:
     def evict(self) -> None:
         """Close the largest clients until the total is within the limit."""
         limit = self.state.config.clients_limit_bytes()
-        if limit and self.state.client_bytes > limit:
-            evict_largest(self.state, self.state.client_bytes - limit, 0)
+        if not limit or self.state.client_bytes <= limit:
+            return
+        candidates = [session for session in self.state.sessions.values() if may_be_evicted(session)]
+        candidates.sort(key=_counted_bytes, reverse=True)
+        for session in candidates:
+            if self.state.client_bytes <= limit:
+                return
+            evict(session)
 
 
-def evict_largest(
-    state: ServerState, wanted_bytes: int, client_bytes_min: int, spares_waiting: bool = False
-) -> int:
-    """Close the largest clients above a size until they have freed `wanted_bytes`. Return what they held."""
-    freed_bytes = 0
-    if wanted_bytes <= 0 or state.client_bytes <= client_bytes_min:
-        return 0
-    candidates = [
-        session
-        for session in state.sessions.values()
-        if session.counted_bytes >= client_bytes_min and may_be_evicted(session)
-        if not (spares_waiting and is_waiting_to_write(session))
-    ]
-    candidates.sort(key=_counted_bytes, reverse=True)
-    for session in candidates:
-        if freed_bytes >= wanted_bytes:
-            break
-        freed_bytes += session.counted_bytes
-        _evict(session)
-    return freed_bytes
-
-
-def evict_unless_fitting(session: Session) -> None:
-    """Close a client instead of writing its large output, for which the hard limit leaves no room.
-
-    One iteration can have output for thousands of subscribers. Closing the largest clients afterwards would
-    be too late, because a connection frees its buffer only in the next iteration.
-    """
-    if session.occupied_bytes() <= LARGE_CLIENT_BYTES or not may_be_evicted(session):
-        return
-    if not session.state.memory.fits_copy(sum([len(piece) for piece in session.out])):
-        session.out.clear()
-        _evict(session)
-
-
-def _evict(session: Session) -> None:
+def evict(session: Session) -> None:
+    """Close a client to free its memory, and drop its unwritten output before anything copies it."""
     state = session.state
     log.info("Evicting client: %s", client_line(session).decode("latin-1"))
     state.client_bytes -= session.counted_bytes
     session.counted_bytes = 0
     state.statistics.evicted_clients += 1
+    session.out.clear()
     state.close(session)
-
-
-def is_waiting_to_write(session: Session) -> bool:
-    """Return whether a client holds only input that will be freed when its postponed command may run."""
-    return session.postponed is not None and session.unsent_bytes < LARGE_CLIENT_BYTES
 
 
 def may_be_evicted(session: Session) -> bool:

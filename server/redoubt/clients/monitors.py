@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from redoubt.hooks.memory import UNCHECKED_BYTES, request_bytes
 from redoubt.resp.inline import quoted
 from redoubt.statistics.slowlog import REDACTED
 
@@ -16,6 +17,8 @@ if TYPE_CHECKING:
     from redoubt.command_table.declare import Row
     from redoubt.state.server import Session
 
+# Quoting turns a byte into as many as four, and the line exists in several forms while it is built.
+LINE_GROWTH: Final = 24
 # By command: the keywords that precede secrets, and the number of secret arguments.
 _SECRETS: Final[dict[str, dict[bytes, int]]] = {
     "hello": {b"AUTH": 2},
@@ -41,6 +44,9 @@ def stop(ctx: Session) -> None:
 
 def feed(ctx: Session, row: Row, argv: list[bytes]) -> None:
     """Send a session's command to all monitors."""
+    line_bytes = LINE_GROWTH * request_bytes(argv)
+    if line_bytes > UNCHECKED_BYTES and line_bytes > ctx.state.memory.available_bytes():
+        argv = [argv[0], b"(%d arguments that do not fit in the memory limit)" % (len(argv) - 1)]
     line = monitor_line(ctx.state.now_ms, ctx, row.name, argv)
     for session in ctx.state.monitors.values():
         session.push(line)

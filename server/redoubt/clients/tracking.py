@@ -15,6 +15,7 @@ from typing import Final
 from redoubt.command_table.declare import READONLY, Row, keys_of
 from redoubt.command_table.gates import GATE_TRACKING
 from redoubt.data.keyspace.listener import KeyListener
+from redoubt.hooks.memory import UNCHECKED_BYTES, MemoryHolder
 from redoubt.resp.replies import Push, Reply, encoded
 from redoubt.state.clients import TrackingMode
 from redoubt.state.server import ServerState, Session, TrackedPrefix
@@ -22,8 +23,6 @@ from redoubt.state.server import ServerState, Session, TrackedPrefix
 CHANNEL: Final = b"__redis__:invalidate"
 # Bounds the work of one tick on an oversized table. The next tick then follows after a millisecond.
 INVALIDATIONS_PER_TICK: Final = 200
-# The size of the table while the memory budget is used up, which is about 1 MB.
-TIGHT_KEYS_MAX: Final = 20_000
 
 
 class TrackingListener(KeyListener):
@@ -151,7 +150,7 @@ def flush(state: ServerState) -> None:
 
 
 def tick(state: ServerState) -> None:
-    """Evict some old keys if the table exceeds tracking-table-max-keys or the memory budget."""
+    """Evict some old keys if the table exceeds tracking-table-max-keys."""
     readers = state.tracking.readers
     target = readers.reader_count - INVALIDATIONS_PER_TICK
     while _is_oversized(state) and readers.reader_count > target:
@@ -163,11 +162,24 @@ def next_tick_ms(state: ServerState) -> int:
     return state.now_ms + 1 if state.tracking.clients and _is_oversized(state) else 0
 
 
+class TrackingTable(MemoryHolder):
+    """Gives up the invalidation table under memory pressure. Its clients then empty their caches."""
+
+    def __init__(self, state: ServerState) -> None:
+        self.state = state
+
+    def held_bytes(self) -> int:
+        size_bytes = self.state.tracking.readers.size_bytes()
+        return size_bytes if size_bytes > UNCHECKED_BYTES else 0
+
+    def shed(self, wanted_bytes: int) -> None:
+        self.state.tracking.readers.clear(self.state.keyspaces[0].discarded)
+        self.state.tracking.is_flushed = True
+        flush(self.state)
+
+
 def _is_oversized(state: ServerState) -> bool:
-    count = len(state.tracking.readers)
-    return 0 < state.config.tracking_table_max_keys < count or (
-        state.memory.is_tight and count > TIGHT_KEYS_MAX
-    )
+    return 0 < state.config.tracking_table_max_keys < len(state.tracking.readers)
 
 
 def _overlap(one: bytes, other: bytes) -> bool:

@@ -29,6 +29,7 @@ from redoubt.command_table.declare import (
 from redoubt.command_table.tips import TO_ALL_NODES
 from redoubt.command_table.type_catalog import acl_categories
 from redoubt.commands.arguments import integer
+from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.resp.replies import OK, ErrorReply, MapReply, Reply, SetReply
 
 if TYPE_CHECKING:
@@ -55,6 +56,7 @@ container("ACL", group=SERVER, since="6.0.0", summary="Manage ACL users and thei
 def acl_setuser(ctx: Session, argv: list[bytes]) -> Reply:
     if has_spaces(argv[2]):
         return ErrorReply(b"ERR Usernames can't contain spaces or null characters")
+    ctx.require_growth(UNCHECKED_BYTES)  # Compiled patterns are hundreds of times as large as their text.
     users.set_user(ctx.state, argv[2], argv[3:])
     return OK
 

@@ -135,6 +135,7 @@ class ClientConnections(LinkOwner):
         out = ctx.out
         is_joined = not out
         count = out_bytes = 0
+        consumed_before = parser.consumed_bytes()
         out_bytes_max = TIGHT_OUTPUT_BYTES_MAX if state.memory.is_tight else TURN_OUTPUT_BYTES_MAX
         latest: list[bytes] = NO_CALL
         dispatcher.begin_batch()
@@ -157,7 +158,7 @@ class ClientConnections(LinkOwner):
                 size = 0
                 if ctx.replies != REPLIES_ON and not passes_reply_mode(ctx, reply):
                     pass
-                elif isinstance(reply, bytes):
+                elif isinstance(reply, bytes) and len(reply) <= TURN_OUTPUT_BYTES_MAX:
                     size = append_bulk(reply, out)
                 elif isinstance(reply, SimpleString):
                     out.append(reply.wire)
@@ -188,9 +189,7 @@ class ClientConnections(LinkOwner):
             ctx.release_pushes()
         if out and not ctx.is_dirty:
             state.mark_dirty(ctx)
-        if out_bytes > TURN_OUTPUT_BYTES_MAX and state.memory.limit_bytes:
-            state.memory.expect_output(1)  # A long string is copied only if the socket is full or encrypted.
-        state.memory.note(out_bytes)
+        state.memory.note(parser.consumed_bytes() - consumed_before + out_bytes)
 
     def close_with_error(self, ctx: Session, text: bytes) -> None:
         """Send a protocol error, then close the connection."""

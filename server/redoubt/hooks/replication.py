@@ -161,6 +161,10 @@ class ReplicationHook:
         """Return the databases that a full sync is loading, and those that it has replaced but not freed."""
         return []
 
+    def retained_bytes(self) -> int:
+        """Return the part of the backlog that a replica has yet to be sent."""
+        return 0
+
     def unapplied_bytes(self) -> int:
         """Return the size of the incomplete command or transaction that this replica has received."""
         return 0

@@ -305,6 +305,10 @@ class Interpreter:
     def memory_bytes(self) -> int:
         return int(self.runtime.get_memory_used(total=True) or 0)
 
+    def collect_garbage(self) -> None:
+        """Free what earlier scripts have left. Call this only between scripts."""
+        self.runtime.gccollect()
+
     def limit_memory(self, memory_max: int) -> None:
         """Set the memory limit in bytes. 0 means unlimited."""
         self.memory_max = memory_max

@@ -124,6 +124,10 @@ cdef class Interpreter:
     def memory_bytes(self):
         return 0 if self.state == NULL else used_bytes(self.state)
 
+    def collect_garbage(self):
+        if self.state != NULL and not self.is_running:
+            self.collect()
+
     def limit_memory(self, size_t memory_max):
         self.sandbox.limits.memory_max = memory_max
 

@@ -29,7 +29,7 @@ class LuaState:
         self.engine = engine
         self.register = register
         self.current: Interpreter | None = None
-        # The memory of the interpreter when no script was running.
+        # The memory of the interpreter after the last collection between two scripts.
         self._resting_bytes = 0
         # The limit that the interpreter has.
         self._applied_bytes = 0
@@ -49,11 +49,14 @@ class LuaState:
         if self.current is not None:
             self.current.close()
         self.current = None
+        self._resting_bytes = 0
 
     def limit_memory(self) -> None:
         """Apply lua-memory-limit and the headroom of the process."""
         if self.current is not None:
-            if self.engine.run is None:
+            is_resting = self.engine.run is None and self.engine.headroom_bytes != UNLIMITED_BYTES
+            if is_resting and self.current.memory_bytes() > self._resting_bytes + WORKING_BYTES_MIN // 2:
+                self.current.collect_garbage()
                 self._resting_bytes = self.current.memory_bytes()
             self._applied_bytes = self._memory_max()
             self.current.limit_memory(self._applied_bytes)

@@ -8,8 +8,10 @@ a repeated EVAL does not hash the text again.
 from __future__ import annotations
 
 import hashlib
+import logging
 from typing import Any, Final
 
+from redoubt.hooks.memory import SHED_CACHES, MemoryHolder
 from redoubt.resp.replies import CommandError, Reply
 from redoubt.scripting.engine import ScriptEngine
 from redoubt.scripting.lua_state import LuaState
@@ -17,6 +19,10 @@ from redoubt.scripting.run import ScriptRun, parse_shebang
 from redoubt.scripting.values import Failure
 from redoubt.state.server import Session
 
+log = logging.getLogger("redoubt")
+
+# An application's own scripts take far less, and some clients cannot handle NOSCRIPT in a pipeline.
+SHED_BYTES_MIN: Final = 4 << 20
 # The size of a cache entry, excluding the script's text and its Lua function.
 SCRIPT_OVERHEAD_BYTES: Final = 400
 # The limit for scripts that only EVAL has sent, as in Redis 7.4.
@@ -34,8 +40,8 @@ class Script:
         self.last_run = 0  # The value of `ScriptCache.run_count` at the last run.
 
 
-class ScriptCache:
-    """The compiled scripts of one server."""
+class ScriptCache(MemoryHolder):
+    """The compiled scripts of one server. Under memory pressure, a large cache is flushed."""
 
     def __init__(self, engine: ScriptEngine) -> None:
         self.engine = engine
@@ -45,6 +51,17 @@ class ScriptCache:
         self.evictable: dict[bytes, Script] = {}  # By SHA-1.
         self.size_bytes = 0
         self.run_count = 0
+        self._is_in_use = False
+        engine.state.memory.add_holder(self, SHED_CACHES)
+
+    def held_bytes(self) -> int:
+        size_bytes = self.size_bytes + self.lua.memory_bytes()
+        return size_bytes if size_bytes > SHED_BYTES_MIN and not self._is_in_use else 0
+
+    def shed(self, wanted_bytes: int) -> None:
+        log.warning("Flushing %d cached scripts, because memory is near its limit", len(self.by_sha))
+        self.engine.state.statistics.evicted_scripts += len(self.by_sha)
+        self.flush()
 
     def load(self, text: bytes) -> Script:
         """Cache a script until SCRIPT FLUSH. Raise CommandError if the script is invalid."""
@@ -106,11 +123,14 @@ class ScriptCache:
         script.last_run = self.run_count
         engine = self.engine
         run = ScriptRun(caller, argv, script.sha, script.flags, True)
+        self._is_in_use = True
         refusal = engine.begin(run, is_read_only, key_count)
         if refusal is not None:
+            self._is_in_use = False
             return refusal
         try:
             outcome = self.lua.interpreter().run(script.function, argv, key_count)
         finally:
             engine.end(run)
+            self._is_in_use = False
         return self.lua.failure_reply(run, outcome) if isinstance(outcome, Failure) else outcome

@@ -31,6 +31,10 @@ class KeyReaders:
     def __len__(self) -> int:
         return self._table.key_count
 
+    def size_bytes(self) -> int:
+        """Return the memory of the table, without the further readers of popular keys."""
+        return self._table.size_bytes()
+
     def add(self, key: bytes, reader: int) -> None:
         known = self._table.get(key) or _COMMA
         assert isinstance(known, bytes)

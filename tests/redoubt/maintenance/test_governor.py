@@ -2,7 +2,6 @@
 
 import pytest
 
-from redoubt.clients.tracking import TIGHT_KEYS_MAX
 from redoubt.command_table.declare import all_rows
 from redoubt.command_table.memory_use import ACCUMULATING, BUILDERS
 from redoubt.data.keyspace.memory import used_memory
@@ -27,6 +26,7 @@ class Process(ProcessHook):
         self.state = state
         self.fixed = self.gaps = self.cgroup_limit = 0
         self.is_stuck = False
+        self.held_by = lambda: 0
 
     def container_limit_bytes(self):
         return self.cgroup_limit
@@ -34,7 +34,9 @@ class Process(ProcessHook):
     def unreclaimable_bytes(self):
         state = self.state
         held = sum(holder.held_bytes() for holders in state.memory.holders for holder in holders)
-        return used_memory(state.keyspaces) + state.client_bytes + held + self.gaps + self.fixed
+        return (
+            used_memory(state.keyspaces) + state.client_bytes + held + self.held_by() + self.gaps + self.fixed
+        )
 
     def release_memory_slice(self):
         if not self.is_stuck:
@@ -299,15 +301,34 @@ def test_commands_that_accumulate_memory_are_refused_only_as_a_last_resort():
     assert client.ask("EXPIRE", "a", 9) == 0
 
 
-def test_the_tracking_table_shrinks_when_the_budget_is_used_up():
-    harness, process, client = server()
-    client.ask("CLIENT", "TRACKING", "ON")
-    client.ask("MGET", *range(TIGHT_KEYS_MAX + 3000))
-    harness.advance(200)
-    assert len(harness.node.state.tracking.readers) == TIGHT_KEYS_MAX + 3000
-    process.fixed = LEVELS.work + 1
-    harness.advance(400)
-    assert len(harness.node.state.tracking.readers) == TIGHT_KEYS_MAX
+@pytest.mark.parametrize(
+    ("first", "command", "is_disconnected"),
+    [
+        ("CLIENT TRACKING ON", "MGET", False),
+        ("PING", "WATCH", True),
+        ("PING", "SUBSCRIBE", True),
+        ("PING", "SCRIPT LOAD", False),
+    ],
+)
+def test_what_readers_have_registered_goes_before_any_key(first, command, is_disconnected):
+    harness, process, client = server("--maxmemory-policy", "allkeys-lru")
+    write(harness.advance, client, range(50))
+    reader = harness.connect()
+    reader.pipeline(first, *(f"{command} --{number}{'x' * 50_000}" for number in range(100)))
+    process.fixed = LEVELS.writes - (3 << 20)
+    process.held_by = lambda: 0 if reader.is_closed or not is_disconnected else 5_000_000
+    harness.advance(500)
+    assert client.ask("DBSIZE") == 50 and field(client, "memory_pressure") == "none"
+    assert reader.is_closed is is_disconnected
+    assert harness.node.state.memory.real_bytes < LEVELS.work
+
+
+def test_a_monitor_gets_a_note_instead_of_arguments_whose_line_would_not_fit():
+    harness, _, client = server()
+    monitor = harness.connect()
+    monitor.ask("MONITOR")
+    assert client.ask("SET", "a", bytes(900_000)) == OK
+    assert monitor.replies()[0].text.endswith(b'"SET" "(2 arguments that do not fit in the memory limit)"')
 
 
 def test_writers_wait_for_a_snapshot_to_end_instead_of_evicting():
@@ -330,3 +351,22 @@ def test_a_reply_that_only_refers_to_values_must_fit_before_a_script_gets_its_co
     client.ask("HSET", "hash", *[word for number in range(600) for word in (number, VALUE)])
     reply = client.ask("EVAL", "return redis.pcall('HVALS', 'hash')", 0)
     assert reply.text.startswith(b"OOM the reply does not fit")
+
+
+def test_a_pass_that_missed_the_latest_gaps_is_repeated_before_any_key_is_evicted():
+    harness, process, client = server("--maxmemory-policy", "allkeys-lru")
+    write(harness.advance, client, range(300))
+    process.gaps, process.is_stuck = LEVELS.reclaim - (2 << 20), True
+    harness.advance(2000)
+    process.fixed = 5 << 20
+    harness.advance(100)
+    assert harness.node.state.memory.holds_writes
+
+    def finish_without_a_gain():
+        del process.release_memory_slice
+        process.is_stuck = False
+        return False
+
+    process.release_memory_slice = finish_without_a_gain
+    harness.advance(200)
+    assert client.ask("DBSIZE") == 300 and field(client, "memory_pressure") == "none"

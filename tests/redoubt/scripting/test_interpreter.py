@@ -189,6 +189,8 @@ def test_the_memory_limit_can_change() -> None:
     lua.limit_memory(0)
     assert run(lua, source) == 3_000_000
     assert lua.memory_bytes() > 3_000_000
+    lua.collect_garbage()
+    assert lua.memory_bytes() < 1_000_000
 
 
 def test_closing_leaves_the_state_of_a_running_script_intact() -> None:

@@ -7,7 +7,8 @@ cdef enum:
     _UNGUARDED, _GUARDED, _GROWING, _REFUSED
 
 cdef enum:
-    GUARD_STEP_BYTES = 256 << 10
+    # The usual size of a small object, relative to its slot in a list.
+    LIST_GROWTH = 8
 
 cdef PyMemAllocatorEx previous_allocators[2]
 # The largest block that comes from a slab, or 0 while the heap is disabled.
@@ -21,7 +22,7 @@ cdef unsigned long guard_thread = 0
 
 cdef void *heap_malloc(void *context, size_t size) noexcept nogil:
     cdef PyMemAllocatorEx *previous = <PyMemAllocatorEx *>context
-    if unlikely(size > SMALL_BYTES_MAX) and is_refused(size):
+    if unlikely(size > unguarded_bytes_max) and may_fail(previous, size) and is_refused(size):
         return NULL
     if size - 1 < served_bytes_max:
         return take_block(class_of(size))
@@ -33,7 +34,9 @@ cdef void *heap_calloc(void *context, size_t count, size_t element_bytes) noexce
     cdef PyMemAllocatorEx *previous = <PyMemAllocatorEx *>context
     cdef size_t size = count * element_bytes
     cdef void *block
-    if unlikely(size > SMALL_BYTES_MAX) and is_refused(size):
+    # Python clears the array of a new list whose items are about to be created.
+    cdef size_t expected_bytes = size * LIST_GROWTH if previous == &previous_allocators[0] else size
+    if unlikely(size > unguarded_bytes_max) and may_fail(previous, size) and is_refused(expected_bytes):
         return NULL
     if size - 1 >= served_bytes_max:
         return previous.calloc(previous.ctx, count, element_bytes)
@@ -94,9 +97,13 @@ cdef void install_hooks() noexcept:
         PyMem_SetAllocator(domain, &hooks)
 
 
+cdef inline bint may_fail(PyMemAllocatorEx *previous, size_t size) noexcept nogil:
+    # Compiled code aborts if it cannot box an integer, a float or a small tuple, so those must be served. Their
+    # sizes are multiples of four. Most strings have other sizes, and the arrays of lists are not objects.
+    return size > SMALL_BYTES_MAX or size & 3 or previous == &previous_allocators[0]
+
+
 cdef inline bint is_refused(size_t size) noexcept nogil:
-    # Small blocks are never refused, because compiled code aborts if it cannot box an integer or a tuple. A
-    # reply of many small objects is stopped when the list that holds them grows.
     global unchecked_bytes
     unchecked_bytes += size
     return unlikely(unchecked_bytes > GUARD_STEP_BYTES) and check_guard(size)
@@ -105,11 +112,12 @@ cdef inline bint is_refused(size_t size) noexcept nogil:
 cdef bint check_guard(size_t size) noexcept nogil:
     # This runs inside the allocator. Reading and writing a plain attribute runs no Python code, and the small
     # integers need no allocation.
-    global unchecked_bytes
+    global unchecked_bytes, unguarded_bytes_max
     # Until the next check, the work will allocate about as much as it has since the last check.
     cdef size_t expected_bytes = unchecked_bytes
     cdef long state
     unchecked_bytes = 0
+    unguarded_bytes_max = SMALL_BYTES_MAX
     if not guard_ceiling or PyThread_get_thread_ident() != guard_thread:
         return False
     state = read_state(<PyObject *>guard_owner, <PyObject *>guard_name)

@@ -19,6 +19,7 @@ cdef enum:
     RECIPROCAL_SHIFT = 36
     # Address space becomes accessible in steps of two huge pages.
     OPENED_BYTES = 4 << 20
+    GUARD_STEP_BYTES = 256 << 10
 
 cdef enum SlabState:
     EMPTY  # in its tier's stack, without a size class
@@ -57,6 +58,8 @@ cdef Tier tiers[2]
 cdef Slab *open_slabs[CLASS_COUNT]
 # What the heap has handed out since the guard last looked. Small blocks count by the slab.
 cdef size_t unchecked_bytes = 0
+# Requests up to this size skip the guard. The value is 0 while a look is due.
+cdef size_t unguarded_bytes_max = SMALL_BYTES_MAX
 
 
 cdef bint reserve_address_space() noexcept:
@@ -134,7 +137,7 @@ cdef inline void unlink_slab(Slab *slab, SlabState state) noexcept nogil:
 
 
 cdef Slab *new_slab(unsigned int size_class) noexcept nogil:
-    global unchecked_bytes
+    global unchecked_bytes, unguarded_bytes_max
     cdef size_t block_bytes = bytes_of_class(size_class)
     cdef Tier *tier = &tiers[block_bytes > SMALL_BYTES_MAX]
     cdef size_t offset = tier.slab_count << tier.shift
@@ -161,6 +164,8 @@ cdef Slab *new_slab(unsigned int size_class) noexcept nogil:
         slab.free_bits[slab.capacity >> 6] = (<uint64_t>1 << (slab.capacity & 63)) - 1
     if block_bytes <= SMALL_BYTES_MAX:
         unchecked_bytes += 1 << SMALL_SLAB_SHIFT
+        if unchecked_bytes > GUARD_STEP_BYTES:
+            unguarded_bytes_max = 0
     link_slab(slab)
     return slab
 

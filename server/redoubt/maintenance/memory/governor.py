@@ -23,7 +23,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import pauses
-from redoubt.clients.memory import LARGE_CLIENT_BYTES, evict_largest, is_waiting_to_write
+from redoubt.clients.shedding import is_waiting_to_write, shed_clients
 from redoubt.command_table.gates import GATE_OVERFULL
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.hooks.memory import (
@@ -44,14 +44,13 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("redoubt")
 
-# Without pressure, the pause after a pass is this multiple of its duration, which bounds its share of the
-# CPU.
+# Without pressure, the pause after a pass is this multiple of its duration, which bounds its CPU time.
 PAUSE_FACTOR: Final = 100
 PAUSE_MS_MIN: Final = 1000
 # The buffers of a closed connection are freed in a later iteration. Until then, a pass proves nothing.
 SHEDDING_MS: Final = 50
-# The backlog keeps 1 MB in any case.
-IN_TRANSIT_BYTES_MIN: Final = 2 << 20
+# The pass that was running, a conclusive pass, and a pass that returns what was shed.
+BLOCKING_PASSES_MAX: Final = 3
 # How long a large command may wait for a pass, during which the server does nothing else.
 BLOCKING_US_MAX: Final = 500_000
 
@@ -71,7 +70,11 @@ class Governor(Budget):
         self._settled_bytes = 0
         self._quiet_until_ms = 0
         self._shedding_until_ms = 0
+        # When all clients were last measured, which takes too long to repeat within a millisecond.
+        self._shed_clients_ms = 0
         self._holding_since_ms = 0
+        # Whether writes have waited since the running pass began. Only then does its result show what fits.
+        self._is_pass_conclusive = False
         for name in ("memory-limit", "memory-limit-from-cgroup"):
             state.config.on_change(name, self.follow_limit)
         self.follow_limit()
@@ -121,9 +124,10 @@ class Governor(Budget):
         taken = self.measure()
         self._settled_bytes = min(self._settled_bytes, taken)
         self._set_overfull_gate()
-        if self.is_overfull:
+        if self.is_overfull and self.state.now_ms != self._shed_clients_ms:
+            self._shed_clients_ms = self.state.now_ms
             # Making the writers wait does not stop the buffers of clients from growing.
-            self._note_shed(evict_largest(self.state, taken - levels.writes, LARGE_CLIENT_BYTES))
+            self._note_shed(shed_clients(self.state, taken - levels.writes, spares_waiting=False))
         if taken > self._holding_level():
             self._hold_writes()
         elif self._has_overhead_grown(taken):
@@ -134,11 +138,12 @@ class Governor(Budget):
 
     def make_way(self, keep_alive: Callable[[], object] | None) -> bool:
         self.check()
-        reclaim = self.reclaim
-        while self.holds_writes and reclaim is not None and reclaim is self.reclaim:
-            self.run_slice()
-            if keep_alive is not None:
-                keep_alive()
+        for _ in range(BLOCKING_PASSES_MAX):
+            reclaim = self.reclaim
+            while self.holds_writes and reclaim is not None and reclaim is self.reclaim:
+                self.run_slice()
+                if keep_alive is not None:
+                    keep_alive()
         return self.real_bytes + self.reserved_bytes <= self.levels.writes
 
     def reclaim_now(self) -> None:
@@ -184,6 +189,7 @@ class Governor(Budget):
     def _begin_pass(self) -> None:
         if self.reclaim is None:
             self.reclaim = Reclaim(self.state, self.clock_us, max(self.levels.margin // 4, 1))
+            self._is_pass_conclusive = self.holds_writes
 
     def _end_pass(self, reclaim: Reclaim) -> None:
         self.reclaim = None
@@ -197,9 +203,9 @@ class Governor(Budget):
         ]
         taken = self.measure() - sum([session.input_bytes() for session in waiting])
         is_short = self.holds_writes and taken > levels.writes - levels.margin // 4
-        if is_short and now_ms >= self._shedding_until_ms:
+        if is_short and self._is_pass_conclusive and now_ms >= self._shedding_until_ms:
             self._shed(taken - levels.work)
-        if is_short and now_ms < self._shedding_until_ms:
+        if is_short and (not self._is_pass_conclusive or now_ms < self._shedding_until_ms):
             self._begin_pass()
             return
         self._settled_overhead = taken - self._data_bytes()
@@ -207,7 +213,7 @@ class Governor(Budget):
             self._relax(taken)
             return
         self._settled_bytes = taken
-        if taken > levels.work:
+        if self._is_pass_conclusive:
             self.capacity_bytes = self._capacity(taken)
             self.state.replication.follow_memory()
         if is_short:
@@ -228,8 +234,8 @@ class Governor(Budget):
     def _hold_writes(self) -> None:
         if self.holds_writes:
             return
-        self._begin_pass()
         self.holds_writes = True
+        self._begin_pass()
         self._holding_since_ms = self.state.now_ms
         self.state.replication.follow_memory()
 
@@ -241,7 +247,7 @@ class Governor(Budget):
 
     def _release_writes(self) -> None:
         if self.holds_writes:
-            self.holds_writes = False
+            self.holds_writes = self._is_pass_conclusive = False
             self.state.statistics.limit_wait_ms += self.state.now_ms - self._holding_since_ms
             pauses.retry_postponed(self.state)
             self.state.replication.follow_memory()
@@ -258,10 +264,7 @@ class Governor(Budget):
                     holder.shed(wanted_bytes - shed_bytes)
                     shed_bytes += held - holder.held_bytes()
             if order == SHED_READERS:
-                wanted_of_clients = wanted_bytes - shed_bytes
-                shed_bytes += evict_largest(
-                    self.state, wanted_of_clients, LARGE_CLIENT_BYTES, spares_waiting=True
-                )
+                shed_bytes += shed_clients(self.state, wanted_bytes - shed_bytes, spares_waiting=True)
         self._note_shed(shed_bytes)
 
     def _note_shed(self, size_bytes: int) -> None:
@@ -273,9 +276,8 @@ class Governor(Budget):
         state, levels = self.state, self.levels
         if taken <= levels.work or used_memory(state.keyspaces) + state.process.startup_bytes() > levels.work:
             return False
-        # Once it has been shed, the backlog holds only what replicas have yet to be sent.
-        in_transit = state.replication.backlog_bytes() + state.log.unwritten_bytes()
-        return in_transit > IN_TRANSIT_BYTES_MIN or any(keyspace.snapshots for keyspace in state.keyspaces)
+        in_transit = state.replication.retained_bytes() + state.log.unwritten_bytes()
+        return in_transit > levels.margin // 2 or any(keyspace.snapshots for keyspace in state.keyspaces)
 
     def _limit_dataset(self, taken: int) -> None:
         if not self._own_limit_bytes:

@@ -233,12 +233,12 @@ class Stream:
         elif out and not self.is_ended:
             if self.is_to_master and self.reads_first(link):
                 return
+            memory = self.reactor.node.state.memory
+            if memory.is_overfull or memory.unwritten_bytes:
+                self.reactor.node.before_copy(link)
             try:
                 if len(out) > 1 and not self.is_backed_up and not link.is_encrypted:
                     self.write_large(link)
-                memory = self.reactor.node.state.memory
-                if memory.is_overfull or memory.unwritten_bytes:
-                    self.reactor.node.before_copy(link)
                 data = _take_joined(out)
             except MemoryError:
                 self.reactor.fault(f"sending replies to {link.peer} (out of memory)")

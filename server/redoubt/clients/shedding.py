@@ -1,0 +1,74 @@
+"""Disconnects the clients whose memory the hard limit leaves no room for.
+
+Unlike maxmemory-clients (`redoubt.clients.memory`), this measures each client afresh and includes its watched
+keys and subscriptions. `redoubt.maintenance.memory.governor` decides when memory is needed.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from redoubt.clients.memory import evict, may_be_evicted
+from redoubt.state.clients import CHANNEL, PATTERN, SHARD_CHANNEL
+
+if TYPE_CHECKING:
+    from redoubt.state.server import ServerState, Session
+
+# Disconnecting a smaller client would gain nothing.
+LARGE_CLIENT_BYTES: Final = 32 * 1024
+# A watched key or a channel has entries in two tables. A pattern is also compiled.
+NAME_BYTES: Final = 512
+PATTERN_BYTES: Final = 2048
+
+
+def shed_clients(state: ServerState, wanted_bytes: int, spares_waiting: bool) -> int:
+    """Close the largest clients until they have freed `wanted_bytes`. Return what they held."""
+    if wanted_bytes <= 0:
+        return 0
+    candidates: list[tuple[int, int]] = []
+    for session in state.sessions.values():
+        size = session.occupied_bytes() + _registered_bytes(session)
+        is_spared = spares_waiting and is_waiting_to_write(session)
+        if size > LARGE_CLIENT_BYTES and may_be_evicted(session) and not is_spared:
+            candidates.append((size, session.session_id))
+    freed_bytes = 0
+    for size, session_id in sorted(candidates, reverse=True):
+        if freed_bytes >= wanted_bytes:
+            break
+        freed_bytes += size
+        evict(state.sessions[session_id])
+    return freed_bytes
+
+
+def evict_unless_fitting(session: Session) -> None:
+    """Close a client instead of writing its large output, if the copy would cross the hard limit.
+
+    One iteration can have output for thousands of subscribers. Closing the largest clients afterwards would
+    be too late, because a connection frees its buffer only in the next iteration.
+    """
+    is_large = session.occupied_bytes() > LARGE_CLIENT_BYTES and may_be_evicted(session)
+    if is_large and not session.state.memory.fits_copy(sum([len(piece) for piece in session.out])):
+        evict(session)
+
+
+def is_waiting_to_write(session: Session) -> bool:
+    """Return whether a client holds only input, which is freed when its postponed command may run."""
+    if session.postponed is None or session.unsent_bytes > LARGE_CLIENT_BYTES:
+        return False
+    return session.transaction is None or session.transaction.size_bytes <= LARGE_CLIENT_BYTES
+
+
+def _registered_bytes(session: Session) -> int:
+    """Estimate the memory of the watched keys and the subscriptions, from the length of the first name."""
+    size = 0
+    if session.watched is not None:
+        for _, key in session.watched.keys:
+            size += len(session.watched.keys) * (NAME_BYTES + len(key))
+            break
+    if session.subscriptions is not None:
+        for kind in (CHANNEL, PATTERN, SHARD_CHANNEL):
+            names = session.subscriptions.names[kind]
+            for name in names:
+                size += len(names) * ((PATTERN_BYTES if kind == PATTERN else NAME_BYTES) + len(name))
+                break
+    return size
