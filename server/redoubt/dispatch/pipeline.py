@@ -94,7 +94,8 @@ class ClientConnections(LinkOwner):
             return
         parser = link.parser
         parser.feed(data)
-        if not link.is_blocked and not link.is_paused:
+        # A postponed command that may now run still waits for `resume`, and must not be overtaken.
+        if not link.is_blocked and not link.is_paused and link.postponed is None:
             self.drain(link)
         if link.postponed is not None and self.state.memory.is_tight:
             link.is_paused = True  # Further input would wait in this process instead of in the socket.

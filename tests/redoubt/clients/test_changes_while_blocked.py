@@ -142,3 +142,13 @@ def test_an_error_that_ends_a_wait_is_a_failed_call(wait: str, ending: str) -> N
     assert len(codes(waiter.replies())) == 1
     line = other.info("commandstats")[f"cmdstat_{wait.split()[0].lower()}"]
     assert line.startswith("calls=1,") and line.endswith("rejected_calls=0,failed_calls=1")
+
+
+def test_input_that_arrives_as_a_pause_ends_runs_after_the_postponed_command() -> None:
+    harness = Harness()
+    other = harness.connect()
+    other.ask("CLIENT", "PAUSE", 10_000, "WRITE")
+    writer = blocked(harness, "SET a first")
+    harness.node.received(other.link, b"CLIENT UNPAUSE\r\n", harness.now_ms)
+    writer.send(b"APPEND a ,second\r\nGET a\r\n")
+    assert writer.replies() == [OK, 12, b"first,second"]
