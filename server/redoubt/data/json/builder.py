@@ -78,6 +78,10 @@ class Builder:
             self._close()
         self._at += 1
 
+    def consumed_bytes(self) -> int:
+        """Return the length of the text that no later step reads."""
+        return self._at
+
     def _run_end(self) -> int:
         """Return the end of the members that form the next leaf, or -1 if the next member is large."""
         text, end = self._text, -1

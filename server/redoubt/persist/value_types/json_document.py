@@ -15,6 +15,7 @@ from redoubt.data.encodings.json_text import JsonError, with_sorted_names
 from redoubt.data.json.builder import Builder, parse
 from redoubt.data.json.nodes import spliced, text_between, text_of
 from redoubt.data.json.tree import TEXT_BYTES_MAX, Node, length_of
+from redoubt.data.native import spent_pages
 from redoubt.data.native.string_loader import StringLoader
 from redoubt.data.types.json_document import JsonDocument, root_in
 from redoubt.data.types.value import SnapshotView, Structure, Value
@@ -27,6 +28,7 @@ from redoubt.persist.value_types.module_type import ModuleType
 TEXT_VERSION: Final = 3
 # A loader pauses after this many leaves, which take at most about 0.5 ms.
 LEAVES_PER_STEP: Final = 2
+RELEASE_STEP_BYTES: Final = 1 << 20
 MIGRATION_ADVICE: Final = ". Migrate with redoubt-follow, which copies such keys with JSON.GET"
 
 
@@ -76,6 +78,7 @@ class JsonReader(ValueReader):
 
     def __init__(self) -> None:
         self._text = b""
+        self._released_bytes = 0
         self._builder: Builder | None = None
 
     def read(self, source: RdbSource) -> Value:
@@ -89,7 +92,7 @@ class JsonReader(ValueReader):
     def _read(self, source: RdbSource) -> Node:
         if self._builder is None:
             self._text = ModuleSource(source).string()
-            if len(self._text) <= TEXT_BYTES_MAX or source.pause_offset >= NO_PAUSE:
+            if len(self._text) <= TEXT_BYTES_MAX:
                 return parse(self._text)
             source.commit_item()
             self._builder = Builder(self._text)
@@ -99,6 +102,11 @@ class JsonReader(ValueReader):
                 raise Pause
             self._builder.step()
             leaves += 1
+            consumed = self._builder.consumed_bytes()
+            if consumed - self._released_bytes >= RELEASE_STEP_BYTES:
+                # The text and the tree together may not fit where the document alone did.
+                spent_pages.release(self._text, self._released_bytes, consumed)
+                self._released_bytes = consumed
         return self._builder.result
 
     def unfinished(self) -> Value | None:
