@@ -156,6 +156,9 @@ def serve(config: Config, is_scratch: bool) -> int:
         return 1
     process = RunningProcess()
     node.state.process = process
+    if reason := node.governor.limit_error():
+        log.warn("%s. Exiting.", reason)
+        return 1
     log.set_role(lambda: "S" if node.state.replication.is_replica else "M")
     runtime = Runtime(node, loop, clock)
     process.busy = BusyService(runtime)

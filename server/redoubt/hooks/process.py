@@ -34,6 +34,10 @@ class ProcessHook:
         """Return the part of the RSS that the process needs without data and clients."""
         return 0
 
+    def startup_unreclaimable_bytes(self) -> int:
+        """Return the part of `startup_bytes` that counts toward a hard limit."""
+        return 0
+
     def resident_bytes(self) -> int:
         """Return the current RSS."""
         return 0

@@ -49,6 +49,9 @@ class RunningProcess(ProcessHook):
         _, file_backed = self._memory.resident_set()
         return self._start_resident - max(self._start_file_backed - file_backed, 0)
 
+    def startup_unreclaimable_bytes(self) -> int:
+        return self._start_resident - self._start_file_backed
+
     def resident_bytes(self) -> int:
         """Return the resident set size. Without /proc, return its peak."""
         return self._memory.resident_set()[0]

@@ -149,7 +149,8 @@ def test_a_cache_without_maxmemory_evicts_at_the_limit_and_grows_again_when_memo
     harness.advance(200)
     count = client.ask("DBSIZE")
     write(harness.advance, client, range(2000, 2300))
-    assert client.ask("DBSIZE") == count + 300 and field(client, "memory_dataset_limit") == "0"
+    assert client.ask("DBSIZE") == count + 300
+    assert field(client, "memory_dataset_limit") == str(LEVELS.work - LEVELS.margin)
 
 
 def test_noeviction_refuses_writes_at_the_limit_and_accepts_them_after_deletions():
@@ -370,3 +371,31 @@ def test_a_pass_that_missed_the_latest_gaps_is_repeated_before_any_key_is_evicte
     process.release_memory_slice = finish_without_a_gain
     harness.advance(200)
     assert client.ask("DBSIZE") == 300 and field(client, "memory_pressure") == "none"
+
+
+def test_copies_that_share_their_memory_stop_at_the_size_that_a_restart_can_load():
+    harness, process, client = server()
+    process.unreclaimable_bytes = lambda: 1 << 20
+    client.ask("SET", "original", bytes(100_000))
+    replies = [client.ask("COPY", "original", number) for number in range(200)]
+    assert replies[0] == 1 and replies[-1].text.startswith(b"OOM")
+    assert used_memory(harness.node.state.keyspaces) < LEVELS.work
+
+
+def test_a_limit_below_the_memory_of_an_empty_server_is_refused():
+    harness, process, client = server("--maxmemory-policy", "allkeys-lru")
+    process.startup_unreclaimable_bytes = lambda: 1 << 20
+    client.ask("SET", "a", 1)
+    assert b"must exceed the 1048576 bytes" in client.ask("CONFIG", "SET", "memory-limit", 256).text
+    harness.advance(500)
+    assert field(client, "memory_limit") == str(LIMIT) and client.ask("DBSIZE") == 1
+
+
+def test_a_lower_limit_rewrites_the_log_whose_history_would_not_fit():
+    harness, process, client = server("--appendonly", "yes", "--maxmemory-policy", "allkeys-lru")
+    write(harness.advance, client, range(1000))
+    process.cgroup_limit = LIMIT // 2
+    harness.advance(5000)
+    assert 0 < client.ask("DBSIZE") < 700
+    assert sum(map(len, harness.files.values())) < Levels(LIMIT // 2).work
+    assert dataset(Harness("--appendonly", "yes", files=harness.files)) == dataset(harness)

@@ -24,8 +24,7 @@ COUNT = 280_000
 def full():
     with server_process("--memory-limit", str(LIMIT)) as server:
         connection = server.connect()
-        if b"build=compiled" not in server.log().encode():
-            pytest.skip("only the compiled server has its own heap: `make test` runs this test")
+        require_compiled(server)
         for first in range(0, COUNT, 20_000):
             assert connection.ask("EVAL", FILL, 0, first) is None
         yield server, connection
@@ -96,6 +95,30 @@ def test_subscribers_that_never_read_are_disconnected_before_their_buffers_cross
     for subscriber in subscribers:
         subscriber.close()
     assert peak_anonymous_bytes(server) < LIMIT and connection.ask("DBSIZE") == keys
+
+
+def test_a_document_that_fills_the_server_loads_without_its_whole_text_beside_it():
+    with server_process("--memory-limit", str(LIMIT)) as server:
+        require_compiled(server)
+        connection = server.connect()
+        connection.ask("JSON.SET", "document", "$", "[]")
+        for number in range(1000):
+            assert connection.ask("JSON.ARRAPPEND", "document", "$", *[b'"%04000d"' % number] * 11) == [
+                11 * (number + 1)
+            ]
+        connection.ask("SAVE")
+        server.kill()
+        server.start()
+        assert server.connect().ask("JSON.GET", "document", "$[5500,-1]") == b'["%04000d","%04000d"]' % (
+            500,
+            999,
+        )
+        assert peak_anonymous_bytes(server) < LIMIT
+
+
+def require_compiled(server):
+    if "build=compiled" not in server.log():
+        pytest.skip("only the compiled server has its own heap: `make test` runs this test")
 
 
 def peak_anonymous_bytes(server):

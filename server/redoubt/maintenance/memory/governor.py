@@ -75,9 +75,19 @@ class Governor(Budget):
         self._holding_since_ms = 0
         # Whether writes have waited since the running pass began. Only then does its result show what fits.
         self._is_pass_conclusive = False
+        # The limit was lowered, so replaying the AOF may pass through a dataset that no longer fits.
+        self._is_log_oversized = False
+        state.config.on_change("memory-limit", self.limit_error)
         for name in ("memory-limit", "memory-limit-from-cgroup"):
             state.config.on_change(name, self.follow_limit)
         self.follow_limit()
+
+    def limit_error(self) -> str:
+        """Return why memory-limit cannot work, or "". A forgotten unit would otherwise evict every key."""
+        needed = self.state.process.startup_unreclaimable_bytes()
+        if 0 < self.state.config.memory_limit <= needed:
+            return f"memory-limit must exceed the {needed} bytes that the server needs without data"
+        return ""
 
     def follow_limit(self) -> str:
         """Adopt the lower of the directive and the cgroup's limit."""
@@ -86,6 +96,7 @@ class Governor(Budget):
         limit = _lower(config.memory_limit, of_cgroup)
         if limit != self.limit_bytes:
             log.info("The memory limit is %d bytes", limit)
+            self._is_log_oversized = 0 < limit < self.limit_bytes
             self.limit_bytes = limit
             self.levels = Levels(limit)
             self._own_limit_bytes = self._settled_bytes = self._quiet_until_ms = 0
@@ -115,6 +126,10 @@ class Governor(Budget):
         self.update_guard()
         self.state.process.allow_huge_pages(not self.limit_bytes or self.real_bytes <= self.levels.reclaim)
         self.apply_dataset_limit()
+        if self._is_log_oversized and self.real_bytes <= self.levels.work:
+            self._is_log_oversized = False
+            if self.state.log.is_on:
+                self.state.log.schedule()
 
     def check(self) -> None:
         if not self.limit_bytes:
@@ -316,9 +331,22 @@ class Governor(Budget):
         if self.reclaim is None and not self._must_keep_waiting(taken):
             self._release_writes()
 
+    def _loadable_bytes(self) -> int:
+        """Return the largest dataset that a restart can load under this limit, or 0 without a limit.
+
+        Real memory does not show this: copies share their strings, and a new Bloom filter has no pages yet.
+        Without maxmemory, the dataset also leaves room for replies and snapshots.
+        """
+        if not self.limit_bytes:
+            return 0
+        levels = self.levels
+        level = levels.writes if self.state.config.maxmemory else levels.work - levels.margin
+        return max(level - self.state.process.startup_unreclaimable_bytes(), 1)
+
     def apply_dataset_limit(self) -> None:
         state = self.state
         limit = _lower(self._own_limit_bytes, state.replication.replica_capacity_bytes())
+        limit = _lower(limit, self._loadable_bytes())
         if 0 < state.config.dataset_bytes_max() <= limit:
             limit = 0
         if limit != self.dataset_limit_bytes:
