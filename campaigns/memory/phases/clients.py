@@ -125,7 +125,7 @@ def second_index(round: Round) -> None:
     data.make_room(0.3)
     documents = data.new_series(Documents, 400)
     data.fill(ROOMY_LEVELS[-1], [documents])
-    fields = [word for number in range(8) for word in (f"f{number}", "TEXT", "SORTABLE", "WITHSUFFIXTRIE")]
+    fields = [word for number in range(8) for word in (f"f{number}", "TEXT", "SORTABLE")]
     created = master.client.ask("FT.CREATE", "second", "PREFIX", 1, DOCUMENT_PREFIX, "SCHEMA", *fields)
     if isinstance(created, ErrorReply):
         check_limit_error(master, "FT.CREATE", created.text)
