@@ -399,3 +399,19 @@ def test_a_lower_limit_rewrites_the_log_whose_history_would_not_fit():
     assert 0 < client.ask("DBSIZE") < 700
     assert sum(map(len, harness.files.values())) < Levels(LIMIT // 2).work
     assert dataset(Harness("--appendonly", "yes", files=harness.files)) == dataset(harness)
+
+
+def test_no_key_is_evicted_for_the_buffers_of_a_client_that_was_just_disconnected():
+    harness, process, client = server("--maxmemory-policy", "allkeys-lru")
+    write(harness.advance, client, range(300))
+    reader = harness.connect()
+    reader.reads = False
+    reader.pipeline(*["GET 1"] * 5)
+    process.fixed = LEVELS.writes + LEVELS.margin // 4 - process.unreclaimable_bytes()
+    for _ in range(300):
+        if not reader.is_closed:
+            harness.advance(1)
+    harness.advance(20)
+    process.fixed = 0
+    harness.advance(500)
+    assert reader.is_closed and client.ask("DBSIZE") == 300

@@ -49,6 +49,7 @@ PAUSE_FACTOR: Final = 100
 PAUSE_MS_MIN: Final = 1000
 # The buffers of a closed connection are freed in a later iteration. Until then, a pass proves nothing.
 SHEDDING_MS: Final = 50
+DISCONNECTING_MS_MAX: Final = 2000
 # The pass that was running, a conclusive pass, and a pass that returns what was shed.
 BLOCKING_PASSES_MAX: Final = 3
 # How long a large command may wait for a pass, during which the server does nothing else.
@@ -72,6 +73,7 @@ class Governor(Budget):
         self._shedding_until_ms = 0
         # When all clients were last measured, which takes too long to repeat within a millisecond.
         self._shed_clients_ms = 0
+        self._evicted_clients = 0
         self._holding_since_ms = 0
         # Whether writes have waited since the running pass began. Only then does its result show what fits.
         self._is_pass_conclusive = False
@@ -220,6 +222,7 @@ class Governor(Budget):
         is_short = self.holds_writes and taken > levels.writes - levels.margin // 4
         if is_short and self._is_pass_conclusive and now_ms >= self._shedding_until_ms:
             self._shed(taken - levels.work)
+        self._note_disconnections()
         if is_short and (not self._is_pass_conclusive or now_ms < self._shedding_until_ms):
             self._begin_pass()
             return
@@ -285,6 +288,14 @@ class Governor(Budget):
     def _note_shed(self, size_bytes: int) -> None:
         if size_bytes > self.levels.margin // 8:
             self._shedding_until_ms = self.state.now_ms + SHEDDING_MS
+
+    def _note_disconnections(self) -> None:
+        """Wait for the buffers of all evicted clients, even small ones, unless that starves the writers."""
+        state = self.state
+        if state.statistics.evicted_clients != self._evicted_clients:
+            self._evicted_clients = state.statistics.evicted_clients
+            if self.holds_writes and state.now_ms - self._holding_since_ms < DISCONNECTING_MS_MAX:
+                self._shedding_until_ms = state.now_ms + SHEDDING_MS
 
     def _is_relief_coming(self, taken: int) -> bool:
         """Return whether a snapshot or unwritten output is to blame. If so, the dataset need not shrink."""
