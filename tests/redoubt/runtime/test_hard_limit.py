@@ -75,6 +75,15 @@ def test_large_replies_of_one_iteration_share_the_budget(full, words):
     assert peak_anonymous_bytes(server) < LIMIT * 0.94
 
 
+@pytest.mark.parametrize("count", [30_000, 60_000, 120_000, 240_000])
+def test_a_script_receives_all_that_it_pops_or_pops_nothing(full, count):
+    server, connection = full
+    before = connection.ask("SCARD", "set")
+    reply = connection.ask("EVAL", "return #redis.call('SPOP', 'set', ARGV[1])", 0, count)
+    assert before - connection.ask("SCARD", "set") == (0 if isinstance(reply, ErrorReply) else reply)
+    assert peak_anonymous_bytes(server) < LIMIT
+
+
 def test_a_long_range_is_deleted_from_a_full_server(full):
     server, connection = full
     assert connection.ask("ZREMRANGEBYRANK", "sorted", COUNT // 2, -2) == COUNT // 2 - 1

@@ -54,6 +54,18 @@ def test_commands_of_any_size_go_both_ways(server: ServerProcess, ca: Authority,
         assert client.ask("ECHO", LONG[:size]) == LONG[:size]
 
 
+def test_idle_connections_do_not_keep_the_memory_of_their_largest_exchange(
+    server: ServerProcess, ca: Authority, tls_port: int
+) -> None:
+    clients = [ca.connect(tls_port) for _ in range(60)]
+    before_kib = server.resident_kib()
+    for client in clients:
+        assert client.ask("ECHO", LONG[:1_000_000]) == LONG[:1_000_000]
+    assert server.resident_kib() - before_kib < 400 * len(clients)
+    for client in clients:
+        client.close()
+
+
 def test_a_command_in_single_bytes_is_understood(ca: Authority, server: ServerProcess, tls_port: int) -> None:
     client = ca.connect(tls_port)
     for at in range(6):

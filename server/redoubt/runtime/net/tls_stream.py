@@ -22,7 +22,7 @@ from redoubt.interfaces import LISTEN_CLIENT, LISTEN_EXTERNAL, LISTEN_SENTINEL, 
 from redoubt.runtime.net.stream import Network, Stream, report_dial_failure
 from redoubt.runtime.system.logfile import VERBOSE
 from redoubt.runtime.tls.context import error_reason
-from redoubt.runtime.tls.session import TlsSession
+from redoubt.runtime.tls.session import BUFFERED_BYTES_MAX, TlsSession
 
 log = logging.getLogger("redoubt")
 
@@ -179,6 +179,9 @@ class TlsStream(Stream):
         link = self.link
         if link is None or link.is_closed or self.is_ended:
             return b""
+        if len(data) > BUFFERED_BYTES_MAX:
+            starts = range(0, len(data), BUFFERED_BYTES_MAX)
+            return b"".join([self.take(data[start : start + BUFFERED_BYTES_MAX]) for start in starts])
         self.session.incoming.write(data)
         plaintext = b""
         try:
@@ -211,11 +214,10 @@ class TlsStream(Stream):
 
     def write_encrypted(self, link: Link, piece: bytes | memoryview) -> None:
         try:
-            self.tls.write(piece)
+            records = self.session.encrypt(piece)
         except ssl.SSLError:
             self.give_up_writing()  # the peer has ended the session with an error
             return
-        records = self.outgoing.read()
         super().write(link, records)
         # Count plaintext bytes, not TLS records.
         overhead = len(records) - len(piece)

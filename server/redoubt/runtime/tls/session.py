@@ -15,6 +15,9 @@ HANDSHAKE_BYTE: Final = b"\x16"
 # short record, so the buffer is sized to the pending ciphertext, which is longer than its plaintext.
 READ_BYTES_MIN: Final = 256
 READ_BYTES_MAX: Final = 16 * 1024
+# A memory buffer of OpenSSL never shrinks. Larger data passes through in pieces, so that an idle connection
+# does not keep the size of its largest request and reply.
+BUFFERED_BYTES_MAX: Final = 32 * 1024
 
 
 class TlsSession:
@@ -26,6 +29,15 @@ class TlsSession:
         self.tls = context.wrap_bio(self.incoming, self.outgoing, server_side=is_server)
         # The peer has sent close_notify.
         self.is_peer_closed = False
+
+    def encrypt(self, plaintext: bytes | memoryview) -> bytes:
+        """Return the records for this plaintext, or raise SSLError."""
+        if len(plaintext) <= BUFFERED_BYTES_MAX:
+            self.tls.write(plaintext)
+            return self.outgoing.read()
+        view = memoryview(plaintext)
+        starts = range(0, len(view), BUFFERED_BYTES_MAX)
+        return b"".join([self.encrypt(view[start : start + BUFFERED_BYTES_MAX]) for start in starts])
 
     def decrypt(self) -> bytes:
         """Decrypt all available input, or raise SSLError.
