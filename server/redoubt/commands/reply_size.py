@@ -32,6 +32,10 @@ ELEMENT_BYTES: Final = 8
 # A returned element exists as an object, in the encoded reply and in the socket's buffer or the stream.
 ELEMENT_COPIES: Final = 3
 OBJECT_BYTES: Final = 64
+# Sampling without repetition also keeps a set of the chosen positions.
+SAMPLE_BYTES: Final = 160
+# A script converts the elements to Lua, and may return them. It cannot undo the write if that fails.
+SCRIPT_COPIES: Final = 2
 # A stream entry is several objects. Delivering it to a group adds a pending entry and an XCLAIM.
 STREAM_ENTRY_BYTES: Final = 1024
 # Under a hard limit, a reply is checked each time it has grown by this fraction (1/N). Its small objects take
@@ -71,7 +75,8 @@ def require_elements(ctx: Session, value: Structure, count: int, object_bytes: i
     """Refuse a write that returns up to `count` elements of a value, if they would cross the hard limit."""
     if count > 1 and ctx.state.memory.limit_bytes:
         total = max(value.count(), 1)
-        ctx.require_growth(min(count, total) * (ELEMENT_COPIES * value.size_bytes() // total + object_bytes))
+        size = min(count, total) * (ELEMENT_COPIES * value.size_bytes() // total + object_bytes)
+        ctx.require_growth(SCRIPT_COPIES * size if ctx.is_atomic else size)
 
 
 def size_of(reply: object) -> int:

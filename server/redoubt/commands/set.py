@@ -31,6 +31,7 @@ from redoubt.commands.lookup import WRONG_TYPE, read
 from redoubt.commands.reply_size import (
     ELEMENT_BYTES,
     REPLY_BYTES_UNCHECKED,
+    SAMPLE_BYTES,
     check_random_count,
     check_reply_size,
     require_elements,
@@ -197,7 +198,7 @@ def spop(ctx: Session, argv: list[bytes]) -> Reply:
     found = writable_set(ctx, key)
     if found is None or count == 0:
         return SetReply([])
-    require_elements(ctx, found, count)
+    require_elements(ctx, found, count, SAMPLE_BYTES)
     if count >= found.count():
         members = found.members()
         ctx.elements = len(members)
