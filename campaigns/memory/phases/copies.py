@@ -19,8 +19,6 @@ from redoubt_operator.resource.spec import PersistenceMode
 SMALL_BACKLOG_BYTES: Final = 16 * 1024
 # These writes push a disconnected replica's offset out of the small backlog.
 MISSED_BYTES: Final = 4 << 20
-# A slot migration must succeed at this write rate, even on a busy machine.
-SLOW_BYTES_PER_S: Final = 1e6
 FROZEN_S: Final = (1.0, 2.5)
 
 
@@ -147,16 +145,10 @@ def _write_during_sync(round: Round, syncs_before: int) -> None:
 def _migrate(data: Dataset, source: Shard, target: Shard, last_slot: int) -> None:
     node_id = target.master.status()["node-id"]
     slots = int(target.master.status()["slots"]) + last_slot + 1
-    # A migration never slows the writers. It may fail under faster writes, and the operator then retries.
-    for rate in (data.random.choice(RATES), SLOW_BYTES_PER_S):
-        source.master.client.must("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, last_slot, "NODE", node_id)
-        data.overwrite_until(
-            lambda: source.master.status()["exports"] == "0", "the migration has ended", rate
-        )
-        if int(target.master.status()["slots"]) == slots:
-            break
-        wait_until(lambda: target.master.status()["imports"] == "0", "the target has dropped the import")
-    else:
+    rate = data.random.choice(RATES)
+    source.master.client.must("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, last_slot, "NODE", node_id)
+    data.overwrite_until(lambda: source.master.status()["exports"] == "0", "the migration has ended", rate)
+    if int(target.master.status()["slots"]) != slots:
         job = source.master.client.must("CLUSTER", "GETSLOTMIGRATIONS")[0]
         raise Violation(
             f"the slot migration failed at {rate / 1e6:.0f} MB/s: {job[job.index(b'message') + 1]}"

@@ -8,7 +8,7 @@ from redoubt.cluster.migration.source import PAUSES_MAX
 from redoubt.cluster.migration.stream import EntryReader, read_commands
 from redoubt.cluster.slots import mask_of_ranges
 from redoubt.data.types.value import Value
-from redoubt.resp.replies import ErrorReply, SimpleString
+from redoubt.resp.replies import ErrorReply, SimpleString, encode_command
 from tests.redoubt.cluster.movers import (
     ME,
     OTHER,
@@ -212,9 +212,41 @@ def test_the_changes_for_a_slow_target_stay_within_the_memory_budget() -> None:
     move.begin()
     limit_memory(move.stage, spare_bytes=4 * MIB)
     for _ in range(100):
-        assert move.client.ask("SET", move.keys[0], b"x" * 50_000) == OK
+        move.client.send(large_write(move))
         move.stage.talk(10)
+    assert move.client.replies() == [OK] * 100
     assert move.row()["message"] == b"The target is too slow: pending changes exceed the memory limit"
+
+
+def large_write(move: Move) -> bytes:
+    return encode_command([b"SET", move.keys[0], b"x" * 50_000])
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+def test_writers_that_outrun_the_target_are_slowed_until_it_has_caught_up(is_cancelled: bool) -> None:
+    move = Move(keys=5)
+    move.begin()
+    limit_memory(move.stage, spare_bytes=4 * MIB)
+    pauses = move.target.words().count(b"PAUSED")
+    acked = waited = waited_max = 0
+    for _ in range(3_000):
+        if not waited:
+            move.client.send(large_write(move))
+        move.stage.talk(2)
+        batches = [argv[4] for argv in move.target.got if argv[2:3] in ([b"KEYS"], [b"STREAM"])]
+        acked = min(acked + 10_000, sum(map(len, batches)))
+        move.target.tell("ACK", acked)
+        waited = 0 if move.client.replies() else waited + 1
+        waited_max = max(waited_max, waited)
+        if move.target.words().count(b"PAUSED") > pauses or (is_cancelled and waited):
+            break
+    assert 0 < waited_max < 25
+    if is_cancelled:
+        move.stage.connect().ask("CLUSTER", "CANCELSLOTMIGRATIONS")
+        assert move.client.replies() == [OK]
+    else:
+        move.target.tell("READY", pauses + 1)
+        assert move.target.words()[-1] == b"GRANT"
 
 
 def test_a_silent_target_is_given_up() -> None:

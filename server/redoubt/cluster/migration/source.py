@@ -6,8 +6,9 @@
     any error before GRANTED -> failed: the source keeps serving
 
 The target cannot exhaust the source's memory or CPU. The source produces a snapshot slice only while the send
-window has room, and fails the migration if changes pile up. The pause affects only writes to the migrating
-slots, for at most `cluster-slot-migration-max-write-pause-ms`. A synchronous shard extends each retry.
+window has room. If changes pile up, it slows the writers (`throttle.py`) or fails the migration. The pause
+affects only writes to the migrating slots, for at most `cluster-slot-migration-max-write-pause-ms`. A
+synchronous shard extends each retry.
 
 GRANTED is the point of no return. Before GRANT is sent, every synced replica has acknowledged the grant and
 nodes.conf holds it durably. `outcome.py` takes over from there.
@@ -24,6 +25,7 @@ from redoubt.cluster.migration.definitions import UnsentDefinitions
 from redoubt.cluster.migration.job import MigrationJob, range_words
 from redoubt.cluster.migration.outcome import GRANT_MS_MAX, Outcome
 from redoubt.cluster.migration.stream import PARTS, SlotStream
+from redoubt.cluster.migration.throttle import MigrationThrottle
 from redoubt.cluster.model.ports import replication_port
 from redoubt.cluster.model.slot_grants import SlotGrant
 from redoubt.cluster.routing import HELD, HELD_WRITES
@@ -76,6 +78,8 @@ class Export(LinkOwner):
         self._link: Link | None = None
         self._decoder = ReplyDecoder()
         self._definitions = UnsentDefinitions(self.state)
+        self._throttle = MigrationThrottle()
+        self._is_throttled = False
         self._awaits_auth = False
         self._sent_ms = 0
         self._has_sent_end = False
@@ -245,6 +249,8 @@ class Export(LinkOwner):
             self._pump(self.stream, now_ms)
         if self.job.state == job_state.REPLICATING:
             self._pause_if_near(now_ms)
+        if self.stream is not None and not self.is_switching:
+            self._throttle_writes(now_ms)
         if self.stream is not None and now_ms - self._sent_ms >= KEEPALIVE_MS:
             self._send(b"ACK")
 
@@ -283,6 +289,20 @@ class Export(LinkOwner):
     def _buffered_bytes(self) -> int:
         """Return the memory of the migration. That memory is not free, so it can grow to half of the room."""
         return self.sent_bytes - self.acked_bytes + (0 if self.stream is None else self.stream.extra_bytes)
+
+    def _throttle_writes(self, now_ms: int) -> None:
+        """Hold or release writes to the slots. Only a hard limit requires this."""
+        goal_bytes = 2 * WINDOW_BYTES  # The snapshot alone keeps one window full.
+        if self._has_sent_end:
+            goal_bytes = self.state.config.slot_migration_max_failover_repl_bytes
+        must_wait = self.state.memory.limit_bytes > 0 and self._throttle.must_wait(
+            self.job.remaining_bytes, self.acked_bytes, goal_bytes, room_bytes(self.state), now_ms
+        )
+        if must_wait and not self._is_throttled:
+            self.context.routing.hold(self.job.mask, HELD_WRITES)
+        elif self._is_throttled and not must_wait:
+            self.context.routing.release(self.job.mask)
+        self._is_throttled = must_wait
 
     def _has_room(self) -> bool:
         """Return whether the unacknowledged and the unsent bytes both fit the window."""
@@ -333,6 +353,7 @@ class Export(LinkOwner):
         if self.coordinator.is_target_switching():
             return
         self.pauses += 1
+        self._is_throttled = False  # The pause takes over the hold.
         self.paused_ms = now_ms
         self._deadline_ms = now_ms + self._pause_ms()
         self.context.routing.hold(self.job.mask, HELD_WRITES)
@@ -428,7 +449,8 @@ class Export(LinkOwner):
         self._revoke()
         self._drop_link()
         self._end_stream()
-        if self.is_switching:
+        if self.is_switching or self._is_throttled:
+            self._is_throttled = False
             self.context.routing.release(self.job.mask)
         self.job.finish(how, message, now_ms)
 
