@@ -7,11 +7,12 @@ together, the newest definition fails first. A restart therefore fails the same 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.search.languages import shown
+from redoubt.search.service.live_index import Failure
 
 if TYPE_CHECKING:
     from redoubt.search.service.live_index import LiveIndex
@@ -30,14 +31,6 @@ _FAILED: Final = (
     b"Index %s does not fit in %s (%d bytes) and is empty on this server. The index needs about "
     b"%d bytes. Free some memory, raise the limit, or drop the index"
 )
-
-
-class Failure(NamedTuple):
-    """Why and when an index was emptied, and its size for each key of the database."""
-
-    text: bytes
-    failed_ms: int
-    bytes_per_key: float
 
 
 class BackfillMemory:

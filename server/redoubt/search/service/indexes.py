@@ -22,7 +22,7 @@ from redoubt.data.vectors import libraries
 from redoubt.resp.replies import CommandError
 from redoubt.search.pipeline.cursors import Cursors
 from redoubt.search.schema import parse_definition
-from redoubt.search.service.backfill_memory import BackfillMemory, Failure
+from redoubt.search.service.backfill_memory import BackfillMemory
 from redoubt.search.service.catalog import INDEX, SYNONYMS, Catalog, Record
 
 if TYPE_CHECKING:
