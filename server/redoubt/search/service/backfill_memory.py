@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.search.languages import shown
-from redoubt.search.service.live_index import Failure
+from redoubt.search.service.index_failure import Failure
 
 if TYPE_CHECKING:
     from redoubt.search.service.live_index import LiveIndex

@@ -24,6 +24,7 @@ from redoubt.search.pipeline.cursors import Cursors
 from redoubt.search.schema import parse_definition
 from redoubt.search.service.backfill_memory import BackfillMemory
 from redoubt.search.service.catalog import INDEX, SYNONYMS, Catalog, Record
+from redoubt.search.service.index_failure import Failure
 
 if TYPE_CHECKING:
     from redoubt.data.keyspace.database import Keyspace

@@ -18,7 +18,7 @@ from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from itertools import chain
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 from redoubt.cluster.slots import mask_of
 from redoubt.data.keyspace.scan import scan_keys
@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from redoubt.data.types.value import Value
     from redoubt.search.schema import Definition
     from redoubt.search.service.catalog import Record
+    from redoubt.search.service.index_failure import Failure
     from redoubt.state.server import ServerState
 
 log = logging.getLogger("redoubt")
@@ -46,14 +47,6 @@ KEYS_PER_SCAN: Final = 64
 # A document that needs more memory can fail like an invalid one. The margins below the hard limit cover this
 # much, so an ordinary document is indexed under any pressure.
 UNCHECKED_DOCUMENT_BYTES: Final = 8 << 20
-
-
-class Failure(NamedTuple):
-    """Why and when an index was emptied, and its size for each key of the database."""
-
-    text: bytes
-    failed_ms: int
-    bytes_per_key: float
 
 
 class LiveIndex:

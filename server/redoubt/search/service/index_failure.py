@@ -1,0 +1,13 @@
+"""The record of an index that did not fit in memory. `backfill_memory` decides when that happens."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class Failure(NamedTuple):
+    """Why and when an index was emptied, and its size for each key of the database."""
+
+    text: bytes
+    failed_ms: int
+    bytes_per_key: float
