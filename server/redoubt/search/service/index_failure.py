@@ -1,4 +1,7 @@
-"""The record of an index that did not fit in memory. `backfill_memory` decides when that happens."""
+"""The record of an index that did not fit in memory.
+
+`redoubt.search.service.backfill_memory` creates the record, and the emptied index keeps it until a retry.
+"""
 
 from __future__ import annotations
 
