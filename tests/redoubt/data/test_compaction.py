@@ -1,5 +1,7 @@
 """A compaction leaves every type of value as it was, and empties the sparse slabs."""
 
+import gc
+
 import pytest
 
 from redoubt.data.keyspace import compaction as compaction_module
@@ -86,6 +88,7 @@ def test_the_gaps_that_deleted_data_leaves_between_other_data_are_closed(name):
     is_moving = is_compiled(compaction_module)
     harness = Harness("--databases", "2")
     client = harness.connect()
+    gc.collect()
     baseline = sparse_bytes()
     script = f"for i = 1, ARGV[1] do for db = 0, 1 do redis.call('SELECT', db) {FILLINGS[name]} end end"
     assert client.ask("EVAL", script, 1, "k", 30_000 if is_moving else 100) is None
@@ -93,7 +96,8 @@ def test_the_gaps_that_deleted_data_leaves_between_other_data_are_closed(name):
     harness.advance(1000)
     gaps = sparse_bytes() - baseline
     compact(harness)
-    assert not is_moving or sparse_bytes() - baseline < max(gaps / 10, 300_000)
+    # The objects of pytest cannot move, and each of their slabs can be chosen in place of one that could.
+    assert not is_moving or sparse_bytes() - 2 * baseline < max(gaps / 10, 300_000) < gaps
 
 
 def test_commands_between_the_steps_find_every_key_of_a_cluster_node():

@@ -22,7 +22,7 @@ COUNT = 280_000
 
 @pytest.fixture(scope="module")
 def full():
-    with server_process("--memory-limit", str(LIMIT)) as server:
+    with server_process("--memory-limit", str(LIMIT), "--maxmemory", str(LIMIT)) as server:
         connection = server.connect()
         require_compiled(server)
         for first in range(0, COUNT, 20_000):
