@@ -13,7 +13,7 @@ from typing import Any, Final
 from redoubt.data.encodings.json_text import JsonError, decoded
 from redoubt.data.json import nodes
 from redoubt.data.json.path_parser import parse_path
-from redoubt.data.json.query import Query
+from redoubt.data.json.query import CheckedQuery
 from redoubt.data.json.tree import STRING, Node, length_of
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.json_document import JsonDocument
@@ -93,15 +93,6 @@ class _HashFields(Document):
         return fields
 
 
-class _LimitedQuery(Query):
-    def __init__(self, root: Node, require: Callable[[int], None]) -> None:
-        super().__init__(root, True)
-        self._require = require
-
-    def require(self, size_bytes: int) -> None:
-        self._require(size_bytes)
-
-
 def _indexed_bytes(node: Node) -> int:
     return max(nodes.decoding_bytes(node), INDEXED_TEXT_EXPANSION * length_of(node))
 
@@ -141,7 +132,7 @@ class _JsonFields(Document):
             steps = parse_path(path).steps
         except JsonError:  # RETURN and LOAD accept any name, and omit a name that selects nothing.
             return []
-        query = _LimitedQuery(self._root, self._require)
+        query = CheckedQuery(self._root, self._require)
         try:
             return [match.value for match in query.select(steps, self._root)]
         except JsonError as error:

@@ -159,3 +159,14 @@ def _positions(container: Node, selector: bytes | int | slice) -> range:
     if isinstance(selector, int):
         selector = slice(selector, selector + 1 or None)
     return range(count)[selector]
+
+
+class CheckedQuery(Query):
+    """A limited query that asks a function for memory. Interpreted modules cannot subclass `Query`."""
+
+    def __init__(self, root: Node, require: Callable[[int], None]) -> None:
+        super().__init__(root, True)
+        self._require = require
+
+    def require(self, size_bytes: int) -> None:
+        self._require(size_bytes)

@@ -346,7 +346,12 @@ class RdbSource:
         packed = self.take(packed_size)
         text: bytes | None = None
         try:
-            text = lzf.decompress(packed, size)
+            if size <= WHOLE_BYTES_MAX:
+                text = lzf.decompress(packed, size)
+            else:  # The library would need a second copy of the text.
+                loader = StringLoader(size, True)
+                loader.add(packed)
+                text = loader.finish()
         except ValueError:
             pass
         if text is None or len(text) != size:
