@@ -66,9 +66,10 @@ def test_a_directory_stays_a_mapping_as_it_grows():
 @packed_only
 def test_the_rows_of_a_long_order_are_a_mapping_and_keep_their_entries():
     order = ScoreIndex()
-    order.add(0.0, b"")
+    for number in range(LONG):  # Fewer rows would fit into Python's allocator for small blocks.
+        order.add(float(number), b"")
     assert is_in_heap(order)
-    for number in range(1, 80 * LONG):
+    for number in range(LONG, 80 * LONG):
         order.add(float(number), b"")
     assert not is_in_heap(order)
     assert [order.at(rank)[1] for rank in range(0, order.count, 999)] == list(range(0, 80 * LONG, 999))
