@@ -23,6 +23,15 @@ CONDA_PACKAGES: Final = {
     "valkey-9": "valkey-server==9.1.0",
 }
 REFERENCE_SERVERS: Final = (*DEBIAN_SUITES, *CONDA_PACKAGES)
+# The value of rdb-format with which a server reads all that it supports, whatever else the dataset has.
+RDB_FORMATS: Final = {
+    "redis-7.0": "redis-7.0",
+    "redis-8.0": "redis-7.4",
+    "redis-8.6": "redis-8.6",
+    "redis-8.8": "redis-8.8",
+    "valkey-8.1": "valkey",
+    "valkey-9": "valkey-9.1",
+}
 LIBRARIES: Final = (
     "libc6", "libgcc-s1", "libstdc++6", "libatomic1", "libjemalloc2", "liblzf1", "libssl3t64", "libsystemd0",
     "libcap2", "libzstd1", "zlib1g",

@@ -55,6 +55,20 @@ def test_a_released_replica_has_the_data_of_all_new_commands() -> None:
         assert b"sync_full:1\r\n" in ask(master, "INFO", "stats")
 
 
+def test_a_released_replica_gets_a_stream_in_the_form_that_it_reads() -> None:
+    with (
+        server_process(*AT_ONCE, "--rdb-format", "redis-8.8") as master,
+        released_process(*AT_ONCE) as replica,
+    ):
+        ask(master, "XADD", "events", "1-1", "data", b"x" * 16378, "type", "order")
+        ask(master, "RPUSH", "jobs", "a", b"x" * 16378, "b")
+        ask(replica, "REPLICAOF", HOST, master.port)
+        until(lambda: b"link_status:up" in ask(replica, "INFO", "replication"), "the full sync")
+        assert ask(master, "RESTORE", "copy", 0, ask(master, "DUMP", "events")) == OK
+        until(lambda: ask(replica, "EXISTS", "copy"), "the restored stream")
+        assert contents(replica) == contents(master)
+
+
 def join(source: ServerProcess, *others: ServerProcess) -> None:
     """Form a cluster in which `source` has all slots."""
     ask(source, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)

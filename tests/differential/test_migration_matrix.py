@@ -21,22 +21,13 @@ from testbed.follow import following
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, HOST, address, ask, outcome
 from testbed.processes import ROOT, WAIT_MS_MAX, ServerProcess, redis_process, until
-from testbed.reference_servers import REFERENCE_SERVERS, reference_program
+from testbed.reference_servers import RDB_FORMATS, REFERENCE_SERVERS, reference_program
 from tests.differential.newest_writes import Writer, contents
 
 pytestmark = [pytest.mark.differential, pytest.mark.process]
 
 DIRECTIVES: Final = (*AT_ONCE, "--enable-debug-command", "yes")
 IN_EVERY_RUN: Final = ("redis-8.8", "valkey-9")
-# The value of rdb-format with which a server reads all that it supports, whatever else the dataset has.
-FORMATS: Final = {
-    "redis-7.0": "redis-7.0",
-    "redis-8.0": "redis-7.4",
-    "redis-8.6": "redis-8.6",
-    "redis-8.8": "redis-8.8",
-    "valkey-8.1": "valkey",
-    "valkey-9": "valkey",
-}
 
 Move = Callable[[ServerProcess, ServerProcess, Writer], None]
 
@@ -118,7 +109,7 @@ MOVES: Final[dict[str, Move]] = {
 def set_format(ours: ServerProcess, name: str, way: str) -> None:
     """Set rdb-format only where Redoubt cannot find out what the other server reads."""
     if way in ("file", "MIGRATE") or (way == "REPLICAOF" and name.startswith("redis")):
-        assert ask(ours, "CONFIG", "SET", "rdb-format", FORMATS[name]) == OK
+        assert ask(ours, "CONFIG", "SET", "rdb-format", RDB_FORMATS[name]) == OK
 
 
 @pytest.mark.parametrize("way", MOVES)
@@ -315,5 +306,7 @@ def test_a_full_sync_tells_redis_7_4_from_redis_7_0(name: str) -> None:
 def test_the_compatibility_page_has_a_row_for_every_reference_server() -> None:
     text = (ROOT / "docs/reference/redis-compatibility.md").read_text(encoding="utf-8")
     rows = re.findall(r"^\| ((?:Redis|Valkey) \d+\.\d+) \|.* `(.*)` \|$", text, re.MULTILINE)
-    assert {server.lower().replace(" ", "-").replace("9.1", "9"): value for server, value in rows} == FORMATS
-    assert set(FORMATS) == set(REFERENCE_SERVERS)
+    assert {
+        server.lower().replace(" ", "-").replace("9.1", "9"): value for server, value in rows
+    } == RDB_FORMATS
+    assert set(RDB_FORMATS) == set(REFERENCE_SERVERS)

@@ -34,14 +34,16 @@ from redoubt.data.keyspace.field_expiry_index import index_field_expiry
 from redoubt.data.keyspace.lfu import COUNTER_MAX
 from redoubt.data.types.array import SparseArray
 from redoubt.data.types.hash import Hash
+from redoubt.data.types.stream import Stream
 from redoubt.data.types.value import Value
 from redoubt.persist.codec.constants import TYPE_MODULE, VERSION_ARRAYS, VERSION_WRITTEN
-from redoubt.persist.codec.formats import FORMATS, NEEDS_MODULES
+from redoubt.persist.codec.formats import FORMATS, NEEDS_LONG_BACK_LENGTHS, NEEDS_MODULES
 from redoubt.persist.rdb.payload import (
     BadPayload,
     UntrustedPayload,
     dump,
-    restore,
+    read_value,
+    source_of,
     stated_version,
     with_checksum,
 )
@@ -147,7 +149,7 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
     if payload[:1] == MODULE_TYPE_BYTE:  # Its libraries must not run under the guard of the allocator.
         ctx.begin_writing()
         ctx.require_growth(MODULE_GROWTH * len(payload))
-    value = _value_of(ctx, payload)
+    value, has_disputed_entry = _value_of(ctx, payload)
     ctx.begin_writing()
     if due_ms and not options.is_absolute:
         due_ms = min(due_ms + ctx.origin_ms(), INTEGER_MAX)
@@ -156,12 +158,7 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
             ctx.notify(EVENT_GENERIC, b"del", key)
             ctx.rewrite([b"DEL", key])
         return OK
-    if isinstance(type_of(value), ModuleType):
-        ctx.state.replication.admit_newer("RESTORE of this type", NEEDS_MODULES, ctx.is_master_link)
-    elif isinstance(value, SparseArray):
-        ctx.state.replication.admit_newer("RESTORE of an array", VERSION_ARRAYS, ctx.is_master_link)
-    if isinstance(value, Hash) and value.next_due_ms():
-        admit_field_ttls(ctx, "RESTORE of a hash with field TTLs")
+    _require_replica_support(ctx, value, has_disputed_entry)
     replaced: Value | None = None
     if ctx.state.event_classes and not 0 < ctx.db.expire_at(key) < ctx.now_ms:
         replaced = ctx.db.get(key)  # an expired key is replaced without the event `expired`, as in Redis
@@ -172,7 +169,8 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
     apply_access_hints(ctx.db, key, options.idle_s, options.frequency)
     if ctx.state.replication.is_feeding:
         words = options.words(due_ms > 0)
-        if stated_version(payload) <= VERSION_WRITTEN or isinstance(value, SparseArray):
+        is_portable = stated_version(payload) <= VERSION_WRITTEN and not has_disputed_entry
+        if is_portable or isinstance(value, SparseArray):
             ctx.rewrite([b"RESTORE", key, b"%d" % due_ms, payload, *words])
         else:
             ctx.rewrite(*restore_commands(key, value, due_ms, words))
@@ -200,11 +198,27 @@ def restore_asking(ctx: Session, argv: list[bytes]) -> Reply:
     return restore_(ctx, argv)
 
 
-def _value_of(ctx: Session, payload: bytes) -> Value:
+def _require_replica_support(ctx: Session, value: Value, has_disputed_entry: bool) -> None:
+    replication = ctx.state.replication
+    if isinstance(type_of(value), ModuleType):
+        replication.admit_newer("RESTORE of this type", NEEDS_MODULES, ctx.is_master_link)
+    elif isinstance(value, SparseArray):
+        replication.admit_newer("RESTORE of an array", VERSION_ARRAYS, ctx.is_master_link)
+    elif isinstance(value, Hash) and value.next_due_ms():
+        admit_field_ttls(ctx, "RESTORE of a hash with field TTLs")
+    elif isinstance(value, Stream) and has_disputed_entry:
+        # All replicas receive the same payload, and no form of such a stream suits all servers.
+        replication.admit_newer("RESTORE of this stream", NEEDS_LONG_BACK_LENGTHS, ctx.is_master_link)
+
+
+def _value_of(ctx: Session, payload: bytes) -> tuple[Value, bool]:
+    """Return the value of a payload, and whether some servers would misread the payload's listpacks."""
     is_checked = _needs_sanitizing(ctx)
     ctx.state.statistics.payloads_checked += is_checked
     try:
-        return restore(payload, ctx.state.limits, is_checked)
+        source = source_of(payload, ctx.state.limits, is_checked)
+        value = read_value(source)
+        return value, source.has_disputed_entry
     except UntrustedPayload:
         raise CommandError(UNTRUSTED) from None
     except BadPayload as error:

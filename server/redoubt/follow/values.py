@@ -15,8 +15,26 @@ from typing import Final, NamedTuple
 
 from redoubt.command_table.type_catalog import JSON_INFO
 from redoubt.data.types.value import Value, type_name
-from redoubt.persist.codec.constants import MODULE_VERSION_MAX, TYPE_MODULE, VERSION_WRITTEN, module_name
-from redoubt.persist.rdb.payload import FOOTER_BYTES, BadPayload, UntrustedPayload, restore, version_of
+from redoubt.persist.codec.constants import (
+    MODULE_VERSION_MAX,
+    TYPE_HASH_LISTPACK,
+    TYPE_LIST_QUICKLIST_2,
+    TYPE_MODULE,
+    TYPE_SORTED_SET_LISTPACK,
+    TYPE_STREAM,
+    TYPE_STREAM_2,
+    VERSION_WRITTEN,
+    module_name,
+)
+from redoubt.persist.rdb.payload import (
+    FOOTER_BYTES,
+    BadPayload,
+    UntrustedPayload,
+    read_value,
+    restore,
+    source_of,
+    version_of,
+)
 from redoubt.persist.value_types.json_document import TEXT_VERSION
 from redoubt.persist.value_types.registry import type_of
 
@@ -24,6 +42,14 @@ from redoubt.persist.value_types.registry import type_of
 ESTIMATE_ERROR_MS: Final = 2_000
 MISSING: Final = "is missing on the target"
 EXTRA: Final = "exists only on the target"
+# The types up to RDB version 10 that consist of listpacks.
+LISTPACK_TYPES: Final = (
+    TYPE_STREAM,
+    TYPE_HASH_LISTPACK,
+    TYPE_SORTED_SET_LISTPACK,
+    TYPE_LIST_QUICKLIST_2,
+    TYPE_STREAM_2,
+)
 
 
 class Dumped(NamedTuple):
@@ -76,13 +102,24 @@ def _aspects(key: Dumped | None, now_ms: int) -> dict[str, object]:
 
 
 def portable(dumped: Dumped | None, serialize: Callable[[Value], bytes]) -> Dumped | None:
-    """Serialize a value again for the target. Servers refuse payloads of newer or foreign versions."""
+    """Serialize a value again for the target, if the target may refuse or misread the source's payload."""
+    if dumped is None:
+        return None
     try:
-        if dumped is None or version_of(dumped.payload) <= VERSION_WRITTEN:
+        if version_of(dumped.payload) <= VERSION_WRITTEN and not _has_disputed_entry(dumped.payload):
             return dumped
         return dumped._replace(payload=serialize(restore(dumped.payload)))
     except (BadPayload, UntrustedPayload):
         return dumped  # the target may know the type
+
+
+def _has_disputed_entry(payload: bytes) -> bool:
+    """Return whether a payload has a listpack that some servers misread. See `back_lengths`."""
+    if payload[0] not in LISTPACK_TYPES:
+        return False
+    source = source_of(payload, is_deep=False)
+    read_value(source)
+    return source.has_disputed_entry
 
 
 def is_binary_json(module_id: int) -> bool:

@@ -27,7 +27,7 @@ from redoubt.command_table.gates import GATE_LOADING
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, integer
 from redoubt.commands.timeouts import deadline_of_ms
 from redoubt.persist.codec.constants import VERSION_ARRAYS
-from redoubt.persist.codec.formats import CAPABILITY, LEVEL_FIELD_TTLS, NEEDS_MODULES
+from redoubt.persist.codec.formats import CAPABILITY, LEVEL_FIELD_TTLS, NEEDS_LONG_BACK_LENGTHS, NEEDS_MODULES
 from redoubt.persist.replay.errors import out_of_sync_error
 from redoubt.persist.snapshot.forkless import has_field_ttls
 from redoubt.replication.coordinator import Replication
@@ -65,6 +65,10 @@ NO_FIELD_TTLS: Final = (
 NO_MODULES: Final = (
     b"ERR The dataset has JSON documents or other module values, which this replica may be unable to load. "
     b"Upgrade a Redoubt replica. If the replica has the modules, set replicas-have-modules yes on the master"
+)
+UNKNOWN_STREAM_FORM: Final = (
+    b"ERR The dataset has a stream that Redis 8.8 encodes differently from older releases. Set rdb-format on "
+    b"the master to redis-8.8, redis-8.6 or redis-7.4, whichever is the newest that the replica has reached"
 )
 # The replication ID in the PSYNC of a replica that has nothing to continue.
 UNKNOWN_REPLID: Final = b"?"
@@ -419,6 +423,9 @@ def _full_sync(ctx: Session, replication: Replication, uses_sync: bool) -> None:
         raise CommandError(NO_ARRAYS)
     if not peer.can_apply(NEEDS_MODULES) and replication.master.has_module_value():
         raise CommandError(NO_MODULES)
+    is_form_known = peer.rdb_format().has_short_back_lengths or peer.can_apply(NEEDS_LONG_BACK_LENGTHS)
+    if not is_form_known and replication.master.has_disputed_stream():
+        raise CommandError(UNKNOWN_STREAM_FORM)
     replication.master.full_sync(ctx, uses_sync)
 
 

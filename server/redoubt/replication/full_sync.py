@@ -18,7 +18,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
-from redoubt.persist.codec.formats import NEEDS_MODULES, PROBE
+from redoubt.persist.codec.formats import NEEDS_LONG_BACK_LENGTHS, NEEDS_MODULES, PROBE
 from redoubt.persist.snapshot.forkless import LONG_SLICE_BYTES, begin_snapshot
 from redoubt.replication.peer import SENDING, SERVED, Peer, SyncProgress
 
@@ -42,10 +42,14 @@ class FullSync(SyncProgress):
         self.started_ms = state.now_ms
         self.sent_bytes = 0
         self._has_modules = peers[0].can_apply(NEEDS_MODULES)
+        self._reads_long_back_lengths = peers[0].can_apply(NEEDS_LONG_BACK_LENGTHS)
         self.is_over = False
         self.mark = b"%040x" % state.random.getrandbits(160)
-        rdb_format = PROBE if peers[0].probe_offset >= 0 else peers[0].rdb_format()
-        self.snapshot = begin_snapshot(state, None, peers[0].wants_data, peers[0].wants_functions, rdb_format)
+        first = peers[0]
+        rdb_format = PROBE if first.probe_offset >= 0 else first.rdb_format()
+        self.snapshot = begin_snapshot(
+            state, None, first.wants_data, first.wants_functions, rdb_format, first.is_foreign()
+        )
         # Without an EOF mark, the snapshot is gathered here until its size is known.
         self._gathered: list[bytes] = []
         for peer in peers:
@@ -70,7 +74,7 @@ class FullSync(SyncProgress):
             return
         self.progressed_ms = now_ms
         self.snapshot.write_slice(self.state.latency.clock_us)
-        if self.has_unreadable_value():
+        if self.unreadable_key() is not None:
             return
         # Join only part of the pending chunks. Joining a whole burst would double its memory.
         data = b"".join(self.snapshot.take_some(LONG_SLICE_BYTES))
@@ -89,9 +93,11 @@ class FullSync(SyncProgress):
         if is_last:
             self._end()
 
-    def has_unreadable_value(self) -> bool:
-        """Return whether the snapshot has reached a value that its replicas may be unable to load."""
-        return not self._has_modules and self.snapshot.module_key() is not None
+    def unreadable_key(self) -> bytes | None:
+        """Return the key of a value in the snapshot so far that the replicas may be unable to load."""
+        if not self._has_modules and self.snapshot.module_key() is not None:
+            return self.snapshot.module_key()
+        return None if self._reads_long_back_lengths else self.snapshot.long_back_length_key()
 
     def _catch_up(self) -> None:
         """Serialize queued values beyond a share of the limits, which only a slow link may approach."""

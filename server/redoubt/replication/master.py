@@ -18,6 +18,8 @@ import logging
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import blocking
+from redoubt.data.types.stream import Stream
+from redoubt.data.types.value import Value
 from redoubt.persist.value_types.module_type import ModuleType
 from redoubt.persist.value_types.registry import type_of
 from redoubt.replication.buffer_budget import BufferBudget
@@ -104,8 +106,9 @@ class Master:
         self.kept_alive_ms = 0
         # When the last replica disconnected. 0 if a replica is connected or none ever was.
         self.alone_since_ms = 0
-        # A key whose module value has ended the full sync of a replica without modules.
+        # The keys whose values have ended the full sync of a replica that may be unable to load them.
         self.module_key: bytes | None = None
+        self.stream_key: bytes | None = None
 
     # Connecting and disconnecting.
 
@@ -352,7 +355,7 @@ class Master:
         """Advance each running full sync by one slice."""
         for sync in self.syncs:
             sync.tick(now_ms)
-            if sync.has_unreadable_value():
+            if sync.unreadable_key() is not None:
                 self._abort_unreadable(sync)
             if sync.is_over and not sync.is_marked:
                 for peer in sync.peers:
@@ -360,18 +363,28 @@ class Master:
         self.syncs = [sync for sync in self.syncs if not sync.is_over]
 
     def _abort_unreadable(self, sync: FullSync) -> None:
-        """Disconnect replicas before a module value reaches them. `has_module_value` refuses retries."""
-        self.module_key = sync.snapshot.module_key()
+        """Disconnect replicas before they can load a value. The two methods below refuse their retries."""
+        if sync.unreadable_key() == sync.snapshot.module_key():
+            self.module_key, problem = sync.unreadable_key(), "may lack a required module"
+        else:
+            self.stream_key, problem = sync.unreadable_key(), "may misread a stream"
         for peer in list(sync.peers):
-            log.warning("Ending the full sync of replica %s, which may lack a required module", peer.name())
+            log.warning("Ending the full sync of replica %s, which %s", peer.name(), problem)
             self.state.close(peer.session)
             self.lose(peer.session)
 
     def has_module_value(self) -> bool:
         """Return whether the module value that ended a full sync still exists."""
-        key = self.module_key
+        return any(isinstance(type_of(value), ModuleType) for value in self._values_of(self.module_key))
+
+    def has_disputed_stream(self) -> bool:
+        """Return whether the stream that ended a full sync still has a node that servers read differently."""
+        values = self._values_of(self.stream_key)
+        return any(isinstance(value, Stream) and value.has_disputed_node() for value in values)
+
+    def _values_of(self, key: bytes | None) -> list[Value]:
         values = [] if key is None else [keyspace.get(key) for keyspace in self.state.keyspaces]
-        return any(value is not None and isinstance(type_of(value), ModuleType) for value in values)
+        return [value for value in values if value is not None]
 
     def _put_online(self, peer: Peer) -> None:
         """Send the queued stream to a replica that has loaded its snapshot."""

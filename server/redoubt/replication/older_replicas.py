@@ -20,7 +20,12 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.persist.codec.constants import VERSION_STREAM_NACKS, VERSION_STREAM_PRODUCERS
-from redoubt.persist.codec.formats import LEVEL_FIELD_TTLS, LEVEL_HSETEX, NEEDS_MODULES
+from redoubt.persist.codec.formats import (
+    LEVEL_FIELD_TTLS,
+    LEVEL_HSETEX,
+    NEEDS_LONG_BACK_LENGTHS,
+    NEEDS_MODULES,
+)
 from redoubt.replication.peer import WAITING, Peer
 from redoubt.resp.replies import CommandError
 
@@ -32,6 +37,10 @@ log = logging.getLogger("redoubt")
 REFUSAL: Final = (
     "ERR {command} is refused because replica {replica} may not support it and would lose writes. Upgrade or "
     "disconnect the replica{advice}"
+)
+STREAM_REFUSAL: Final = (
+    "ERR {command} is refused because replica {replica} may misread a string of 16,378, 2,097,146 or "
+    "268,435,450 bytes in the payload. Add the entries with XADD, or disconnect the replica"
 )
 ADVICE: Final = ". If all Redis replicas run {release} or newer, set rdb-format redis-{release}"
 MODULES_ADVICE: Final = ". If all Redis and Valkey replicas have the module, set replicas-have-modules yes"
@@ -64,7 +73,8 @@ class OlderReplicas:
                     advice = _advice(peer, version)
                     if peer.may_be_redis_7():
                         advice = REDIS_7_ADVICE.get(version, advice)
-                    text = REFUSAL.format(command=command, replica=peer.name(), advice=advice)
+                    refusal = STREAM_REFUSAL if version == NEEDS_LONG_BACK_LENGTHS else REFUSAL
+                    text = refusal.format(command=command, replica=peer.name(), advice=advice)
                     raise CommandError(" ".join(text.split()).encode("latin-1"))
         self.pending_versions[version] = command
 
@@ -94,6 +104,8 @@ class OlderReplicas:
 def _reason(peer: Peer, version: int, command: str) -> str:
     if version == LEVEL_FIELD_TTLS and peer.needs_probe():
         return "hash field TTLs need Redis 7.4. The replica gets a full sync that older releases refuse"
+    if version == NEEDS_LONG_BACK_LENGTHS:
+        return "it may misread the payload of a restored stream, and needs a full sync"
     return (
         f"it may not support {command}, and needs a full sync after each use. "
         f"Upgrade the replica{_advice(peer, version)}"

@@ -14,10 +14,13 @@ from redoubt.persist.codec.formats import (
     FORMATS,
     LEVEL_FIELD_TTLS,
     LEVEL_HSETEX,
+    NEEDS_LONG_BACK_LENGTHS,
     NEEDS_MODULES,
     NEWEST,
     PROBE,
     REDIS_7_4,
+    VALKEY_9,
+    VALKEY_9_1,
     RdbFormat,
     format_of_valkey,
 )
@@ -154,11 +157,22 @@ class Peer:
         stuck_ms = now_ms - self._progressed_ms
         return stuck_ms > STUCK_MS_MAX or min(stuck_ms, now_ms - self.session.active_ms) > SILENT_MS_MAX
 
-    def snapshot_shape(self) -> tuple[bool, bool, bool, str, bool]:
+    def snapshot_shape(self) -> tuple[bool, bool, bool, str, bool, bool, bool]:
         """Return the options that shape a snapshot. Replicas with equal options can share a full sync."""
-        has_modules = self.can_apply(NEEDS_MODULES)
         rdb_format = PROBE if self.needs_probe() else self.rdb_format()
-        return self.can_eof, self.wants_data, self.wants_functions, rdb_format.name, has_modules
+        return (
+            self.can_eof,
+            self.wants_data,
+            self.wants_functions,
+            rdb_format.name,
+            self.is_foreign(),
+            self.can_apply(NEEDS_MODULES),
+            self.can_apply(NEEDS_LONG_BACK_LENGTHS),
+        )
+
+    def is_foreign(self) -> bool:
+        """Return whether this peer is neither a Redoubt server nor one of Redoubt's tools."""
+        return not (self.is_redoubt or self.reads_newest_format)
 
     def rdb_format(self) -> RdbFormat:
         """Return the format of this peer's snapshot. Only Redoubt and Valkey announce what they read."""
@@ -168,7 +182,9 @@ class Peer:
             return REDIS_7_4
         if self.version:
             return format_of_valkey(self.version)
-        return FORMATS[self.session.state.config.rdb_format]
+        rdb_format = FORMATS[self.session.state.config.rdb_format]
+        # The back lengths of Valkey 9.1 say nothing about those of a Redis replica.
+        return VALKEY_9 if rdb_format is VALKEY_9_1 and self.has_announced_port else rdb_format
 
     def can_apply(self, version: int) -> bool:
         """Return whether this peer is known to support the commands of an RDB version.
@@ -185,6 +201,9 @@ class Peer:
         if version == NEEDS_MODULES:
             return self.session.state.config.replicas_have_modules and not self.is_redoubt
         rdb_format = self.rdb_format()
+        if version == NEEDS_LONG_BACK_LENGTHS:
+            may_be_redis_8_8 = self.is_redis_8 and rdb_format.leaves_back_lengths_open()
+            return not (rdb_format.has_short_back_lengths or may_be_redis_8_8)
         if version in (LEVEL_FIELD_TTLS, LEVEL_HSETEX):
             if not self.may_be_redis_7():
                 return rdb_format.has_field_ttls

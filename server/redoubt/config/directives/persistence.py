@@ -23,10 +23,11 @@ ROWS: Final[list[Directive]] = [
     ),
     Directive(
         "rdb-format",
-        Choice("auto", "redis-8.8", "redis-8.6", "redis-7.4", "redis-7.0", "valkey"),
+        Choice("auto", "redis-8.8", "redis-8.6", "redis-7.4", "redis-7.0", "valkey", "valkey-9.1"),
         "The server that must be able to read RDB files, `DUMP` and `MIGRATE` payloads, and full syncs to "
         "Redis replicas. `auto` writes the oldest version that holds all data. The other values leave out "
         "stream state that the named server lacks, and `valkey` writes hash field TTLs as Valkey 9 does. "
+        "Only `redis-8.8` and `valkey-9.1` write every stream as these releases read it. "
         "While a Redis replica is connected, idempotent producers need `redis-8.6` or `redis-8.8`, and "
         "`XNACK` and arrays need `redis-8.8`. With a Redis 7.0 or 7.2 replica, set `redis-7.0`.",
     ),

@@ -13,6 +13,7 @@ from typing import Final
 
 import lzf
 
+from redoubt.data.encodings.back_lengths import has_disputed_entry, is_size_of_lone_entry
 from redoubt.data.encodings.listpack import END
 
 # Redis: MIN_COMPRESS_BYTES and MIN_COMPRESS_IMPROVE. The saving must exceed the latter.
@@ -25,6 +26,12 @@ _TAIL_BYTES: Final = 5
 def is_compressed(chunk: bytes) -> bool:
     """Return whether a chunk must be decompressed with `plain` before it is read."""
     return chunk[-1] != END
+
+
+def is_lone_disputed(chunk: bytes) -> bool:
+    """Return whether a chunk has a disputed entry, which a list always keeps in a chunk of its own."""
+    size_bytes = len(chunk) if chunk[-1] == END else plain_length(chunk)
+    return is_size_of_lone_entry(size_bytes) and has_disputed_entry(plain(chunk))
 
 
 def compressed(chunk: bytes) -> bytes:

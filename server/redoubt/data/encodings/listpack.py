@@ -12,6 +12,7 @@ The first entry is at `FIRST`, and the position after the last entry holds `END`
 `redoubt.data.native.listpack_ops` implements changes, each of which copies at most a few KiB.
 
 A listpack from an external source must pass `is_valid` first, because other functions check no bounds.
+Before that, `redoubt.data.encodings.back_lengths` converts the back lengths of newer servers.
 
 Source: `listpack.md` by Salvatore Sanfilippo, and Redis `src/listpack.c`.
 """
@@ -108,7 +109,7 @@ def next_entry(pack: bytes, at: int) -> int:
         return at + 2
     if head < 0xC0:  # A string of up to 63 bytes, with a one-byte back length.
         return at + 2 + (head & 0x3F)
-    size = _content_size(pack, at)
+    size = content_size(pack, at)
     return at + size + _length_behind_size(size)
 
 
@@ -190,7 +191,7 @@ def _valid_entry_end(pack: bytes, at: int, past: int) -> int:
     head = pack[at]
     if head > 0xF4 or at + _head_size(head) > past:
         return -1
-    size = _content_size(pack, at)
+    size = content_size(pack, at)
     end = at + size + _length_behind_size(size)
     if end > past:
         return -1
@@ -205,7 +206,7 @@ def _head_size(head: int) -> int:
     return 5 if head == 0xF0 else 1
 
 
-def _content_size(pack: bytes, at: int) -> int:
+def content_size(pack: bytes, at: int) -> int:
     """Return the size of an entry, excluding its back length."""
     head = pack[at]
     if head < 0x80:
@@ -226,7 +227,7 @@ def _integer_at(pack: bytes, at: int) -> int:
     if head < 0xE0:
         bits = (head & 0x1F) << 8 | pack[at + 1]
         return bits if bits < 4096 else bits - 8192
-    size = _content_size(pack, at) - 1
+    size = content_size(pack, at) - 1
     if size == 8:
         return int.from_bytes(pack[at + 1 : at + 9], "little", signed=True)
     number = 0

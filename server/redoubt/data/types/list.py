@@ -12,6 +12,9 @@ change or move.
 Adding or removing the first item of a Python list moves all other items. A list with many chunks therefore
 keeps empty slots in front of its first chunk, so that pushes and pops at the head take amortized O(1).
 
+An element with a disputed back length (`redoubt.data.encodings.back_lengths`) never shares its chunk. RDB
+output needs a plain chunk for such an element, and states the number of chunks before it has seen them.
+
 Source: Redis `src/quicklist.c` and `src/t_list.c`.
 """
 
@@ -22,7 +25,8 @@ from typing import Final
 from mypy_extensions import mypyc_attr
 
 from redoubt.data.encodings import listpack
-from redoubt.data.encodings.list_chunk import compressed, is_compressed, plain
+from redoubt.data.encodings.back_lengths import TEXT_BYTES_MIN, has_disputed_entry, is_disputed
+from redoubt.data.encodings.list_chunk import compressed, is_compressed, is_lone_disputed, plain
 from redoubt.data.native import list_ops, listpack_batch
 from redoubt.data.native.gc_tracking import untracked
 from redoubt.data.native.list_growth import grown
@@ -131,7 +135,7 @@ class TextList(Structure):
 
     def push(self, text: bytes, is_first: bool, limits: Limits) -> None:
         """Add an element at the head or the tail."""
-        if self.total:
+        if self.total and not (limits.list_bytes > TEXT_BYTES_MIN and self._meets_disputed([text], is_first)):
             chunk_index = self.head if is_first else len(self.chunks) - 1
             self._before_change(chunk_index, 1, 1)
             size = size_of_bytes(self.chunks[chunk_index])
@@ -142,6 +146,10 @@ class TextList(Structure):
 
     def push_many(self, texts: list[bytes], is_first: bool, limits: Limits) -> None:
         """Push elements one after the other, with one change for each chunk."""
+        if limits.list_bytes > TEXT_BYTES_MIN and self._meets_disputed(texts, is_first):
+            for text in texts:
+                self.push(text, is_first, limits)
+            return
         at = 0
         while at < len(texts):
             if self.total:
@@ -284,7 +292,11 @@ class TextList(Structure):
     def take_chunk(self, chunk: bytes, count: int, limits: Limits) -> None:
         """Append a non-empty listpack as a chunk, for RDB loading."""
         self.total += count
-        self._insert(len(self.chunks), chunk, count, limits.list_depth)
+        if count == 1 or not has_disputed_entry(chunk):
+            self._insert(len(self.chunks), chunk, count, limits.list_depth)
+            return
+        for run in _runs_around_disputed(chunk, count):
+            self._insert(len(self.chunks), _build(run), len(run), limits.list_depth)
 
     # Chunks.
 
@@ -302,6 +314,12 @@ class TextList(Structure):
             behind -= self.counts[chunk_index]
             chunk_index -= 1
         return chunk_index, self.counts[chunk_index] - behind
+
+    def _meets_disputed(self, texts: list[bytes], is_first: bool) -> bool:
+        """Return whether any of these elements, or the end at which they are pushed, is disputed."""
+        if self.total and is_lone_disputed(self.chunks[self.head if is_first else len(self.chunks) - 1]):
+            return True
+        return any(is_disputed(text) for text in texts)
 
     def _before_change(self, chunk_index: int, removed: int, added: int) -> None:
         if self.views is not None:
@@ -428,8 +446,13 @@ class TextList(Structure):
             self._replace(chunk_index, plain(chunk), self.counts[chunk_index])
 
     def _replace_or_split(self, chunk_index: int, chunk: bytes, count: int, limits: Limits) -> None:
-        """Replace a chunk, and split the new chunk in two if it exceeds the limit."""
-        if count == 1 or len(chunk) <= _bytes_max(count - 1, limits):
+        """Replace a chunk. Split the new chunk around disputed elements, or in two if it is too large."""
+        if count > 1 and has_disputed_entry(chunk):
+            runs = _runs_around_disputed(chunk, count)
+            self._replace(chunk_index, _build(runs[0]), len(runs[0]))
+            for number in range(1, len(runs)):
+                self._insert(chunk_index + number, _build(runs[number]), len(runs[number]), limits.list_depth)
+        elif count == 1 or len(chunk) <= _bytes_max(count - 1, limits):
             self._replace(chunk_index, chunk, count)
         else:
             middle = count // 2
@@ -445,6 +468,16 @@ class TextList(Structure):
 def list_of(text: bytes) -> TextList:
     """Return a new list with one element."""
     return TextList(_build([text]))
+
+
+def _runs_around_disputed(chunk: bytes, count: int) -> list[list[bytes]]:
+    """Divide the elements of a chunk so that each disputed element is alone."""
+    runs: list[list[bytes]] = []
+    for text in _texts_at(chunk, 0, count):
+        if not runs or is_disputed(text) or is_disputed(runs[-1][0]):
+            runs.append([])
+        runs[-1].append(text)
+    return runs
 
 
 def _bytes_max(count: int, limits: Limits) -> int:

@@ -20,6 +20,7 @@ from bisect import bisect_right
 from typing import Any, Final
 
 from redoubt.data.encodings import stream_node
+from redoubt.data.encodings.back_lengths import has_disputed_entry
 from redoubt.data.encodings.stream_id import ID_MAX, SEQUENCE_BITS, milliseconds_of, sequence_of
 from redoubt.data.native import stream_ops
 from redoubt.data.native.gc_tracking import untracked
@@ -333,6 +334,10 @@ class Stream(Structure):
         if entry_id >= self.node_ids[last]:
             return last
         return _bisect_right(self.node_ids, entry_id) - 1
+
+    def has_disputed_node(self) -> bool:
+        """Return whether servers differ in the form of any node. See `back_lengths`."""
+        return any(has_disputed_entry(pack) for pack in self.packs)
 
     def take_node(self, node_id: int, pack: bytes) -> None:
         """Append a node. The caller updates the counters."""

@@ -9,6 +9,9 @@ Output has RDB version 10, which every supported server reads, unless the data n
 
 An older format keeps a stream's entries and consumer groups, and leaves out the newer state. No format leaves
 out a field TTL or an array. A server that lacks them must refuse such data.
+
+No version tells the two forms of a stream node apart (`redoubt.data.encodings.back_lengths`). Only a format
+that names a reader of the short form has that form, because earlier releases of Redoubt misread it.
 """
 
 from __future__ import annotations
@@ -35,17 +38,20 @@ from redoubt.persist.codec.constants import (
 class RdbFormat:
     """What the reader of a file, a full sync or a DUMP payload understands."""
 
-    def __init__(self, name: str, version_max: int, is_valkey: bool = False) -> None:
+    def __init__(
+        self, name: str, version_max: int, is_valkey: bool = False, has_short_back_lengths: bool = False
+    ) -> None:
         self.name = name
         # The newest of Redis's RDB versions that the reader accepts.
         self.version_max = version_max
         # The reader also accepts Valkey's version 80.
         self.is_valkey = is_valkey
+        self.has_short_back_lengths = has_short_back_lengths
         self.has_field_ttls = is_valkey or version_max >= VERSION_FIELD_TIMES
 
     def file_version(self, has_field_ttls: bool, stream_version: int) -> int:
         """Return the version of a file with such hashes, whose streams need `stream_version`."""
-        if self is WITH_ARRAYS or self is PROBE:
+        if self is WITH_ARRAYS or self is REDIS_8_8_WITH_ARRAYS or self is PROBE:
             return self.version_max
         if has_field_ttls and self.is_valkey:
             return VALKEY_VERSION_MIN
@@ -54,21 +60,33 @@ class RdbFormat:
             return max(version, min(stream_version, self.version_max))
         return version
 
+    def with_arrays(self) -> RdbFormat:
+        """Return the format that replaces this one while the dataset has an array."""
+        return REDIS_8_8_WITH_ARRAYS if self is REDIS_8_8 else WITH_ARRAYS
+
+    def leaves_back_lengths_open(self) -> bool:
+        """Return whether this format has long back lengths, although its reader may need short ones."""
+        return self is NEWEST or self is WITH_ARRAYS or self is PROBE or self is VALKEY_9
+
 
 NEWEST: Final = RdbFormat("auto", REDIS_VERSION_MAX)
-# The same output as NEWEST. Choosing this format declares that Redis replicas support all stream commands.
-REDIS_8_8: Final = RdbFormat("redis-8.8", VERSION_STREAM_NACKS)
+# Choosing this format also declares that Redis replicas support all stream commands.
+REDIS_8_8: Final = RdbFormat("redis-8.8", VERSION_STREAM_NACKS, has_short_back_lengths=True)
 REDIS_8_6: Final = RdbFormat("redis-8.6", VERSION_STREAM_PRODUCERS)
 REDIS_7_4: Final = RdbFormat("redis-7.4", VERSION_FIELD_TIMES)
 VALKEY_9: Final = RdbFormat("valkey", VERSION_WRITTEN, is_valkey=True)
+VALKEY_9_1: Final = RdbFormat("valkey-9.1", VERSION_WRITTEN, is_valkey=True, has_short_back_lengths=True)
 # For Valkey 8, and Redis before 7.4.
 OLDEST: Final = RdbFormat("redis-7.0", VERSION_WRITTEN)
 # Replaces every other format while the dataset has an array, which no older format can hold.
 WITH_ARRAYS: Final = RdbFormat("arrays", VERSION_ARRAYS)
+REDIS_8_8_WITH_ARRAYS: Final = RdbFormat("redis-8.8-arrays", VERSION_ARRAYS, has_short_back_lengths=True)
 # Always has version 12, so that only a replica with hash field TTLs loads the snapshot.
 PROBE: Final = RdbFormat("probe", VERSION_FIELD_TIMES)
 # By the value of the directive rdb-format.
-FORMATS: Final = {one.name: one for one in (NEWEST, REDIS_8_8, REDIS_8_6, REDIS_7_4, OLDEST, VALKEY_9)}
+FORMATS: Final = {
+    one.name: one for one in (NEWEST, REDIS_8_8, REDIS_8_6, REDIS_7_4, OLDEST, VALKEY_9, VALKEY_9_1)
+}
 
 # Replication ranks a command by the RDB version that stores its effect. Redis 7.4 and 8.0 share a version, so
 # the commands of Redis 7.4 rank one lower than HSETEX of Redis 8.0.
@@ -88,6 +106,8 @@ TYPE_VERSIONS: Final = {
 # Stands for the built-in modules wherever an RDB version says what a replica must support. No version implies
 # the modules: Redis and Valkey can run with or without them.
 NEEDS_MODULES: Final = -1
+# Stands in the same way for a stream node that only a reader of long back lengths can load.
+NEEDS_LONG_BACK_LENGTHS: Final = -2
 
 # A Redoubt replica or tool announces with `REPLCONF capa` that it reads NEWEST. Releases that do not announce
 # this capability read REDIS_7_4.
@@ -95,11 +115,13 @@ CAPABILITY: Final = b"rdb-%d" % REDIS_VERSION_MAX
 # A Valkey master chooses its format by `REPLCONF version`, and sends field TTLs only from this version on.
 VALKEY_RELEASE_READ: Final = b"9.0.0"
 
-_REDIS_RELEASES: Final = (((8, 8), NEWEST), ((8, 6), REDIS_8_6), ((7, 4), REDIS_7_4))
+_REDIS_RELEASES: Final = (((8, 8), REDIS_8_8), ((8, 6), REDIS_8_6), ((7, 4), REDIS_7_4))
 
 
 def format_of_valkey(release: str) -> RdbFormat:
     """Return the format for a Valkey release such as "9.1.0"."""
+    if _numbers(release) >= (9, 1):
+        return VALKEY_9_1
     return VALKEY_9 if _numbers(release) >= (9, 0) else OLDEST
 
 

@@ -18,6 +18,7 @@ from typing import Final
 
 import lzf
 
+from redoubt.data.encodings.back_lengths import has_disputed_entry, in_long_form
 from redoubt.data.encodings.listpack import EMPTY
 from redoubt.data.native.string_loader import StringLoader
 from redoubt.data.storage.limits import Limits
@@ -68,6 +69,8 @@ class RdbSource:
         self.text_bytes_max = text_bytes_max
         # The RDB version. Valkey's versions start at 80, and assign other formats to some type bytes.
         self.version = 0
+        # Whether a listpack so far had an entry that some servers misread. See `back_lengths`.
+        self.has_disputed_entry = False
         self._crc = 0
         self._checksummed = 0  # `_crc` covers `_buffer` up to this index
         self._buffer = b""
@@ -189,10 +192,18 @@ class RdbSource:
 
     def listpack(self) -> bytes:
         """Read a listpack without validation. Raise EmptyValue if the listpack has no entries."""
-        packed = self.text()
+        packed = self.listpack_or_empty()
         if packed == EMPTY:
             raise self.empty()
         return packed
+
+    def listpack_or_empty(self) -> bytes:
+        """Read a listpack without validation, and give its back lengths the form that the kernels expect."""
+        packed = self.text()
+        if not has_disputed_entry(packed):
+            return packed
+        self.has_disputed_entry = True
+        return in_long_form(packed)
 
     def byte(self) -> int:
         """Read one byte."""

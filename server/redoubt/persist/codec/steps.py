@@ -40,6 +40,9 @@ class Steps:
         # What the reader of the output understands. See `RdbFormat`.
         self.version_max = REDIS_VERSION_MAX
         self.is_valkey = False
+        self.has_short_back_lengths = False
+        # Whether the output has a listpack that a reader with short back lengths would misread.
+        self.wrote_long_back_length = False
         self._work = 0
         self._long = b""
 

@@ -14,6 +14,7 @@ import struct
 from typing import Final
 
 from redoubt.data.storage.limits import Limits
+from redoubt.data.types.stream import Stream
 from redoubt.data.types.value import Value, snapshot_view_of
 from redoubt.persist.codec.checksum import crc64
 from redoubt.persist.codec.constants import (
@@ -57,7 +58,7 @@ def dump(value: Value, is_compressed: bool = True, rdb_format: RdbFormat = NEWES
     """Return the payload of a value."""
     value_type = type_of(value)
     version = value_type.rdb_version(value)
-    if version > rdb_format.version_max:
+    if version > rdb_format.version_max or (rdb_format.has_short_back_lengths and isinstance(value, Stream)):
         return _converted(value, is_compressed, rdb_format)
     type_byte = value_type.type_byte(value)
     out = [_BYTES[type_byte]]
@@ -110,12 +111,21 @@ def restore(payload: bytes, limits: Limits | None = None, is_deep: bool = True) 
 
     With `is_deep`, validate listpacks entry by entry (sanitize-dump-payload).
     """
-    version = version_of(payload)
+    return read_value(source_of(payload, limits, is_deep))
+
+
+def source_of(payload: bytes, limits: Limits | None = None, is_deep: bool = True) -> RdbSource:
+    """Return a source for `read_value`, or raise UntrustedPayload."""
     source = RdbSource("payload", limits=limits)
-    source.version = version
+    source.version = version_of(payload)
     source.checks_packs = is_deep
     source.feed(payload[:-FOOTER_BYTES])
     source.gather()
+    return source
+
+
+def read_value(source: RdbSource) -> Value:
+    """Read the value of a payload, or raise BadPayload."""
     try:
         return _reader_of(source).read(source)
     except UnsupportedValue as error:

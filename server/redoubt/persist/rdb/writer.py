@@ -9,11 +9,13 @@ interleaves the buckets of different databases.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterator
 from typing import Final
 
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.storage.compression import CompressedText, looks_random
+from redoubt.data.types.stream import Stream
 from redoubt.data.types.string import text_length
 from redoubt.data.types.value import SnapshotView, Structure, Value, snapshot_view_of
 from redoubt.persist.codec.checksum import crc64
@@ -40,10 +42,19 @@ from redoubt.persist.codec.steps import COPIED_PER_WORK, ELEMENT_WORK, Steps
 from redoubt.persist.value_types.module_type import aux_record
 from redoubt.persist.value_types.registry import module_types, type_of
 
+log = logging.getLogger("redoubt")
+
 # The initial selection. Selecting this database writes no SELECTDB opcode.
 NO_DATABASE: Final = -1
 # From this length on, an accurate work estimate is worth a second call of `looks_random`.
 ASKED_BYTES_MIN: Final = 4096
+# An export logs at most this many keys that its reader may be unable to load, and this much of each name.
+WARNINGS_MAX: Final = 10
+LOGGED_KEY_BYTES_MAX: Final = 100
+LONG_BACK_LENGTH: Final = (
+    "is a stream that Redis 8.8 and Valkey 9.1 misread in this format. For these servers, set rdb-format "
+    "redis-8.8 or valkey-9.1"
+)
 
 
 class Entry:
@@ -60,7 +71,11 @@ class RdbWriter:
     """The writer of one RDB stream."""
 
     def __init__(
-        self, is_compressed: bool = True, is_checksummed: bool = True, rdb_format: RdbFormat = NEWEST
+        self,
+        is_compressed: bool = True,
+        is_checksummed: bool = True,
+        rdb_format: RdbFormat = NEWEST,
+        is_export: bool = False,
     ) -> None:
         self.rdb_format = rdb_format
         # The newest version that a value has needed, before any conversion.
@@ -68,6 +83,10 @@ class RdbWriter:
         self.has_met_arrays = False
         # The key of the latest module value.
         self.module_key: bytes | None = None
+        # Whether the reader is another kind of server. If so, the writer reports values that it may misread.
+        self.is_export = is_export or rdb_format.has_short_back_lengths
+        self.long_back_length_key: bytes | None = None
+        self._warning_count = 0
         self.is_compressed = is_compressed
         self.is_checksummed = is_checksummed
         # The total that `take` has returned.
@@ -121,7 +140,8 @@ class RdbWriter:
         """
         value_type = type_of(value)
         type_byte = value_type.type_byte(value)
-        if type_byte >= TYPE_HASH_TIMES and self._meet(type_byte) > self.rdb_format.version_max:
+        is_newer = type_byte >= TYPE_HASH_TIMES and self._meet(type_byte) > self.rdb_format.version_max
+        if is_newer or (self.is_export and isinstance(value, Stream)):
             view = snapshot_view_of(value)
             for _ in self.entry_in_steps(Entry(key, expires_ms, idle_s, frequency), view):
                 pass
@@ -137,7 +157,20 @@ class RdbWriter:
         steps = Steps(self.is_compressed, self._out)
         type_byte = value_type.adapt(view, self.rdb_format, steps)
         self._head(entry.key, type_byte, entry.expires_ms, entry.idle_s, entry.frequency)
-        return value_type.write_in_steps(view, steps)
+        work = value_type.write_in_steps(view, steps)
+        return self._exported(entry.key, work, steps) if self.is_export else work
+
+    def _exported(self, key: bytes, work: Iterator[None], steps: Steps) -> Iterator[None]:
+        yield from work
+        if steps.wrote_long_back_length:
+            self.long_back_length_key = key
+            if self.rdb_format.leaves_back_lengths_open():
+                self._warn(key, LONG_BACK_LENGTH)
+
+    def _warn(self, key: bytes, problem: str) -> None:
+        self._warning_count += 1
+        if self._warning_count <= WARNINGS_MAX:
+            log.warning("The exported key %s %s", repr(key[:LOGGED_KEY_BYTES_MAX])[1:], problem)
 
     def _meet(self, type_byte: int) -> int:
         """Record and return the version that a type byte needs."""

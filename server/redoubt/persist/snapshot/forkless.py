@@ -35,7 +35,7 @@ from redoubt.data.keyspace.memory import used_memory
 from redoubt.data.keyspace.snapshot_cursor import Item, SnapshotCursor
 from redoubt.data.storage.hash_table import Bucket
 from redoubt.persist.codec.constants import VERSION_STREAM_PRODUCERS
-from redoubt.persist.codec.formats import FORMATS, WITH_ARRAYS, RdbFormat
+from redoubt.persist.codec.formats import FORMATS, NEWEST, RdbFormat
 from redoubt.persist.rdb.writer import RdbWriter
 from redoubt.persist.replay.markers import CATALOG_FIELD
 from redoubt.persist.snapshot.entry_queue import EntryQueue
@@ -75,11 +75,12 @@ def begin_snapshot(
     has_data: bool = True,
     has_functions: bool = True,
     rdb_format: RdbFormat | None = None,
+    is_export: bool = False,
 ) -> Snapshot:
     """Start an RDB snapshot of the current dataset, with its auxiliary fields.
 
     Tools can omit the keys or the function libraries through `has_data` and `has_functions`. The default
-    format is that of the directive rdb-format.
+    format is that of the directive rdb-format. `is_export` says that the reader is not Redoubt.
     """
     fields = [
         (b"redis-ver", REDIS_VERSION.encode()),
@@ -91,9 +92,12 @@ def begin_snapshot(
         *(catalog_fields(state) if has_data else []),
     ]
     config = state.config
+    if rdb_format is None:
+        rdb_format = FORMATS[config.rdb_format]
+        is_export = rdb_format is not NEWEST
     if has_data and state.limits.may_have_arrays():
-        rdb_format = WITH_ARRAYS
-    writer = RdbWriter(config.rdbcompression, config.rdbchecksum, rdb_format or FORMATS[config.rdb_format])
+        rdb_format = rdb_format.with_arrays()
+    writer = RdbWriter(config.rdbcompression, config.rdbchecksum, rdb_format, is_export)
     keyspaces = state.keyspaces if has_data else []
     functions = state.scripting.library_codes() if has_functions else []
     is_receiving = state.replication.is_syncing or (
@@ -272,6 +276,10 @@ class Snapshot:
     def module_key(self) -> bytes | None:
         """Return the key of a module value in the output so far, if there is one."""
         return self._writer.module_key
+
+    def long_back_length_key(self) -> bytes | None:
+        """Return the key of a stream with a long back length in the output of an export so far."""
+        return self._writer.long_back_length_key
 
     def give_up(self) -> None:
         """Release the databases and stop. Idempotent, and safe after completion."""

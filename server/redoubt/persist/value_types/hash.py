@@ -13,6 +13,7 @@ from collections.abc import Iterator
 
 from redoubt.command_table.type_catalog import HASH_INFO
 from redoubt.data.encodings import listpack
+from redoubt.data.encodings.back_lengths import has_disputed_entry
 from redoubt.data.keyspace.snapshot_cursor import bucket_items
 from redoubt.data.types.hash import PAIR, Hash, HashView, is_valid_hash
 from redoubt.data.types.string import string_bytes
@@ -69,9 +70,10 @@ class HashType(ValueType):
 
     def type_byte(self, value: Value) -> int:
         assert isinstance(value, Hash)
+        is_packed = value.table is None and not has_disputed_entry(value.packed)
         if value.next_due_ms():
-            return TYPE_HASH_LISTPACK_TIMES if value.table is None else TYPE_HASH_TIMES
-        return TYPE_HASH_LISTPACK if value.table is None else TYPE_HASH
+            return TYPE_HASH_LISTPACK_TIMES if is_packed else TYPE_HASH_TIMES
+        return TYPE_HASH_LISTPACK if is_packed else TYPE_HASH
 
     def unpacked_count(self, value: Value) -> int:
         """Count the fields and values, unless a listpack is written unchanged. TTLs add extra work."""
@@ -82,7 +84,7 @@ class HashType(ValueType):
 
     def write(self, value: Value, is_compressed: bool, out: list[bytes]) -> None:
         assert isinstance(value, Hash)
-        if value.next_due_ms():
+        if value.next_due_ms() or has_disputed_entry(value.packed):
             super().write(value, is_compressed, out)
             return
         if value.table is None:
@@ -110,7 +112,9 @@ class HashType(ValueType):
             return
         if not isinstance(view, HashView):
             assert isinstance(view.value, Hash)
-            if view.value.next_due_ms():
+            if has_disputed_entry(view.value.packed):
+                yield from self.write_in_steps(_unpacked_view(view.value), steps)
+            elif view.value.next_due_ms():
                 write_pack_with_times(view.value, steps.is_compressed, steps.out)
             elif steps.text(view.value.packed):
                 yield from steps.pause()
@@ -155,6 +159,14 @@ class HashType(ValueType):
         if value.next_due_ms():
             pairs = [pair for pair in pairs if not value.due_ms(pair[0])]
         return hash((self.info.name, frozenset(pairs)))
+
+
+def _unpacked_view(value: Hash) -> SnapshotView:
+    """Return a view of a copy as a table, because some servers would misread the listpack."""
+    clone = value.copy()
+    assert isinstance(clone, Hash)
+    clone.unpack()
+    return clone.snapshot_view()
 
 
 def _write_for_valkey(view: SnapshotView, steps: Steps) -> Iterator[None]:

@@ -102,6 +102,7 @@ class ValueType:
         """Make `write_in_steps` use this format with these steps, and return the type byte."""
         steps.version_max = rdb_format.version_max
         steps.is_valkey = rdb_format.is_valkey
+        steps.has_short_back_lengths = rdb_format.has_short_back_lengths
         if rdb_format.is_valkey:
             return self.valkey_type_byte(view)
         return self.older_type_byte(view, rdb_format.version_max)

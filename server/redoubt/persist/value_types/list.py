@@ -2,7 +2,8 @@
 
 As in Redis, a compressed chunk is written compressed regardless of rdbcompression. Each chunk is marked as
 packed, or as plain for a single element that is too large for a listpack. Loaded chunks are validated and
-stored unchanged.
+stored unchanged. Redoubt writes a plain chunk for each element that servers pack differently. See
+`redoubt.data.encodings.back_lengths`.
 
 Files from before Redis 7.0 hold ziplist chunks (type 14), one ziplist (type 10) or single elements (type 1).
 
@@ -17,7 +18,7 @@ from typing import Final
 from redoubt.command_table.type_catalog import LIST_INFO
 from redoubt.data.encodings import listpack
 from redoubt.data.encodings.list_chunk import is_compressed as is_chunk_compressed
-from redoubt.data.encodings.list_chunk import lzf_data, plain, plain_length
+from redoubt.data.encodings.list_chunk import is_lone_disputed, lzf_data, plain, plain_length
 from redoubt.data.native import listpack_ops
 from redoubt.data.types.list import TextList
 from redoubt.data.types.snapshot_views import ChunkView
@@ -57,7 +58,7 @@ class ListType(ValueType):
 
     def write(self, value: Value, is_compressed: bool, out: list[bytes]) -> None:
         assert isinstance(value, TextList)
-        if len(value.chunks) > 1:
+        if len(value.chunks) > 1 or is_lone_disputed(value.chunks[0]):
             super().write(value, is_compressed, out)
             return
         write_length(1, out)
@@ -68,8 +69,12 @@ class ListType(ValueType):
         assert isinstance(view, ChunkView)
         write_length(view.count, steps.out)
         for _, chunk in view.packs():
-            write_length(PACKED, steps.out)
-            if is_chunk_compressed(chunk):
+            is_plain = is_lone_disputed(chunk)
+            write_length(PLAIN if is_plain else PACKED, steps.out)
+            if is_plain:
+                if steps.text(listpack.text_at(plain(chunk), listpack.FIRST)):
+                    yield from steps.pause()
+            elif is_chunk_compressed(chunk):
                 packed = lzf_data(chunk)
                 write_compressed_head(len(packed), plain_length(chunk), steps.out)
                 yield from steps.copied(slicer_of(packed), len(packed))
@@ -123,9 +128,9 @@ class ChunkedListReader(ValueReader):
 
     def _chunk(self, source: RdbSource) -> bytes:
         container = source.length()
-        chunk = source.text()
         if container == PLAIN:
-            return listpack.build([chunk])
+            return listpack.build([source.text()])
+        chunk = source.listpack_or_empty()
         if container != PACKED:
             raise source.corrupt("a chunk of a list, plain or packed", f"the container {container}")
         if (source.checks_packs or not listpack.is_framed(chunk)) and not listpack.is_valid(chunk):

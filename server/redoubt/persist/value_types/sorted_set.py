@@ -15,6 +15,7 @@ from typing import Final
 
 from redoubt.command_table.type_catalog import SORTED_SET_INFO
 from redoubt.data.encodings import listpack
+from redoubt.data.encodings.back_lengths import has_disputed_entry
 from redoubt.data.types.rank_view import RANKS_AT_ONCE, RankView
 from redoubt.data.types.sorted_set import (
     PAIR,
@@ -60,7 +61,8 @@ class SortedSetType(ValueType):
 
     def type_byte(self, value: Value) -> int:
         assert isinstance(value, SortedSet)
-        return TYPE_SORTED_SET_LISTPACK if value.table is None else TYPE_SORTED_SET_2
+        is_packed = value.table is None and not has_disputed_entry(value.packed)
+        return TYPE_SORTED_SET_LISTPACK if is_packed else TYPE_SORTED_SET_2
 
     def unpacked_count(self, value: Value) -> int:
         assert isinstance(value, SortedSet)
@@ -68,10 +70,14 @@ class SortedSetType(ValueType):
 
     def write(self, value: Value, is_compressed: bool, out: list[bytes]) -> None:
         assert isinstance(value, SortedSet)
-        if value.table is None:
-            write_text(value.packed, is_compressed, out)
-        else:
+        if value.table is not None:
             super().write(value, is_compressed, out)
+        elif has_disputed_entry(value.packed):  # Some servers would misread the listpack.
+            clone = value.copy()
+            clone.unpack()
+            super().write(clone, is_compressed, out)
+        else:
+            write_text(value.packed, is_compressed, out)
 
     def write_in_steps(self, view: SnapshotView, steps: Steps) -> Iterator[None]:
         """Append the members in descending score order, which Redis loads fastest."""

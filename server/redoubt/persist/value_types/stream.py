@@ -26,6 +26,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from redoubt.command_table.type_catalog import STREAM_INFO
+from redoubt.data.encodings.back_lengths import has_disputed_entry, in_short_form
 from redoubt.data.encodings.stream_id import ID_BYTES, ID_MAX, SEQUENCE_MAX, milliseconds_of, sequence_of
 from redoubt.data.encodings.stream_node import live_count
 from redoubt.data.native.stream_ops import format_id, read_entries
@@ -138,7 +139,9 @@ def _write_stream(
     for node_id, pack in nodes:
         write_text(node_id.to_bytes(ID_BYTES, "big"), steps.is_compressed, out)
         steps.add_work(ELEMENT_WORK * live_count(pack))  # A receiver of the step processes every entry.
-        if steps.text(pack):
+        if not steps.has_short_back_lengths and has_disputed_entry(pack):
+            steps.wrote_long_back_length = True
+        if steps.text(in_short_form(pack) if steps.has_short_back_lengths else pack):
             yield from steps.pause()
     write_length(value.length, out)
     for entry_id in (value.last_id, value.first_id, value.max_deleted_id):

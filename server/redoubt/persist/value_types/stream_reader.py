@@ -105,7 +105,7 @@ class StreamReader(ValueReader):
             source.commit()
         while self._left:
             key = source.text()
-            pack = source.text()
+            pack = source.listpack_or_empty()
             node_id = int.from_bytes(key, "big")
             is_behind = not stream.node_ids or node_id > stream.node_ids[-1]
             if len(key) != ID_BYTES or not is_behind or not is_valid_node(pack, node_id, source.checks_packs):
@@ -127,7 +127,9 @@ class StreamReader(ValueReader):
             max_deleted_id = _read_id(source)
             entries_added = source.length()
         groups = source.length()
-        if length != stream.length:
+        # In release 9e8ae098, a trim that fails at a node with a short back length has already lowered the
+        # length. The nodes are intact, so their count holds.
+        if length != stream.length and not stream.has_disputed_node():
             raise source.corrupt(f"a stream of {length} entries", f"{stream.length}")
         stream.find_first()
         if stream.last_valid_id() > last_id:
