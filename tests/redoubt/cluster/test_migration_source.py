@@ -249,6 +249,25 @@ def test_writers_that_outrun_the_target_are_slowed_until_it_has_caught_up(is_can
         assert move.target.words()[-1] == b"GRANT"
 
 
+def test_slowed_writers_leave_half_of_the_targets_speed_to_the_snapshot() -> None:
+    move = Move(keys=5)
+    for key in keys_in(0, LAST, 2_000):
+        move.client.ask("SET", key, "v" * 2_000)
+    move.target.say(b"+OK\r\n")
+    limit_memory(move.stage, spare_bytes=4 * MIB)
+    acked, is_waiting = 0, False
+    while b"SNAPSHOT-EOF" not in move.target.words() and acked < 10 * MIB:
+        if not is_waiting:
+            move.client.send(large_write(move) * 4)
+        move.stage.talk(2)
+        batches = [argv[4] for argv in move.target.got if argv[2:3] in ([b"KEYS"], [b"STREAM"])]
+        acked = min(acked + 30_000, sum(map(len, batches)))
+        move.target.tell("ACK", acked)
+        is_waiting = not move.client.replies()
+        assert move.row()["state"] != b"failed"
+    assert b"SNAPSHOT-EOF" in move.target.words()
+
+
 def test_a_silent_target_is_given_up() -> None:
     move = Move("--repl-timeout", "2")
     move.begin()

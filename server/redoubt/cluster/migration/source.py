@@ -31,7 +31,6 @@ from redoubt.cluster.model.slot_grants import SlotGrant
 from redoubt.cluster.routing import HELD, HELD_WRITES
 from redoubt.command_table.gates import GATE_LOADING, GATE_PAUSED
 from redoubt.interfaces import LANE_BUS, Dial, Link, LinkOwner
-from redoubt.persist.snapshot.forkless import room_bytes
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import ErrorReply, ProtocolError, Reply, encode_command
 
@@ -47,6 +46,10 @@ SLICE_BYTES: Final = 16 * 1024
 WINDOW_BYTES: Final = 64 * 1024
 # The limit on changes buffered for a slow target, if `client-output-buffer-limit` has none for replicas.
 WAITING_BYTES_MAX: Final = 256 * 1024 * 1024
+# Under a hard limit, a migration may always buffer this fraction (1/N) of the memory beside a full dataset.
+BUFFER_SHARE: Final = 3
+# Writers are slowed from this fraction on. Free memory would be no measure, because it can vanish at once.
+THROTTLE_SHARE: Final = 12
 KEEPALIVE_MS: Final = 1_000
 # The interval for sending new changes while otherwise idle.
 STREAM_EVERY_MS: Final = 5
@@ -250,7 +253,7 @@ class Export(LinkOwner):
         if self.job.state == job_state.REPLICATING:
             self._pause_if_near(now_ms)
         if self.stream is not None and not self.is_switching:
-            self._throttle_writes(now_ms)
+            self._throttle_writes(self.stream, now_ms)
         if self.stream is not None and now_ms - self._sent_ms >= KEEPALIVE_MS:
             self._send(b"ACK")
 
@@ -282,7 +285,10 @@ class Export(LinkOwner):
         limit = self.state.config.client_output_buffer_limit["replica"].hard_bytes or WAITING_BYTES_MAX
         if self.stream is not None and self.stream.pending_bytes > limit:
             return "The target is too slow: pending changes exceed the buffer limit"
-        if self.state.memory.limit_bytes and self._buffered_bytes() > room_bytes(self.state):
+        memory = self.state.memory
+        if memory.limit_bytes and self._buffered_bytes() > max(
+            memory.available_bytes(), memory.spare_bytes() // BUFFER_SHARE
+        ):
             return "The target is too slow: pending changes exceed the memory limit"
         return ""
 
@@ -290,13 +296,17 @@ class Export(LinkOwner):
         """Return the memory of the migration. That memory is not free, so it can grow to half of the room."""
         return self.sent_bytes - self.acked_bytes + (0 if self.stream is None else self.stream.extra_bytes)
 
-    def _throttle_writes(self, now_ms: int) -> None:
+    def _throttle_writes(self, stream: SlotStream, now_ms: int) -> None:
         """Hold or release writes to the slots. Only a hard limit requires this."""
-        goal_bytes = 2 * WINDOW_BYTES  # The snapshot alone keeps one window full.
-        if self._has_sent_end:
-            goal_bytes = self.state.config.slot_migration_max_failover_repl_bytes
-        must_wait = self.state.memory.limit_bytes > 0 and self._throttle.must_wait(
-            self.job.remaining_bytes, self.acked_bytes, goal_bytes, room_bytes(self.state), now_ms
+        memory, throttle = self.state.memory, self._throttle
+        if memory.limit_bytes and self._buffered_bytes() > memory.spare_bytes() // THROTTLE_SHARE:
+            throttle.has_begun = True
+        near_bytes = max(self.state.config.slot_migration_max_failover_repl_bytes, 0)
+        must_wait = throttle.must_wait(
+            self.sent_bytes + stream.extra_bytes - stream.walked_bytes,
+            self.acked_bytes,
+            self._has_sent_end and self.job.remaining_bytes <= near_bytes,
+            now_ms,
         )
         if must_wait and not self._is_throttled:
             self.context.routing.hold(self.job.mask, HELD_WRITES)

@@ -145,6 +145,8 @@ class SlotStream(ChangeListener):
             for database, cursor in self._cursors.items():
                 cursor.database = database
         self.changes_bytes = 0
+        # What `advance` has added to `extra_bytes` in total. Writers have added the rest.
+        self.walked_bytes = 0
         self._change_batches: list[bytes] = []
         self._changes: list[bytes] = []
         self._batch_bytes = 0
@@ -219,6 +221,11 @@ class SlotStream(ChangeListener):
 
     def advance(self, keys_max: int, bytes_max: int) -> None:
         """Advance the snapshot until `keys_max` keys or `bytes_max` bytes are written."""
+        before = self.extra_bytes
+        self._walk(keys_max, bytes_max)
+        self.walked_bytes += self.extra_bytes - before
+
+    def _walk(self, keys_max: int, bytes_max: int) -> None:
         keys = self.keys
         keys_end = keys.keys_written + keys_max
         bytes_end = keys.pending_bytes + bytes_max
