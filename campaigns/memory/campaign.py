@@ -15,6 +15,7 @@ import subprocess
 import time
 import traceback
 from collections.abc import Callable
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
@@ -136,4 +137,17 @@ def _report(round: Round, where: str, error: Exception) -> str:
         role = "master" if hasattr(round, "shard") and member is round.shard.master else "member"
         peak = f"peak anonymous memory {member.limit.peak_bytes >> 20} MiB"
         lines += [f"--- log of {member.name} ({role}, {peak})", *member.log().splitlines()[-LOG_LINES:]]
+        lines.append(_memory_fields(member))
     return "\n".join(lines)
+
+
+def _memory_fields(member: Member) -> str:
+    """Return the fields of INFO memory that are not zero, on one line."""
+    try:
+        with closing(member.connect()) as client:
+            fields = client.info("memory")
+    except (Violation, OSError) as error:
+        return f"INFO failed: {error}"
+    return " ".join(
+        f"{name}={value}" for name, value in fields.items() if value != "0" and "human" not in name
+    )
