@@ -19,6 +19,8 @@ from redoubt_operator.resource.spec import PersistenceMode
 SMALL_BACKLOG_BYTES: Final = 16 * 1024
 # These writes push a disconnected replica's offset out of the small backlog.
 MISSED_BYTES: Final = 4 << 20
+STARTING: Final = "Redoubt is starting"
+DIVERGED: Final = "Saved the diverged dataset"
 FROZEN_S: Final = (1.0, 2.5)
 
 
@@ -130,9 +132,12 @@ def _is_saving(member: Member) -> bool:
 
 def _write_during_sync(round: Round, syncs_before: int) -> None:
     """Write until the replica is in sync, which may take only one full sync."""
+    replica = round.shard.replica
 
     def is_in_sync() -> bool:
-        if (syncs := round.shard.master.counter("sync_full") - syncs_before) > 1:
+        syncs = round.shard.master.counter("sync_full") - syncs_before
+        # A former master declines the first offer, saves its dataset, and asks again.
+        if syncs > 1 and syncs > 1 + replica.log().rpartition(STARTING)[2].count(DIVERGED):
             raise Violation(f"the replica needs {syncs} full syncs instead of one")
         return round.shard.is_replica_linked()
 

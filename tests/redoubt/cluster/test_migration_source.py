@@ -109,6 +109,7 @@ def test_a_target_is_introduced_to_and_sent_every_key_once() -> None:
     move.begin()
     assert move.snapshot() == dict.fromkeys(move.keys, b"v" * 100)
     assert b"SNAPSHOT-EOF" in move.target.words()
+    assert len(move.changes()) > 40
 
 
 def test_the_password_of_the_masters_comes_first() -> None:
@@ -251,10 +252,11 @@ def test_writers_that_outrun_the_target_are_slowed_until_it_has_caught_up(is_can
 
 def test_slowed_writers_leave_half_of_the_targets_speed_to_the_snapshot() -> None:
     move = Move(keys=5)
-    for key in keys_in(0, LAST, 2_000):
+    for key in keys_in(FIRST, LAST, 2_000):
         move.client.ask("SET", key, "v" * 2_000)
-    move.target.say(b"+OK\r\n")
+    move.client.ask("SET", move.keys[0], "x" * 50_000)
     limit_memory(move.stage, spare_bytes=4 * MIB)
+    move.target.say(b"+OK\r\n")
     acked, is_waiting = 0, False
     while b"SNAPSHOT-EOF" not in move.target.words() and acked < 10 * MIB:
         if not is_waiting:
@@ -263,8 +265,9 @@ def test_slowed_writers_leave_half_of_the_targets_speed_to_the_snapshot() -> Non
         batches = [argv[4] for argv in move.target.got if argv[2:3] in ([b"KEYS"], [b"STREAM"])]
         acked = min(acked + 30_000, sum(map(len, batches)))
         move.target.tell("ACK", acked)
-        is_waiting = not move.client.replies()
-        assert move.row()["state"] != b"failed"
+        replies = move.client.replies()
+        is_waiting = not replies
+        assert replies in ([], [OK] * 4) and move.row()["state"] != b"failed"
     assert b"SNAPSHOT-EOF" in move.target.words()
 
 
