@@ -71,7 +71,7 @@ class DelayedLogin(Waiter):
         super().__init__(deadline_ms)
         self.ignores_client_unblock = True
         self.row = row
-        self.argv = argv
+        self.argv.extend(argv)
         self.name = name
         self.password = password
 

@@ -91,7 +91,7 @@ class Transfer(Waiter):
         self.keyspace: Keyspace = ctx.db
         self.database = ctx.database
         self.target = target
-        self.keys = keys
+        self.keys.extend(keys)
         self.is_copy = False
         self.is_replacing = False
         self.timeout_ms = timeout_ms

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 import pytest
 
 from redoubt.cluster.migration.source import PAUSES_MAX
@@ -109,7 +111,6 @@ def test_a_target_is_introduced_to_and_sent_every_key_once() -> None:
     move.begin()
     assert move.snapshot() == dict.fromkeys(move.keys, b"v" * 100)
     assert b"SNAPSHOT-EOF" in move.target.words()
-    assert len(move.changes()) > 40
 
 
 def test_the_password_of_the_masters_comes_first() -> None:
@@ -255,6 +256,7 @@ def test_slowed_writers_leave_half_of_the_targets_speed_to_the_snapshot() -> Non
     for key in keys_in(FIRST, LAST, 2_000):
         move.client.ask("SET", key, "v" * 2_000)
     move.client.ask("SET", move.keys[0], "x" * 50_000)
+    move.stage.talk(200)  # A tick measures the tables.
     limit_memory(move.stage, spare_bytes=4 * MIB)
     move.target.say(b"+OK\r\n")
     acked, is_waiting = 0, False
@@ -269,6 +271,16 @@ def test_slowed_writers_leave_half_of_the_targets_speed_to_the_snapshot() -> Non
         is_waiting = not replies
         assert replies in ([], [OK] * 4) and move.row()["state"] != b"failed"
     assert b"SNAPSHOT-EOF" in move.target.words()
+    assert len(move.changes()) > 40
+
+
+def test_an_export_keeps_no_table_alive_after_its_end() -> None:
+    move = Move(keys=5)
+    table = move.stage.node.state.keyspaces[0].table_of(move.keys[0])
+    references = sys.getrefcount(table)
+    move.begin()
+    move.client.ask("CLUSTER", "CANCELSLOTMIGRATIONS")
+    assert sys.getrefcount(table) <= references
 
 
 def test_a_silent_target_is_given_up() -> None:

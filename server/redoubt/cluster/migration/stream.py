@@ -106,7 +106,7 @@ class SlotCursor(SnapshotCursor):
 
     def __init__(self, keyspace: Keyspace, tables: list[Table | None], keys: KeyBatches) -> None:
         super().__init__(keyspace)
-        self.tables = tables
+        self.tables[:] = tables  # Compiled code would never free a list that this line replaced.
         # The database that the batches name. A snapshot of only database 0 names none.
         self.database = NO_DATABASE
         self._keys = keys

@@ -1,9 +1,9 @@
 """Slows the writers of migrating slots when the target cannot keep up and memory is running out.
 
 Without this, a target that is slower than the writers would fail every attempt to move the slots. Once the
-throttle has begun, the writers may add half as many bytes as the target acknowledges, and wait in short pauses
-otherwise. The other half goes to the snapshot and to the lag, so the migration converges. Writers never wait
-long for a target that has stopped.
+throttle has begun, the writers may add half as many bytes as the target acknowledges, and wait in short
+pauses otherwise. The other half goes to the snapshot and to the lag, so the migration converges. Writers
+never wait long for a target that has stopped.
 """
 
 from __future__ import annotations
