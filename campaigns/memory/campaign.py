@@ -23,7 +23,7 @@ from typing import Final
 
 from campaigns.memory.checks import check_contents, check_emptied, check_recovery
 from campaigns.memory.client import Violation
-from campaigns.memory.member import Settings
+from campaigns.memory.member import Member, Settings
 from campaigns.memory.phases import churn, clients, copies, growth
 from campaigns.memory.round import Round
 from redoubt_operator.resource.spec import (
