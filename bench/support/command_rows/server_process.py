@@ -43,6 +43,7 @@ def server_process() -> Iterator[UnpipelinedClients]:
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory, "socket")
         options = ["--port", "0", "--unixsocket", str(path), "--dir", directory, "--save", ""]
+        options += ["--memory-limit", "16gb"]  # As in a container, the server then uses its own heap.
         with subprocess.Popen([sys.executable, "-B", "-m", "redoubt.main", *options]) as server:
             try:
                 with _connect(server, path) as main, _connect(server, path) as subscriber:

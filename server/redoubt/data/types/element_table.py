@@ -48,7 +48,7 @@ class ElementTable(Table):
     """A map from element names to values or scores."""
 
     def __init__(self, has_values: bool = True) -> None:
-        super().__init__()
+        super().__init__(is_compact=True)  # One long value suffices to make a table of a small collection.
         # Without values, all names share one placeholder, which counts as no memory.
         self.has_values = has_values
         self.element_bytes = 0
@@ -125,7 +125,7 @@ class ElementTable(Table):
         """Notify the live views that an element or its TTL is about to change."""
         if self.views is not None:
             for view in self.views:
-                view.before_change(index_of(name, self.mask, len(self.buckets)))
+                view.before_change(index_of(name, self.mask, self.bucket_count()))
 
     def open_view(self, view: TableView) -> None:
         """Notify a view before each change from now on."""
