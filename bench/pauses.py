@@ -4,8 +4,8 @@
 
 An in-process node is timed in CPU time, which excludes other load on the machine. The benchmark covers
 inserts while the hash table grows, mass expiry and eviction, young-generation garbage collection with the
-server's thresholds, and the time slices of snapshots and /metrics. No pause may take 2 ms. Use the Python in
-`.venv-compiled`.
+server's thresholds, and the time slices of snapshots, compaction and /metrics. No pause may take 2 ms. Use the
+Python in `.venv-compiled`.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from bench.support.report import BACKGROUND_TASKS, WRITE_HELP, Report
 from redoubt.build import BUILD
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.interfaces import LISTEN_CLIENT, Link
+from redoubt.maintenance.memory.reclaim import Reclaim
 from redoubt.node import Node
 from redoubt.persist.snapshot.forkless import begin_snapshot
 from redoubt.reports import metrics
@@ -127,6 +128,15 @@ def eviction(node: Node, link: Link) -> Pauses:
     return turns
 
 
+def compaction(node: Node) -> Pauses:
+    """Time each slice of a pass that returns free pages and compacts the heap."""
+    slices = Pauses()
+    reclaim = Reclaim(node.state, clock_us, gain_bytes_min=0)
+    while slices.timed(reclaim.run_slice):
+        pass
+    return slices
+
+
 def scrape(node: Node) -> Pauses:
     """Render /metrics 100 times, and time each slice."""
     slices = Pauses()
@@ -143,10 +153,13 @@ def scrape(node: Node) -> Pauses:
 def main() -> None:
     parser = argparse.ArgumentParser(description="Measure the pauses that background tasks cause.")
     parser.add_argument("--keys", type=int, default=1_000_000, help="Number of keys.")
+    parser.add_argument("--memory-limit", default="1gb", help="Hard memory limit, as in a container.")
     parser.add_argument("--write", type=Path, help=WRITE_HELP)
     options = parser.parse_args()
     report = Report(BACKGROUND_TASKS, options.write, BUILD)
-    node = start(argparse.Namespace(maxmemory="0", cluster=False), clock_us)
+    node = start(
+        argparse.Namespace(maxmemory="0", cluster=False, memory_limit=options.memory_limit), clock_us
+    )
     link = node.accepted(LISTEN_CLIENT, "127.0.0.1:50000", "127.0.0.1:6379", START_MS)
     gc.collect()
     gc.freeze()
@@ -157,6 +170,7 @@ def main() -> None:
     snapshot(node).report_results("Snapshot time slice", report)
     expiry(node).report_results("Expiry cycle, half of the keys expiring at once", report)
     eviction(node, link).report_results(f"Eviction cycle or {BATCH} writes, `maxmemory` halved", report)
+    compaction(node).report_results("Compaction time slice", report)
     scrape(node).report_results("Time slice of `/metrics`", report)
     collections.report_results("Garbage collection", report)
     report.close()
