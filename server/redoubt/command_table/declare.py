@@ -20,7 +20,7 @@ from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
 from redoubt.command_table import gates as gate
-from redoubt.command_table import keyspecs, memory_use, renaming, usage
+from redoubt.command_table import keyspecs, memory_use, renaming, replica_guard, usage
 from redoubt.command_table.built_in_modules import VECTOR_SET_MODULE, module_of
 from redoubt.command_table.keyspecs import (
     ACCESS,
@@ -218,7 +218,7 @@ class Row:
 
     def __init__(self, name: str, flags: int, run: Handler, documentation: Documentation) -> None:
         self.name = name.lower().replace(" ", "|")
-        self.run = run
+        self.run = replica_guard.guarded(self.name, documentation.group, run) if flags & WRITE else run
         self.flags = flags | MODULE if module_of(self.name) else flags
         self.gates = 0
         # Whether the work grows with the data. If so, `redoubt.dispatch.slow_commands` times every call.

@@ -30,7 +30,6 @@ from redoubt.data.encodings.integers import short_natural
 from redoubt.data.native.sparse_slots import Slots
 from redoubt.data.types.array import INDEX_MAX, SparseArray
 from redoubt.data.types.value import Value
-from redoubt.persist.codec.constants import VERSION_ARRAYS
 from redoubt.resp.replies import BigNumber, CommandError, Reply
 
 if TYPE_CHECKING:
@@ -233,7 +232,6 @@ def _delete(ctx: Session, argv: list[bytes], width: int, event: bytes) -> int:
 
 
 def _writable(ctx: Session, key: bytes) -> SparseArray | None:
-    ctx.state.replication.admit_newer("an array write", VERSION_ARRAYS, ctx.is_master_link)
     return as_array(ctx.db.lookup(key, ctx.now_ms))
 
 

@@ -31,7 +31,6 @@ from redoubt.data.types.bloom import (
     BloomFilter,
 )
 from redoubt.data.types.value import Value
-from redoubt.persist.codec.formats import NEEDS_MODULES
 from redoubt.resp.replies import OK, Boolean, CommandError, ErrorReply, Reply
 
 if TYPE_CHECKING:
@@ -53,7 +52,6 @@ def as_filter(value: Value | None) -> BloomFilter | None:
 
 def writable_filter(ctx: Session, key: bytes) -> BloomFilter | None:
     """Look up a filter for writing. Raise CommandError for another type."""
-    ctx.state.replication.admit_newer("a Bloom filter write", NEEDS_MODULES, ctx.is_master_link)
     return as_filter(ctx.db.lookup(key, ctx.now_ms))
 
 

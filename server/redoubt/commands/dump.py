@@ -24,6 +24,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.replica_guard import NEEDS_MODULES
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import Arguments, integer
 from redoubt.commands.hash_replicas import admit_field_ttls
@@ -37,7 +38,7 @@ from redoubt.data.types.hash import Hash
 from redoubt.data.types.stream import Stream
 from redoubt.data.types.value import Value
 from redoubt.persist.codec.constants import TYPE_MODULE, VERSION_ARRAYS, VERSION_WRITTEN
-from redoubt.persist.codec.formats import FORMATS, NEEDS_LONG_BACK_LENGTHS, NEEDS_MODULES
+from redoubt.persist.codec.formats import FORMATS, NEEDS_LONG_BACK_LENGTHS
 from redoubt.persist.rdb.payload import (
     BadPayload,
     UntrustedPayload,

@@ -24,10 +24,11 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.command_table.gates import GATE_LOADING
+from redoubt.command_table.replica_guard import NEEDS_MODULES
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, integer
 from redoubt.commands.timeouts import deadline_of_ms
 from redoubt.persist.codec.constants import VERSION_ARRAYS
-from redoubt.persist.codec.formats import CAPABILITY, LEVEL_FIELD_TTLS, NEEDS_LONG_BACK_LENGTHS, NEEDS_MODULES
+from redoubt.persist.codec.formats import CAPABILITY, LEVEL_FIELD_TTLS, NEEDS_LONG_BACK_LENGTHS
 from redoubt.persist.replay.errors import out_of_sync_error
 from redoubt.persist.snapshot.forkless import has_field_ttls
 from redoubt.replication.coordinator import Replication

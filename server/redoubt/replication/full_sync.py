@@ -18,7 +18,8 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
-from redoubt.persist.codec.formats import NEEDS_LONG_BACK_LENGTHS, NEEDS_MODULES, PROBE
+from redoubt.command_table.replica_guard import NEEDS_MODULES
+from redoubt.persist.codec.formats import NEEDS_LONG_BACK_LENGTHS, PROBE
 from redoubt.persist.snapshot.forkless import LONG_SLICE_BYTES, begin_snapshot
 from redoubt.replication.peer import SENDING, SERVED, Peer, SyncProgress
 

@@ -1,7 +1,8 @@
 """Keeps commands that have no older equivalent away from the replicas that lack them.
 
 Redis and Valkey discard an unknown command together with its whole transaction, and only log an error. The
-handlers of the newer stream commands, hash field TTLs, arrays and module types therefore call `admit` first:
+handlers of the newer stream commands and of hash field TTLs therefore call `admit` first. The command table
+adds that call to all writes of arrays and modules (`redoubt.command_table.replica_guard`):
 
 - A master refuses a client's command while such a replica is connected. Hash field TTLs instead disconnect
   a replica that may be Redis 7.4, and `redoubt.replication.version_probe` tests that replica.
@@ -19,12 +20,12 @@ import logging
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.gates import GATE_LOADING
+from redoubt.command_table.replica_guard import NEEDS_MODULES
 from redoubt.persist.codec.constants import VERSION_STREAM_NACKS, VERSION_STREAM_PRODUCERS
 from redoubt.persist.codec.formats import (
     LEVEL_FIELD_TTLS,
     LEVEL_HSETEX,
     NEEDS_LONG_BACK_LENGTHS,
-    NEEDS_MODULES,
 )
 from redoubt.replication.peer import WAITING, Peer
 from redoubt.resp.replies import CommandError

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from redoubt.command_table.replica_guard import NEEDS_MODULES
 from redoubt.interfaces import LANE_REPLICA
 from redoubt.persist.codec.constants import VERSION_WRITTEN
 from redoubt.persist.codec.formats import (
@@ -15,7 +16,6 @@ from redoubt.persist.codec.formats import (
     LEVEL_FIELD_TTLS,
     LEVEL_HSETEX,
     NEEDS_LONG_BACK_LENGTHS,
-    NEEDS_MODULES,
     NEWEST,
     PROBE,
     REDIS_7_4,

@@ -19,7 +19,6 @@ from redoubt.data.json.tree import LEAF_BYTES, Node, length_of, memory_of
 from redoubt.data.native.json_scan import depth
 from redoubt.data.types.json_document import JsonDocument
 from redoubt.hooks.memory import UNCHECKED_BYTES
-from redoubt.persist.codec.formats import NEEDS_MODULES
 from redoubt.resp.replies import CommandError, Reply
 
 if TYPE_CHECKING:
@@ -112,7 +111,6 @@ class Edit:
         if document is None:
             store(ctx, self._key, root, event)
             return
-        require_replica_support(ctx)
         size_before = ctx.db.begin_change(self._key, document)
         document.replace_root(root, self._written_bytes)
         ctx.db.end_change(document, size_before)
@@ -121,14 +119,8 @@ class Edit:
 
 def store(ctx: Session, key: bytes, root: Node, event: bytes) -> None:
     """Store a whole document under a key that was looked up. As in Redis, the key keeps its TTL."""
-    require_replica_support(ctx)
     ctx.db.store(key, JsonDocument(root))
     ctx.notify(EVENT_MODULE, event, key)
-
-
-def require_replica_support(ctx: Session) -> None:
-    """Raise CommandError if a connected replica would discard a JSON command."""
-    ctx.state.replication.admit_newer("a JSON write", NEEDS_MODULES, ctx.is_master_link)
 
 
 def update(ctx: Session, argv: list[bytes], path: Path, change: Change, added: bytes = b"") -> list[Reply]:

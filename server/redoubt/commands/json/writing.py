@@ -23,7 +23,7 @@ from redoubt.commands.json.access import (
     value_argument,
     wrong_count,
 )
-from redoubt.commands.json.edit import Edit, Outcome, outermost, require_replica_support, store
+from redoubt.commands.json.edit import Edit, Outcome, outermost, store
 from redoubt.commands.json.memory import require_multiplied, require_temporary
 from redoubt.data.encodings.json_text import JsonError
 from redoubt.data.json import nodes
@@ -115,7 +115,6 @@ def json_del(ctx: Session, argv: list[bytes]) -> Reply:
     if edit.root is None:
         return 0
     if not path.steps:
-        require_replica_support(ctx)
         ctx.db.delete(argv[1])
         ctx.notify(EVENT_MODULE, b"json.del", argv[1])
         return 1

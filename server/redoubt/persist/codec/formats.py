@@ -103,10 +103,8 @@ TYPE_VERSIONS: Final = {
     TYPE_ARRAY: VERSION_ARRAYS,
 }
 
-# Stands for the built-in modules wherever an RDB version says what a replica must support. No version implies
-# the modules: Redis and Valkey can run with or without them.
-NEEDS_MODULES: Final = -1
-# Stands in the same way for a stream node that only a reader of long back lengths can load.
+# Like NEEDS_MODULES of `redoubt.command_table.replica_guard`, this stands in for an RDB version. Only a
+# reader of long back lengths can load a stream with this need.
 NEEDS_LONG_BACK_LENGTHS: Final = -2
 
 # A Redoubt replica or tool announces with `REPLCONF capa` that it reads NEWEST. Releases that do not announce

@@ -14,7 +14,6 @@ from redoubt.commands.lookup import WRONG_TYPE, read
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.types.value import Value
 from redoubt.data.vector_sets.value import VectorSet
-from redoubt.persist.codec.formats import NEEDS_MODULES
 from redoubt.resp.replies import CommandError
 from redoubt.state.server import Session
 
@@ -26,7 +25,6 @@ def read_set(ctx: Session, key: bytes) -> VectorSet | None:
 
 def writable_set(ctx: Session, key: bytes) -> VectorSet | None:
     """Look up a set for writing. Raise CommandError for another type."""
-    ctx.state.replication.admit_newer("a vector set write", NEEDS_MODULES, ctx.is_master_link)
     return _as_set(ctx.db.lookup(key, ctx.now_ms))
 
 
