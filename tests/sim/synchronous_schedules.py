@@ -6,6 +6,7 @@ an administrator who orders random promotions. One member may lose its data, or 
 If a host is lost during another member's full sync, two copies are gone and the shard may wait. Such a seed
 uses the override, is counted separately, and must still be linearizable.
 With --power-failures, every schedule fsyncs, and crashes also lose the unsynced disk writes.
+With --configuration-faults, the directives of the members are missing, changed or not saved.
 """
 
 from __future__ import annotations
@@ -13,6 +14,8 @@ from __future__ import annotations
 import argparse
 import logging
 from collections.abc import Callable
+from functools import partial
+from itertools import chain
 from random import Random
 
 from redoubt.cluster.slots import key_slot
@@ -256,16 +259,79 @@ class PowerSchedule(Schedule):
         self.shards.client.ask(address, "BGREWRITEAOF", limit_ms=10)
 
 
+class ConfigurationSchedule(Schedule):
+    """A schedule whose members disagree about the directives. No master is told to switch the mode off."""
+
+    def faults(self) -> list[Callable[[str], None]]:
+        return [*super().faults(), self.crash, self.misconfigure, self.misconfigure]
+
+    def run(self) -> None:
+        for address in self.shards.addresses():
+            self.misconfigure(address)
+        super().run()
+
+    def misconfigure(self, address: str) -> None:
+        """Change the member's configuration file, and the running process too if it is a replica."""
+        wanted = int(self.config["synchronous_replicas"])
+        count = self.random.choice([0, 0, 0, self.random.randint(1, wanted), wanted])
+        directives = {"synchronous-replicas": str(count)}
+        if not count and self.random.random() < 0.5:
+            directives |= {"synchronous-when-unavailable": "block", "synchronous-fsync": "no"}
+        elif count:
+            for name in ("synchronous_when_unavailable", "synchronous_fsync"):
+                directives |= {name.replace("_", "-"): self.config[name]} if name in self.config else {}
+        self.shards.host(address).config |= directives
+        is_live = self.random.random() < 0.7 and self.stays_replica(address)
+        self.story.append(f"  {address} gets {directives}{'' if is_live else ' at its next start'}")
+        if is_live:
+            self.shards.client.ask(address, "CONFIG", "SET", *chain.from_iterable(directives.items()))
+
+    def repair(self) -> None:
+        """Correct the directive in half of the seeds. The other shards must recover as they are."""
+        for address in self.shards.addresses() if self.random.random() < 0.5 else ():
+            count = self.config["synchronous_replicas"]
+            self.shards.client.ask(address, "CONFIG", "SET", "synchronous-replicas", count)
+        super().repair()
+
+    def stays_replica(self, address: str) -> bool:
+        """Return whether a command would reach this member as a replica."""
+        if not self.shards.is_running(address) or self.shards.host(address).is_frozen:
+            return False
+        cluster = self.shards.cluster(address)
+        return cluster.topology.myself.is_replica and cluster.synchronous.takeover.poll is None
+
+    def promote(self, address: str) -> None:
+        if self.knows_the_mode(address):
+            super().promote(address)
+
+    def fail_over(self, address: str) -> None:
+        if self.knows_the_mode(address):
+            super().fail_over(address)
+
+    def knows_the_mode(self, address: str) -> bool:
+        """Return False for a new node without the directive that has never reached its master.
+
+        Forcing such an empty node to take over is an override, like recreating the shard.
+        """
+        if not self.shards.is_running(address):
+            return False
+        cluster = self.shards.cluster(address)
+        return cluster.synchronous.is_used() or cluster.state.replication.offset > 0
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description="Check random fault schedules for linearizability.")
     parser.add_argument("--seeds", type=int, default=100, help="Number of seeds.")
     parser.add_argument("--first", type=int, default=0, help="First seed.")
-    parser.add_argument("--power-failures", action="store_true", help="Lose unsynced disk writes.")
+    parser.set_defaults(kind=Schedule)
+    add = partial(parser.add_mutually_exclusive_group().add_argument, dest="kind", action="store_const")
+    add("--power-failures", const=PowerSchedule, help="Lose unsynced disk writes.")
+    add("--configuration-faults", const=ConfigurationSchedule, help="Drop and change the directives.")
     options = parser.parse_args()
     logging.disable()
     failures = replies = waits = 0
     for seed in range(options.first, options.first + options.seeds):
-        schedule = PowerSchedule(seed) if options.power_failures else Schedule(seed)
+        schedule = options.kind(seed)
         try:
             schedule.run()
         except (NotLinearizable, AssertionError) as error:

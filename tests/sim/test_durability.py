@@ -169,6 +169,23 @@ def test_volumes_from_after_the_end_of_the_mode_need_no_proof(seed: int, shards:
     assert_recovers_everything(stage)
 
 
+@pytest.mark.parametrize("is_recreated", [True, False], ids=["recreated", "edited"])
+def test_an_asynchronous_spec_resumes_a_shard_without_a_proof(
+    seed: int, shards: int, is_recreated: bool
+) -> None:
+    stage = Durable(seed, shards, 2, **RDB)
+    if is_recreated:
+        stage.recreate(grace_ms=0, durability={})
+    else:
+        for name in stage.names()[:2]:
+            stage.kubernetes.lose_node(name)
+        stage.wait(lambda: stage.evidence("PromotionUnproven"))
+        stage.edit(durability={})
+    stage.wait(stage.is_settled)
+    stage.write(0)
+    stage.wait(lambda: not any(stage.cluster(one).synchronous.is_used() for one in stage.addresses()))
+
+
 @pytest.mark.parametrize("is_recreated", [True, False], ids=["recreated", "hibernated"])
 def test_a_stopped_cluster_does_not_resume_on_an_outdated_volume(
     seed: int, shards: int, is_recreated: bool

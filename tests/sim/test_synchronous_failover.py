@@ -206,8 +206,9 @@ def test_without_its_crashed_replica_a_master_serves_reads_and_refuses_writes() 
     assert shards.lost() == []
 
 
-def test_the_voters_never_elect_a_replica_that_a_degraded_master_left_behind() -> None:
-    shards = SynchronousShards(0, 3, 1, **DEGRADE)
+@pytest.mark.parametrize("seed", seeds(20, test=2))
+def test_the_voters_never_elect_a_replica_that_a_degraded_master_left_behind(seed: int) -> None:
+    shards = SynchronousShards(seed, 3, 1, **DEGRADE)
     master, replica = shards.members[0]
     shards.isolate(replica)
     shards.write(0)

@@ -56,6 +56,20 @@ def test_replies_that_depend_on_a_write_wait_for_the_replica(commands: list[str]
     assert (writer.inbox, client.inbox) == (b"+OK\r\n", replies)
 
 
+@pytest.mark.parametrize("subcommand", ["LIST", "DUMP", "STATS"])
+def test_a_library_stays_hidden_until_the_replica_has_it(subcommand: str) -> None:
+    world = start()
+    world.freeze(REPLICA)
+    code = b"#!lua name=library\nredis.register_function('f', function() return 1 end)"
+    world.send(send(world, "PING"), encode_command([b"FUNCTION", b"LOAD", code]))
+    world.run(20)
+    client = send(world, f"FUNCTION {subcommand}")
+    assert client.inbox == b""
+    world.thaw(REPLICA)
+    world.run(20)
+    assert b"librar" in client.inbox
+
+
 def test_reads_of_other_keys_wait_only_for_a_write_without_keys() -> None:
     world = start()
     send(world, "SET other 1")

@@ -329,6 +329,7 @@ class MemberStatus:
     synchronous_state: str = ""
     synchronous_members: str = ""
     synchronous_blocker: str = ""
+    synchronous_reason: str = ""  # The code for the blocker. An older server does not report it.
     synchronous_missing: str = ""
     synchronous_successor: str = ""
 

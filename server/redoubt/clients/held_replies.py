@@ -9,6 +9,7 @@ write may still survive.
 from __future__ import annotations
 
 from redoubt.command_table.declare import READONLY, SKIP_MONITOR, Row, keys_of
+from redoubt.command_table.gates import GATE_SYNCHRONOUS
 from redoubt.hooks.synchronous import AWAITS_ALL, AWAITS_LEASE
 from redoubt.state.server import REPLIES_ON, ServerState, Session
 
@@ -28,6 +29,12 @@ def note_command(ctx: Session, row: Row, argv: list[bytes]) -> None:
         ctx.read_keys = list(keys)
     else:
         ctx.read_keys.extend(keys)
+
+
+def note_keyless_read(ctx: Session) -> None:
+    """Record that a reply reveals replicated data, although its command is not a data command."""
+    if ctx.gates & GATE_SYNCHRONOUS:
+        ctx.awaits = AWAITS_ALL
 
 
 class HeldOutput:

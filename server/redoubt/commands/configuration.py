@@ -87,6 +87,9 @@ def config_set(ctx: Session, argv: list[bytes]) -> Reply:
         ctx.state.config.assign(pairs)
     except ConfigError as error:
         return _failed(error.name, error.text)
+    # Not a listener of the directive, because a refused CONFIG SET also calls those with the old value.
+    if "synchronous-replicas" in seen and not ctx.state.config.synchronous_replicas:
+        ctx.state.replication.synchronous.switch_off()
     return OK
 
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients.held_replies import note_keyless_read
 from redoubt.command_table.declare import (
     ACCESS,
     ALLOW_BUSY,
@@ -161,6 +162,7 @@ def function_flush(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Serialize all function libraries in the format that FUNCTION RESTORE reads.",
 )
 def function_dump(ctx: Session, argv: list[bytes]) -> Reply:
+    note_keyless_read(ctx)
     return dump_functions(scripting_of(ctx.state).libraries.codes(), ctx.state.config.rdbcompression)
 
 
@@ -207,6 +209,7 @@ def function_restore(ctx: Session, argv: list[bytes]) -> Reply:
     summary="List the loaded libraries and their functions.",
 )
 def function_list(ctx: Session, argv: list[bytes]) -> Reply:
+    note_keyless_read(ctx)
     has_code = False
     pattern: bytes | None = None
     at = 2
@@ -262,6 +265,8 @@ def function_stats(ctx: Session, argv: list[bytes]) -> Reply:
     run = scripting.engine.run
     if run is not None and run.is_eval:
         return scripting.busy_refusal()
+    if run is None:  # While a function runs, this command must answer in order to show that function.
+        note_keyless_read(ctx)
     running: Reply = None
     if run is not None:
         duration_ms = ctx.state.process.monotonic_ms() - run.started_ms

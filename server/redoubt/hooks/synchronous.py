@@ -22,6 +22,36 @@ AWAITS_WRITES: Final = 1  # all writes so far are committed
 AWAITS_LEASE: Final = 2  # this server is known to have been the master, and `Session.read_keys` are committed
 AWAITS_ALL: Final = 3
 
+# The values of `synchronous-reason`. Programs decide by these codes, so a released code never changes.
+NOT_BLOCKED: Final = "none"
+PROVING: Final = "proving"  # this node has no proof yet, and has not been refused one
+UNPROVEN: Final = "unproven"  # no reachable member has a proof, so only the override helps
+SUCCESSOR: Final = "successor"  # another member has a proof
+REPLICAS: Final = "replicas"  # this master has its proof, and waits for replicas
+
+
+class Settings:
+    """The directives of a synchronous master, which members without the directives inherit."""
+
+    def __init__(self, replicas: int, may_degrade: bool, is_fsynced: bool) -> None:
+        self.replicas = replicas
+        self.may_degrade = may_degrade
+        self.is_fsynced = is_fsynced
+
+    def number(self) -> int:
+        """Encode the settings for nodes.conf and for the members."""
+        return self.replicas << 2 | int(self.may_degrade) << 1 | int(self.is_fsynced)
+
+
+def parse_settings(number: int) -> Settings:
+    """Parse `Settings.number`. Raise ValueError if the number is invalid."""
+    if not 0 < number >> 2 < 1 << 31:
+        raise ValueError(f"invalid settings {number}")
+    return Settings(number >> 2, number & 2 != 0, number & 1 != 0)
+
+
+ASYNCHRONOUS: Final = Settings(0, False, False)
+
 
 def highest_shared(offsets: list[int], count: int) -> int:
     """Return the highest offset that `count` of these offsets have reached, or NO_OFFSET."""
@@ -32,10 +62,21 @@ class SynchronousHook:
     """The progress of a master's replicas. The defaults describe asynchronous replication."""
 
     def __init__(self) -> None:
-        self.is_on = False  # this server is a master with synchronous-replicas
+        self.is_on = False  # this server is a synchronous master
         self.offsets: dict[str, int] = {}  # the confirmed offsets, by replica
         self.available: list[str] = []  # the replicas that keep up, sorted
         self.confirmed_offset = NO_OFFSET  # every possible successor has the stream up to here
+
+    def settings(self) -> Settings:
+        """Return this server's own directives, or else the settings that a stored roster imposes."""
+        return ASYNCHRONOUS
+
+    def is_durable(self) -> bool:
+        """Return whether this server, as a master, counts only fsynced writes."""
+        return False
+
+    def switch_off(self) -> None:
+        """Handle a successful CONFIG SET synchronous-replicas 0."""
 
     def own_offset(self, is_durable: bool) -> int:
         """Return the offset that this server has applied, or fsynced if `is_durable`."""
@@ -63,7 +104,19 @@ class SynchronousHook:
 class QuorumHook:
     """A cluster node's part in its shard's roster, as replication sees it."""
 
+    def inherited(self) -> Settings:
+        """Return the settings that the stored roster imposes, or ASYNCHRONOUS without a roster."""
+        raise AssertionError
+
+    def reason(self) -> str:
+        """Return the code for `blocker`."""
+        raise AssertionError
+
     # As the master.
+
+    def switch_off(self) -> None:
+        """End the mode for the whole shard as soon as this master has a term. A replica stays bound."""
+        raise AssertionError
 
     def term(self) -> int:
         """Return the term that this master has proven, or 0."""
@@ -95,7 +148,7 @@ class QuorumHook:
     # As a replica.
 
     def join_request(self) -> str:
-        """Start a handshake. Return the argument of REPLCONF MEMBER, or "" if the feature is off."""
+        """Start a handshake. Return the argument of REPLCONF MEMBER."""
         raise AssertionError
 
     def joined(self, line: str) -> str:

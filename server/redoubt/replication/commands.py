@@ -306,6 +306,9 @@ def replconf(ctx: Session, argv: list[bytes]) -> Reply:
                 replication.master.acknowledge(ctx, integer(value), durable)
                 if replication.synchronous.is_on:
                     _confirm(replication, replication.master.peer_for(ctx), argv)
+                elif argv[-2] == b"CONFIRM" and not replication.is_replica:
+                    # The mode has ended. The replica drops its roster in the next handshake.
+                    ctx.state.close(ctx)
             return NO_REPLY
         if option == b"getack":
             return NO_REPLY

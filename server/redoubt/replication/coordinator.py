@@ -49,7 +49,7 @@ class Replication(ReplicationHook):
         self.older_replicas = OlderReplicas(self.master)
         self.replica = Replica(self.master, self.older_replicas)
         self.failover = Failover(self.master)
-        self.synchronous_master = Synchronous(self.master)
+        self.synchronous_master = Synchronous(self.master, self._follow_config)
         self.synchronous = self.synchronous_master
         self.stream.on_full = self._pass_on
         self.link: MasterLink | None = None

@@ -29,7 +29,9 @@ def refresh_gates(master: Master) -> None:
     config = state.config
     is_replica = master.replication.is_replica
     wanted = config.min_replicas_to_write
-    _set_gate(state, GATE_REPLICA, is_replica and config.replica_read_only)
+    # A member of a synchronous shard may be promoted as an exact copy, even if it lacks the directive.
+    is_read_only = config.replica_read_only or master.replication.synchronous.settings().replicas > 0
+    _set_gate(state, GATE_REPLICA, is_replica and is_read_only)
     _set_gate(
         state,
         GATE_STALE,

@@ -293,8 +293,8 @@ class MasterLink(LinkOwner):
         self._unanswered.append("REPLCONF capa")
         self._request(b"REPLCONF", b"version", VALKEY_RELEASE_READ)
         self._unanswered.append("REPLCONF version")
-        if self.replication.quorum is not None and (join := self.replication.quorum.join_request()):
-            self._request(b"REPLCONF", b"MEMBER", join.encode())
+        if self.replication.quorum is not None:
+            self._request(b"REPLCONF", b"MEMBER", self.replication.quorum.join_request().encode())
             self._unanswered.append("REPLCONF MEMBER")
 
     def _send_psync(self) -> None:

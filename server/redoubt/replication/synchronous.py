@@ -8,14 +8,24 @@ Outside cluster mode there is no roster and no lease, and any replica counts. Se
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 from typing import Final
 
 from redoubt.clients import pauses, tracking
 from redoubt.clients.held_replies import HeldReplies
 from redoubt.command_table.gates import GATE_LOADING, GATE_NO_QUORUM, GATE_SYNCHRONOUS
-from redoubt.config.config import ConfigError
+from redoubt.config.config import Config, ConfigError
 from redoubt.config.synchronous import DIRECTIVES_CHECKED, synchronous_conflict
-from redoubt.hooks.synchronous import NO_OFFSET, SynchronousHook, highest_shared
+from redoubt.hooks.synchronous import (
+    ASYNCHRONOUS,
+    NO_OFFSET,
+    NOT_BLOCKED,
+    PROVING,
+    REPLICAS,
+    Settings,
+    SynchronousHook,
+    highest_shared,
+)
 from redoubt.replication.commits import Commits
 from redoubt.replication.master import Master
 from redoubt.resp.replies import NO_REPLY, ErrorReply, Reply
@@ -32,8 +42,9 @@ BUFFER_FULL: Final = "uncommitted writes and held replies exceed synchronous-buf
 class Synchronous(SynchronousHook):
     """Synchronous replication on one server."""
 
-    def __init__(self, master: Master) -> None:
+    def __init__(self, master: Master, refresh_gates: Callable[[], str]) -> None:
         super().__init__()
+        self._refresh_gates = refresh_gates  # a bound replica is always read-only
         self.master = master
         self.state = master.state
         self.replication = master.replication
@@ -49,12 +60,28 @@ class Synchronous(SynchronousHook):
         self._checkpoint_ms = 0
         self._checkpoint_offset = 0
         self._required_offset = 0
+        self._own = _settings_of(self.state.config)
+        self._was_bound = False
         if conflict := synchronous_conflict(self.state.config):
             raise ConfigError("synchronous-replicas", conflict)
         for name in DIRECTIVES_CHECKED:
             self.state.config.on_change(name, self._follow_config)
 
     # SynchronousHook.
+
+    def settings(self) -> Settings:
+        quorum = self.replication.quorum
+        return self._own if self._own.replicas or quorum is None else quorum.inherited()
+
+    def is_durable(self) -> bool:
+        # An inherited setting cannot turn the AOF on. The shard then waits for the override after a power
+        # failure, instead of blocking all writes now.
+        config = self.state.config
+        return self.settings().is_fsynced and config.appendonly == "yes" and config.appendfsync == "always"
+
+    def switch_off(self) -> None:
+        if self.replication.quorum is not None:
+            self.replication.quorum.switch_off()
 
     def own_offset(self, is_durable: bool) -> int:
         if not is_durable:
@@ -77,7 +104,11 @@ class Synchronous(SynchronousHook):
 
     def refresh(self) -> None:
         """Start or stop with the role and the directive, and update the offsets and the gates."""
-        is_wanted = self.state.config.synchronous_replicas > 0 and not self.replication.is_replica
+        is_bound = self.settings().replicas > 0
+        if is_bound != self._was_bound:
+            self._was_bound = is_bound
+            self._refresh_gates()
+        is_wanted = is_bound and not self.replication.is_replica
         if is_wanted and not self.is_on:
             self._start()
         elif self.is_on and not is_wanted:
@@ -90,19 +121,29 @@ class Synchronous(SynchronousHook):
             self._update_gate()
 
     def status(self) -> list[tuple[str, str | int]]:
-        wanted, quorum = self.state.config.synchronous_replicas, self.replication.quorum
+        wanted, quorum = self.settings().replicas, self.replication.quorum
         if not wanted:
-            return (
-                [("synchronous-state", "suspended")] if quorum is not None and quorum.is_suspended() else []
-            )
+            return []
         blocker = self._write_blocker if self.is_on or quorum is None else quorum.blocker()
-        fields: list[tuple[str, str | int]] = [
-            ("synchronous-state", self.state_name()),
-            ("synchronous-replicas", wanted),
-            ("synchronous-available", len(self.available)),
-            ("synchronous-blocker", blocker),
-        ]
+        fields: list[tuple[str, str | int]] = [("synchronous-state", "suspended")]
+        # The roster of a restarted replica may be outdated, so the operator must not see it as a directive.
+        if self._own.replicas or quorum is None or not quorum.is_suspended():
+            fields = [
+                ("synchronous-state", self.state_name()),
+                ("synchronous-replicas", wanted),
+                ("synchronous-available", len(self.available)),
+            ]
+        fields.append(("synchronous-inherited", int(not self._own.replicas)))
+        fields.append(("synchronous-blocker", blocker))
+        fields.append(("synchronous-reason", self._reason(blocker)))
         return fields if quorum is None else fields + quorum.status()
+
+    def _reason(self, blocker: str) -> str:
+        quorum = self.replication.quorum
+        reason = NOT_BLOCKED if quorum is None else quorum.reason()
+        if reason != NOT_BLOCKED or not blocker:
+            return reason
+        return REPLICAS if self._is_watching else PROVING
 
     def state_name(self) -> str:
         quorum = self.replication.quorum
@@ -137,7 +178,7 @@ class Synchronous(SynchronousHook):
         if self.master.stream.is_in_unit():
             self.commits.park_output()
             return
-        if not self.available or self.state.config.synchronous_fsync:
+        if not self.available or self.is_durable():
             self._advance()  # this server's own offset may be the last one missing
         self.commits.sort_output()
         if self.commits.is_full() != (self._read_blocker == BUFFER_FULL):
@@ -149,7 +190,7 @@ class Synchronous(SynchronousHook):
         if now_ms - self._checkpoint_ms >= CHECKPOINT_MS:
             self._checkpoint_ms = now_ms
             self._required_offset, self._checkpoint_offset = self._checkpoint_offset, offset
-            if min([self.own_offset(config.synchronous_fsync), *self.offsets.values()]) < offset:
+            if min([self.own_offset(self.is_durable()), *self.offsets.values()]) < offset:
                 self.probe()
         self.refresh()
         self.held.close_older(now_ms - config.synchronous_timeout)
@@ -159,6 +200,7 @@ class Synchronous(SynchronousHook):
     def _follow_config(self) -> str:
         conflict = synchronous_conflict(self.state.config)
         if not conflict:
+            self._own = _settings_of(self.state.config)
             self.refresh()
             if self.is_on:
                 self.acknowledged(0)
@@ -206,7 +248,7 @@ class Synchronous(SynchronousHook):
                 continue
             # The keys make a replica count once, even while its previous connection lingers.
             if quorum is None:
-                is_durable = self.state.config.synchronous_fsync
+                is_durable = self.is_durable()
                 offsets[peer.name()] = peer.durable_offset if is_durable else peer.ack_offset
             elif peer.member_id and peer.promised == quorum.term():
                 offsets[peer.member_id] = peer.confirmed_offset
@@ -214,16 +256,16 @@ class Synchronous(SynchronousHook):
         self.available = sorted([name for name, offset in offsets.items() if offset >= self._required_offset])
 
     def _advance(self) -> None:
-        config, quorum = self.state.config, self.replication.quorum
-        wanted = config.synchronous_replicas
-        offset = self.own_offset(config.synchronous_fsync)
+        settings, quorum = self.settings(), self.replication.quorum
+        wanted = settings.replicas
+        offset = self.own_offset(self.is_durable())
         if quorum is None:
             offset = min(offset, highest_shared(list(self.offsets.values()), wanted))
             self.commits.advance(offset, offset)
             return
         offset = min(offset, quorum.confirmed_offset())
         self.confirmed_offset = max(self.confirmed_offset, offset)
-        may_commit = quorum.replicas_needed() >= wanted or config.synchronous_when_unavailable == "degrade"
+        may_commit = quorum.replicas_needed() >= wanted or settings.may_degrade
         self.commits.advance(offset if may_commit else NO_OFFSET, offset)
 
     def _update_gate(self) -> None:
@@ -246,14 +288,21 @@ class Synchronous(SynchronousHook):
 
     def _check_count(self) -> str:
         """Update `is_degraded`. Return why too few replicas block writes, or ""."""
-        config, quorum = self.state.config, self.replication.quorum
-        wanted = config.synchronous_replicas
+        settings, quorum = self.settings(), self.replication.quorum
+        wanted = settings.replicas
         count = len(self.available) if quorum is None else quorum.replicas_needed()
         shortage = f"{count} of {wanted} required replicas are available" if count < wanted else ""
-        is_degraded = bool(shortage) and config.synchronous_when_unavailable == "degrade"
+        is_degraded = bool(shortage) and settings.may_degrade
         if is_degraded != self.is_degraded:
             log.warning(
                 "Synchronous replication is %s", f"degraded: {shortage}" if is_degraded else "enforced"
             )
         self.is_degraded = is_degraded
         return "" if is_degraded else shortage
+
+
+def _settings_of(config: Config) -> Settings:
+    if not config.synchronous_replicas:
+        return ASYNCHRONOUS
+    may_degrade = config.synchronous_when_unavailable == "degrade"
+    return Settings(config.synchronous_replicas, may_degrade, config.synchronous_fsync)

@@ -36,10 +36,11 @@ def synchronous_samples(state: ServerState) -> list[metrics.Sample]:
     """Return the metrics."""
     synchronous = state.replication.synchronous
     assert isinstance(synchronous, Synchronous)
-    if not state.config.synchronous_replicas:
+    wanted = synchronous.settings().replicas
+    if not wanted:
         return []
     return [
-        _REPLICAS.sample(state.config.synchronous_replicas),
+        _REPLICAS.sample(wanted),
         _AVAILABLE.sample(len(synchronous.available)),
         _DEGRADED.sample(int(synchronous.is_degraded)),
         _BLOCKED.sample(int(synchronous.state_name() == "blocked")),

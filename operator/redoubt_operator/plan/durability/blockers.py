@@ -10,10 +10,9 @@ from redoubt_operator.plan.core.conditions import age_s
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.messages import sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
+from redoubt_operator.plan.durability.reasons import Reason, reason_of
 
 PROMOTION_UNPROVEN: Final = "PromotionUnproven"
-OVERRIDE_COMMAND: Final = "ACCEPT-DATA-LOSS"  # A server's blocker names this command if it lacks a proof.
-NO_TERM: Final = "not proven its term"  # In the blocker of a master that has not attempted the proof yet.
 LOST_NODE_HINT: Final = (
     "If a replica's node is powered off and cannot return, run "
     "`kubectl taint node NODE node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`."
@@ -23,10 +22,7 @@ PROOF_TIMEOUT_S: Final = 15.0  # Running members have met and answered each othe
 
 def has_proof(master: Server) -> bool:
     """Return whether a master has shown that it has every acknowledged write. It may still lack replicas."""
-    status = master.status
-    if status is None or status.synchronous_successor:
-        return False
-    return not any(text in status.synchronous_blocker for text in (OVERRIDE_COMMAND, NO_TERM))
+    return reason_of(master.status) in (Reason.NONE, Reason.REPLICAS)
 
 
 def report_blocked_master(view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> None:
@@ -34,7 +30,7 @@ def report_blocked_master(view: ClusterView, shard: Shard, draft: Draft, now_s: 
     master = shard.master
     if master is None or master.status is None or not master.status.is_blocked:
         return
-    if OVERRIDE_COMMAND in master.status.synchronous_blocker:
+    if reason_of(master.status) is Reason.UNPROVEN:
         report_refusal(view, shard, master, draft, now_s)
     elif not shard.is_empty and view.seen.status.get("phase") != "Creating":
         missing = _missing_members(shard, master)
@@ -49,7 +45,7 @@ def report_blocked_master(view: ClusterView, shard: Shard, draft: Draft, now_s: 
 
 def report_refusal(view: ClusterView, shard: Shard, candidate: Server, draft: Draft, now_s: float) -> None:
     """Add a blocker if the candidate's last attempt at a proof failed."""
-    if candidate.status is None or OVERRIDE_COMMAND not in candidate.status.synchronous_blocker:
+    if reason_of(candidate.status) is not Reason.UNPROVEN:
         return
     missing = _missing_members(shard, candidate)
     evidence = sentences(

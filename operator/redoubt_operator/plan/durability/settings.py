@@ -4,18 +4,19 @@ An older server does not start with these directives, and a master without enoug
 mode therefore starts only when every member supports it and every shard has its replicas. From then on, only
 the spec ends the mode.
 
-A container can restart with an outdated redis.conf, and would then accept a promotion without a proof. This
-rule must therefore run before the repairs.
+The container of an older server can restart with an outdated redis.conf, and would then accept a promotion
+without a proof. This rule must therefore run before the repairs.
 """
 
 from collections.abc import Mapping
 from dataclasses import replace
 
-from redoubt_operator.model.actions import SetConfig
-from redoubt_operator.model.observation import Unknown
+from redoubt_operator.model.actions import AcceptDataLoss, SetConfig
+from redoubt_operator.model.observation import Role, Unknown
 from redoubt_operator.plan.core.draft import Blocker, Draft, target
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
+from redoubt_operator.plan.durability.reasons import Reason
 from redoubt_operator.resource.durability import DURABILITY_DIRECTIVES, Durability
 from redoubt_operator.resource.spec import ClusterSpec
 
@@ -24,8 +25,7 @@ def reconcile_durability(spec: ClusterSpec, view: ClusterView, draft: Draft) -> 
     """Send the differing directives to the members."""
     if not spec.durability.is_synchronous:
         for server in view.reachable_servers:
-            if server.status is not None and server.status.synchronous_replicas:
-                _configure(server, Durability(), draft)
+            _switch_off(server, draft)
         return
     _report_unsupported(view, draft)
     if _is_enabled(spec, view):
@@ -42,6 +42,23 @@ def durability_directives(spec: ClusterSpec, view: ClusterView) -> dict[str, str
 def runs_with(server: Server, durability: Durability) -> bool:
     """Return whether a member reports these settings."""
     return durability.directives().items() <= _config(server).items()
+
+
+def _switch_off(server: Server, draft: Draft) -> None:
+    """End the mode, which only a master with a term can do for its shard.
+
+    The roster binds the other members until then. The spec has given up the guarantee, so a member that was
+    refused a promotion gets the override.
+    """
+    status = server.status
+    if status is None:
+        return
+    is_inherited = _config(server).get("synchronous-replicas") == "0"
+    if status.synchronous_replicas and (status.role is Role.MASTER or not is_inherited):
+        _configure(server, Durability(), draft)
+    if status.synchronous_reason in (Reason.UNPROVEN, Reason.SUCCESSOR):
+        because = f"Pod {server.pod.name} needs no proof, because spec.durability.mode is Asynchronous."
+        draft.do(AcceptDataLoss(target(server), because, server.shard))
 
 
 def _is_enabled(spec: ClusterSpec, view: ClusterView) -> bool:

@@ -14,10 +14,10 @@ from typing import Final
 
 from redoubt.backup.restore.restore_point import RestorePoint
 from redoubt.backup.scratch_server import NEEDS_MEMORY, scratch_server
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.client.transfer.errors import Reason, TargetFull, TransferError
 from redoubt.client.transfer.key_sender import Counts, KeySender, sender_slots
 from redoubt.client.transfer.progress import Progress
-from redoubt.client.transfer.targets import OUT_OF_MEMORY, Master, Target, key_count
+from redoubt.client.transfer.targets import Master, Target, key_count
 from redoubt.data.types.value import Value, size_of
 
 SENT_BYTES_MAX: Final = 32 << 20
@@ -47,7 +47,7 @@ def verify(point: RestorePoint, progress: Progress) -> Verification:
             except TransferError as error:
                 if error.reason not in (Reason.TARGET_REFUSES, Reason.TARGET_NOT_EMPTY):
                     raise
-                if OUT_OF_MEMORY in str(error):
+                if isinstance(error, TargetFull):
                     text = f"{point.name}, shard {index}: the temporary server reached its memory limit"
                     raise TransferError(Reason.TARGET_UNAVAILABLE, f"{text}. {NEEDS_MEMORY}") from None
                 cause = str(error).removeprefix(f"{node.client.address}: ")

@@ -60,3 +60,7 @@ class TransferError(Exception):
     def __init__(self, reason: Reason, text: str) -> None:
         super().__init__(text)
         self.reason = reason
+
+
+class TargetFull(TransferError):
+    """The target has refused a write for lack of memory."""

@@ -13,7 +13,7 @@ from redoubt.client.connection import LinkError
 from redoubt.client.nodes import UNREACHABLE_FLAGS, ClusterError, Node
 from redoubt.client.options import ConnectionOptions
 from redoubt.client.transfer.connections import info_fields, node_at, text_of, transfer_error
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.client.transfer.errors import Reason, TargetFull, TransferError
 from redoubt.data.key_slot import SLOTS
 from redoubt.data.types.array import SparseArray
 from redoubt.data.types.hash import Hash
@@ -28,7 +28,6 @@ BATCH_COMMANDS: Final = 1000
 RESTORE_MARKER_KEY: Final = b"redoubt:restore"
 """The key that marks a target during a restore. See `backup/restore/marker.py`."""
 KEY_TEXT_BYTES_MAX: Final = 100
-OUT_OF_MEMORY: Final = "the data does not fit in maxmemory"
 _Group = TypeVar("_Group")
 _Item = TypeVar("_Item")
 
@@ -273,8 +272,8 @@ def refusal(address: str, text: str) -> TransferError:
         cause = "a key of the backup already exists: stop other clients from writing to the target"
         return TransferError(Reason.TARGET_NOT_EMPTY, f"{address}: {cause}")
     if text.startswith("OOM"):
-        cause = f"{OUT_OF_MEMORY}. Give the target more memory or more shards"
-        return TransferError(Reason.TARGET_REFUSES, f"{address}: {cause}")
+        cause = "the data does not fit in maxmemory. Give the target more memory or more shards"
+        return TargetFull(Reason.TARGET_REFUSES, f"{address}: {cause}")
     if text.startswith(("MOVED", "CLUSTERDOWN", "READONLY", "LOADING", "MASTERDOWN", "TRYAGAIN", "ASK")):
         return TransferError(Reason.TARGET_UNAVAILABLE, f"{address}: the target's masters changed: {text}")
     return TransferError(Reason.TARGET_REFUSES, f"{address}: {text}")

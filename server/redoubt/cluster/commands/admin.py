@@ -277,7 +277,7 @@ def setslot(ctx: Session, argv: list[bytes]) -> Reply:
     slot = slot_of(argv[2])
     action = argv[3].upper()
     argv = _without_timeout(ctx, argv, 4 if action == b"STABLE" else 5)
-    if action in (b"MIGRATING", b"IMPORTING") and ctx.state.config.synchronous_replicas:
+    if action in (b"MIGRATING", b"IMPORTING") and ctx.state.replication.synchronous.settings().replicas:
         raise CommandError(
             b"ERR Key-by-key migration is unsafe with synchronous-replicas. Use CLUSTER MIGRATESLOTS"
         )

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients.held_replies import note_keyless_read
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.commands import replies
 from redoubt.cluster.model.nodes import ClusterNode
@@ -243,6 +244,7 @@ def keyslot(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Count the keys of a hash slot in the selected database.",
 )
 def countkeysinslot(ctx: Session, argv: list[bytes]) -> Reply:
+    note_keyless_read(ctx)
     cluster_of(ctx)
     keyspace = keyspace_by_slot(ctx)
     slot = integer(argv[2])
@@ -263,6 +265,7 @@ def countkeysinslot(ctx: Session, argv: list[bytes]) -> Reply:
     tips=NONDETERMINISTIC,
 )
 def getkeysinslot(ctx: Session, argv: list[bytes]) -> Reply:
+    note_keyless_read(ctx)
     cluster_of(ctx)
     keyspace = keyspace_by_slot(ctx)
     slot, count = integer(argv[2]), integer(argv[3])

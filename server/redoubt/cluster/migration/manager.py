@@ -172,7 +172,8 @@ class Migrations(Coordinator):
         """As a replica, record the outcome of a grant by this shard."""
         grant = self.topology.grants.pop(name, None)
         if grant is not None:
-            if has_arrived and self.state.config.synchronous_replicas and self.state.replication.link_is_up:
+            is_synchronous = self.state.replication.synchronous.settings().replicas > 0
+            if has_arrived and is_synchronous and self.state.replication.link_is_up:
                 # The target's claim may be late, and a promotion without a vote would take the slots back.
                 self.topology.set_owners(grant.mask & self.topology.owned_by_shard(), None)
             if has_arrived:

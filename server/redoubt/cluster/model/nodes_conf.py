@@ -30,6 +30,7 @@ from redoubt.cluster.model.roster import parse_record
 from redoubt.cluster.model.slot_grants import parse_grants, render_grants
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.slots import SLOTS, format_ranges, mask_of_ranges, parse_ranges, ranges_of
+from redoubt.hooks.synchronous import parse_settings
 
 LEASE_VARIABLE: Final = "redoubt-lease-transitions"
 # One pair per voter. The ID is in decimal, because earlier versions accept only numbers as values.
@@ -42,6 +43,7 @@ TAKINGS_VARIABLE: Final = "redoubt-slot-takings"
 UNCLAIMED_VARIABLE: Final = "redoubt-unclaimed"
 # The pairs together hold the record of synchronous replication (`roster.py`).
 SYNCHRONOUS_VARIABLE: Final = "redoubt-synchronous"
+SETTINGS_VARIABLE: Final = "redoubt-synchronous-settings"
 _ID_LENGTH: Final = 40
 _FLAGS: Final = {
     "myself": MYSELF,
@@ -77,6 +79,8 @@ def render(topology: Topology) -> bytes:
         if node.unclaimed:
             variables += _render_unclaimed(node)
     variables += "".join(f" {SYNCHRONOUS_VARIABLE} {number}" for number in topology.synchronous.numbers())
+    if topology.synchronous.settings is not None:
+        variables += f" {SETTINGS_VARIABLE} {topology.synchronous.settings.number()}"
     return "\n".join([*lines, variables, ""]).encode()
 
 
@@ -272,6 +276,8 @@ def _parse_synchronous(topology: Topology, number: int, words: list[str]) -> Non
     try:
         if values:
             topology.synchronous = parse_record([int(value) for value in values])
+        if SETTINGS_VARIABLE in words and topology.synchronous.roster is not None:
+            topology.synchronous.settings = parse_settings(int(words[words.index(SETTINGS_VARIABLE) + 1]))
     except ValueError as error:
         raise CorruptNodes(
             f"line {number} of the cluster configuration: {SYNCHRONOUS_VARIABLE} is damaged"

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from redoubt.hooks.synchronous import Settings
+
 # A term is a counter followed by this many bits of its owner's node ID, which make the term unique.
 ID_BITS: Final = 32
 TERM_BITS: Final = 64
@@ -48,6 +50,12 @@ class Roster:
         """Return the members of all groups."""
         return sorted({node_id for group in self.groups for node_id in group.members})
 
+    def implied_settings(self) -> Settings:
+        """Return cautious settings for a member that has not received those of its master."""
+        # A group of term 0 lists the replicas of an asynchronous shard, and says nothing about the directive.
+        needed = max([group.needed for group in self.groups if group.term], default=0)
+        return Settings(max(needed, 1), False, False)
+
     def proposal(self) -> Group | None:
         """Return the group that the roster's own master has appended and may still withdraw."""
         last = self.groups[-1]
@@ -59,6 +67,8 @@ class SynchronousRecord:
 
     def __init__(self) -> None:
         self.roster: Roster | None = None
+        # The settings of the roster's master. nodes.conf has them in a variable that older versions ignore.
+        self.settings: Settings | None = None
         self.promised = 0
         # If `saved_term` is not 0, files that reach `saved_offset` have every write that this node confirmed.
         self.saved_term = 0

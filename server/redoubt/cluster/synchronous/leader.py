@@ -2,7 +2,7 @@
 
     [old] -- propose --> [old, new] -- stored by both groups, and `new` has the data --> [new]
 
-This module implements rules 4, 7 and 8 of docs/decisions/0039.
+This module implements rules 4, 7 and 8, and the master's part of rule 9, of docs/decisions/0039.
 """
 
 from __future__ import annotations
@@ -22,6 +22,8 @@ log = logging.getLogger("redoubt")
 RECONNECT_MS: Final = 1_000
 # With fewer voters, a failed master is replaced without an election, so no voter would be asked.
 ARBITERS_MIN: Final = 3
+# The longest wait for the voters' replicas to record a roster. A frozen replica must not block the shard.
+SPREAD_MS_MAX: Final = 200
 
 
 class Leader:
@@ -39,8 +41,14 @@ class Leader:
         self._voters: Poll | None = None
         self._floor = 0  # the roster number in the request to the voters
         self._sufficient_ms = self.state.now_ms  # when enough replicas were last available
+        self._settings_poll: Poll | None = None
+        self._settings_number = 0
+        self._settings_serial = 0
+        # Read the settings first, because the new roster may imply other settings than the old roster.
+        settings, is_durable = self.progress.settings(), self.progress.is_durable()
         member.store(roster)
-        member.begin_stream(roster.term, self.state.replication.offset, self.state.config.synchronous_fsync)
+        member.store_settings(settings, roster.term, 0)
+        member.begin_stream(roster.term, self.state.replication.offset, is_durable)
         self.progress.probe()
 
     def is_established(self) -> bool:
@@ -91,28 +99,43 @@ class Leader:
         self.poll.ask([name for name in self.roster.members() + replicas if not self._has_stored(name)])
         if self._voters is not None and self.roster.groups[0].is_arbitrated:
             self._spread_floor(self._voters)
+        self._spread_settings()
 
     def stop(self) -> None:
-        self.poll.stop()
-        if self._voters is not None:
-            self._voters.stop()
+        for poll in (self.poll, self._voters, self._settings_poll):
+            if poll is not None:
+                poll.stop()
+
+    def _spread_settings(self) -> None:
+        """Store this master's settings, and send them to the replicas that have the roster."""
+        settings, poll, term = self.progress.settings(), self._settings_poll, self.roster.term
+        if poll is None or settings.number() != self._settings_number:
+            if poll is not None:
+                poll.stop()
+            self._settings_number = settings.number()
+            self._settings_serial += 1
+            self.member.store_settings(settings, term, self._settings_serial)
+            arguments = f"{self.roster.shard_id} {term} {self._settings_serial} {settings.number()}"
+            poll = self._settings_poll = Poll(self.member, "settings", arguments)
+        # An older replica is asked again only after it has been away, because it may have been upgraded.
+        poll.unsupported.intersection_update(self.progress.offsets)
+        unanswered = [name for name in self.progress.offsets if name not in poll.reports]
+        poll.ask([name for name in unanswered if name not in poll.unsupported])
 
     def _wanted(self) -> Group | None:
         """Return the group of the available replicas, or None while more replicas are expected."""
-        config, topology = self.state.config, self.topology
+        settings, topology = self.progress.settings(), self.topology
         members = [
             topology.myself.node_id,
             *[one for one in self.progress.available if one in topology.nodes],
         ]
-        needed = min(config.synchronous_replicas, len(members) - 1)
-        if needed == config.synchronous_replicas:
+        needed = min(settings.replicas, len(members) - 1)
+        if needed == settings.replicas:
             self._sufficient_ms = self.state.now_ms
         elif any(self._is_expected(name) for name in self.roster.members() if name not in members):
             return None
-        may_degrade = config.synchronous_when_unavailable == "degrade"
-        return Group(
-            self.roster.term, members, needed, may_degrade and len(topology.voters()) >= ARBITERS_MIN
-        )
+        is_arbitrated = settings.may_degrade and len(topology.voters()) >= ARBITERS_MIN
+        return Group(self.roster.term, members, needed, is_arbitrated)
 
     def _is_expected(self, node_id: str) -> bool:
         """Return whether to keep an unavailable member, instead of shrinking below synchronous-replicas."""
@@ -120,7 +143,7 @@ class Leader:
         if node is None or node.is_refusing or node.flags & NOADDR:
             return False
         may_be_intact = node.is_suspected or self.progress.offsets.get(node_id, NO_OFFSET) != NO_OFFSET
-        if may_be_intact and self.state.config.synchronous_when_unavailable == "block":
+        if may_be_intact and not self.progress.settings().may_degrade:
             return True  # it may be the only member that could replace this master
         return not node.is_suspected and self.state.now_ms - self._sufficient_ms < RECONNECT_MS
 
@@ -191,4 +214,18 @@ class Leader:
             one.node_id for one in voters if one is not myself and one.node_id not in self._voters.reports
         ]
         self._voters.ask(silent)
+        if self.roster.groups[0].is_arbitrated and self._awaits_future_voters(self._voters):
+            return False
         return not voters or len(voters) - len(silent) >= topology.quorum()
+
+    def _awaits_future_voters(self, poll: Poll) -> bool:
+        """Return whether a reachable replica of another voter, which may replace it, lacks the record."""
+        self._spread_floor(poll)
+        return self.state.now_ms - poll.began_ms < SPREAD_MS_MAX and any(
+            not node.is_suspected
+            and node.node_id not in poll.reports
+            and node.node_id not in poll.unsupported
+            for voter in self.topology.voters()
+            if voter is not self.topology.myself
+            for node in voter.replicas
+        )

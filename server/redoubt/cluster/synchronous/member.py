@@ -12,7 +12,7 @@ from redoubt.cluster.bus.config_file import ConfigFile
 from redoubt.cluster.model.roster import ID_BITS, NONE, Roster
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.synchronous.proof import Report
-from redoubt.hooks.synchronous import NO_OFFSET
+from redoubt.hooks.synchronous import ASYNCHRONOUS, NO_OFFSET, Settings
 from redoubt.state.server import ServerState
 
 
@@ -33,6 +33,7 @@ class Member:
         self.stream_term = 0
         self.start_offset = 0
         self.is_durable = False  # that term confirms only fsynced writes
+        self._settings_stamp = (0, 0)  # the term and the serial number of the stored settings
 
     def is_in(self, shard_id: str) -> bool:
         return self.record.roster is not None and self.record.roster.shard_id == shard_id
@@ -72,10 +73,30 @@ class Member:
             self.save()
         return True
 
+    def inherited(self) -> Settings:
+        """Return the settings by which the roster binds this node (rule 9)."""
+        record = self.record
+        if record.roster is None:
+            return ASYNCHRONOUS
+        return record.settings or record.roster.implied_settings()
+
+    def store_settings(self, settings: Settings, term: int, serial: int) -> None:
+        """Store a master's settings, unless a later request has overtaken this request."""
+        known = self.record.settings
+        if self.record.roster is None or term < self.record.roster.term:
+            return
+        if term == self._settings_stamp[0] and serial < self._settings_stamp[1]:
+            return
+        self._settings_stamp = (term, serial)
+        if known is None or known.number() != settings.number():
+            self.record.settings = settings
+            self.save()
+
     def leave(self) -> None:
         """Forget the roster, because the shard is asynchronous or this node has left the shard."""
         if self.record.roster is not None:
             self.record.roster = None
+            self.record.settings = None
             self.stream_term = 0
             self.lose_position()
             self.save()

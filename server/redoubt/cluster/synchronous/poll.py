@@ -18,6 +18,8 @@ REPEAT_MS: Final = 200
 ANSWER_MS_MAX: Final = 1_000
 # Gossip introduces a new member within this time. A member that stays unknown was forgotten long ago.
 UNKNOWN_MS_MAX: Final = 10_000
+# The replies of a server without REPLCONF MEMBER, and of a server without the request's verb.
+UNKNOWN_REQUEST: Final = (b"ERR Unrecognized", b"ERR invalid REPLCONF MEMBER")
 
 
 class Poll(QueryListener):
@@ -75,7 +77,7 @@ class Poll(QueryListener):
 
     def answered(self, query: PeerQuery, reply: Reply, now_ms: int) -> None:
         self.unsupported.discard(query.node_id)
-        if isinstance(reply, ErrorReply) and reply.text.startswith(b"ERR Unrecognized"):
+        if isinstance(reply, ErrorReply) and reply.text.startswith(UNKNOWN_REQUEST):
             self.unsupported.add(query.node_id)
         elif isinstance(reply, bytes):
             try:

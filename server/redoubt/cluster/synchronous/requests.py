@@ -2,6 +2,8 @@
 
     promise <shard ID> <term>       confirm nothing to earlier terms. Term 0 only asks for the report.
     store <roster>                  store the roster, unless a later term is promised
+    settings <shard ID> <term> <serial number> <settings>
+                                    store the master's settings, for use without own directives
     record <config epoch> <number>  as a voter, refuse this shard's candidates with a lower roster number
     succeed <master ID>             start an election to replace this master
 
@@ -15,6 +17,7 @@ from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.roster import Roster, parse_roster, parse_term
 from redoubt.cluster.synchronous.member import Member
 from redoubt.cluster.synchronous.proof import Report
+from redoubt.hooks.synchronous import parse_settings
 from redoubt.resp.replies import CommandError
 
 
@@ -38,6 +41,10 @@ class Requests:
             roster = parse_roster(" ".join(arguments))
             shard_id = roster.shard_id
             self._store(sender, roster)
+        elif verb == "settings":
+            shard_id, term, serial, number = arguments
+            if self.member.is_in(shard_id):
+                self.member.store_settings(parse_settings(int(number)), parse_term(term), int(serial))
         elif verb == "record":
             epoch, number = arguments
             self._record(sender, int(epoch), parse_term(number))

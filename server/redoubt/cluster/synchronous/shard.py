@@ -6,6 +6,7 @@ The replication handshake enforces rule 5 of docs/decisions/0039:
     +<master ID> <roster> <offset> <1 with synchronous-fsync>, or only +<master ID> if the feature is off
 
 The replica then appends `CONFIRM "<node ID> <promised term> <offset>"` to each REPLCONF ACK.
+Every replica asks to join, whatever its directives say, so that none syncs without storing the roster.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from redoubt.cluster.synchronous.member import Member
 from redoubt.cluster.synchronous.requests import Requests
 from redoubt.cluster.synchronous.takeover import Takeover
 from redoubt.command_table.gates import GATE_AWAITING, GATE_BUSY, GATE_LOADING
-from redoubt.hooks.synchronous import NO_OFFSET, QuorumHook
+from redoubt.hooks.synchronous import NO_OFFSET, NOT_BLOCKED, PROVING, REPLICAS, QuorumHook, Settings
 from redoubt.resp.replies import NO_REPLY, CommandError, ErrorReply, Reply, SimpleString
 from redoubt.state.server import Session
 
@@ -53,9 +54,13 @@ class SynchronousShard(QuorumHook):
         self._yields_until_ms = 0
         self._renewed_ms = 0
         self._deadlines_ms: dict[int, int] = {}  # of the waiting promotion commands, by session ID
+        self._is_switching_off = False  # this master ends the mode as soon as it has a term
 
     def is_used(self) -> bool:
         return self.state.config.synchronous_replicas > 0 or self.member.record.roster is not None
+
+    def inherited(self) -> Settings:
+        return self.member.inherited()
 
     def settle(self, now_ms: int) -> None:
         """Advance the term, the roster and any promotion after an event."""
@@ -64,12 +69,14 @@ class SynchronousShard(QuorumHook):
             GATE_AWAITING | GATE_LOADING
         )
         takeover.expire()
-        if not takeover.is_sitting:
-            self._resign(0)
-            self.manual_failover.election.tick_if_unproven(now_ms)
-        elif state.config.synchronous_replicas:
+        if self.topology.myself.is_replica or state.config.synchronous_replicas:
+            self._is_switching_off = False
+        if takeover.is_sitting:
             self._lead(now_ms)
         else:
+            self._resign(0)
+            self.manual_failover.election.tick_if_unproven(now_ms)
+        if self._is_switching_off and self.leader is not None:
             log.warning("Synchronous replication is off, because synchronous-replicas is 0")
             self.leave()
         if self._deadlines_ms:
@@ -87,6 +94,7 @@ class SynchronousShard(QuorumHook):
     def leave(self) -> None:
         """Forget the roster and the term."""
         self._resign(0)
+        self._is_switching_off = False
         self.takeover.finish()
         self.member.leave()
 
@@ -106,7 +114,7 @@ class SynchronousShard(QuorumHook):
 
     def accept_data_loss(self) -> None:
         """Waive the proof. Raise CommandError if this node needs none, or would erase an intact copy."""
-        if not self.state.config.synchronous_replicas:
+        if not self.is_used():
             raise CommandError(b"ERR synchronous-replicas is 0, so a promotion needs no override")
         if self.leader is not None:
             raise CommandError(b"ERR this master has every acknowledged write and needs no override")
@@ -121,7 +129,7 @@ class SynchronousShard(QuorumHook):
     def _awaits_claim(self) -> bool:
         """Return whether a promotion would take no slots only because the master's claim has not arrived."""
         master = self.topology.myself.master
-        if not self.state.config.synchronous_replicas or self.takeover.is_waived():
+        if not self.is_used() or self.takeover.is_waived():
             return False
         return master is not None and not master.slots and None in self.topology.owners
 
@@ -134,6 +142,14 @@ class SynchronousShard(QuorumHook):
         pauses.retry_postponed(self.state)
 
     # As the master.
+
+    def switch_off(self) -> None:
+        # Without a term, this master may be empty. Its replicas would then replace the only copies.
+        if self.member.record.roster is None:
+            return
+        if self.topology.myself.is_master and not self.state.gates & GATE_AWAITING:
+            self._is_switching_off = True
+            self.member.settle(self.state.now_ms)
 
     def term(self) -> int:
         return 0 if self.leader is None else self.leader.roster.term
@@ -148,6 +164,13 @@ class SynchronousShard(QuorumHook):
         if self.leader is not None:
             return self.leader.blocker()
         return self.takeover.blocker or ("" if self.state.replication.is_replica else NO_TERM)
+
+    def reason(self) -> str:
+        if self.leader is not None:
+            return REPLICAS if self.leader.blocker() else NOT_BLOCKED
+        if self.takeover.blocker or self.state.replication.is_replica:
+            return self.takeover.reason
+        return PROVING
 
     def replicas_changed(self, promised: int) -> None:
         if self.leader is not None:
@@ -193,6 +216,8 @@ class SynchronousShard(QuorumHook):
             self.member.promise(parse_term(promised))
         if myself.is_master and not self.is_used():
             return SimpleString(myself.node_id.encode())
+        if not self.is_used():
+            return ErrorReply(b"ERR this node is a replica")
         if leader is None:
             return ErrorReply(b"TRYAGAIN " + NO_TERM.encode())
         replication = self.state.replication
@@ -205,7 +230,7 @@ class SynchronousShard(QuorumHook):
         if leader is not None and leader.is_superseded():
             self.member.promise(leader.poll.promised_max())
             self._resign(now_ms + YIELD_MS)
-        elif leader is not None and self.member.is_durable != self.state.config.synchronous_fsync:
+        elif leader is not None and self.member.is_durable != self.state.replication.synchronous.is_durable():
             self._resign(0)
         if self.leader is None and self._has_proof(now_ms):
             self.state.replication.synchronous.refresh()
@@ -255,18 +280,18 @@ class SynchronousShard(QuorumHook):
     def join_request(self) -> str:
         record = self.member.record
         self.member.stream_term = 0
-        if not self.is_used():
-            return ""
         shard_id = NONE if record.roster is None else record.roster.shard_id
         return f"join {self.topology.myself.node_id} {shard_id} {record.promised}"
 
     def joined(self, line: str) -> str:
         member, master = self.member, self.topology.myself.master
-        is_bound = self.state.config.synchronous_replicas > 0 and self.takeover.own_roster() is not None
+        is_bound = self.takeover.own_roster() is not None and not self.takeover.is_waived()
         if line.startswith("-ERR Unrecognized") and not is_bound:
-            member.leave()
+            self.leave()
             return ""
         master_id, *words = line[1:].split(" ")
+        if not self.is_used() and not line.startswith("-TRYAGAIN") and (line.startswith("-") or not words):
+            return ""  # nothing suggests that the shard is synchronous
         if master is None or master_id != master.node_id:
             return f"cannot join synchronous replication: {line!r}"
         if not words:
@@ -297,7 +322,9 @@ class SynchronousShard(QuorumHook):
         return is_current and self.topology.myself.node_id in self._members()
 
     def is_suspended(self) -> bool:
-        is_starting = self.state.gates & GATE_AWAITING != 0 or not self.state.replication.is_synced
+        replication = self.state.replication
+        is_unsynced = replication.is_replica and not replication.is_synced
+        is_starting = self.state.gates & GATE_AWAITING != 0 or is_unsynced
         return is_starting and self.member.record.roster is not None
 
     # The dataset.

@@ -15,6 +15,7 @@ from redoubt.cluster.synchronous.member import Member
 from redoubt.cluster.synchronous.poll import Poll
 from redoubt.cluster.synchronous.proof import Evidence
 from redoubt.command_table.gates import GATE_LOADING
+from redoubt.hooks.synchronous import NOT_BLOCKED, PROVING, SUCCESSOR, UNPROVEN
 
 # An attempt ends when nothing has asked for it for this long.
 IDLE_MS_MAX: Final = 600
@@ -37,6 +38,7 @@ class Takeover(PromotionGuard):
         self.is_sitting = False  # this node already has the role of a master
         # The result of the last check, for REDOUBT STATUS.
         self.blocker = ""
+        self.reason = NOT_BLOCKED
         self.missing: list[str] = []
         self.successor = ""
         self._asked_ms = 0
@@ -44,10 +46,10 @@ class Takeover(PromotionGuard):
         self._nomination: Poll | None = None
 
     def objection(self, is_voted: bool) -> str:
-        if not self.state.config.synchronous_replicas or self.is_waived():
+        if not self.state.replication.synchronous.settings().replicas or self.is_waived():
             return ""
         self._asked_ms = self.state.now_ms
-        self.missing, self.successor = [], ""
+        self.reason, self.missing, self.successor = PROVING, [], ""
         roster = self.own_roster()
         if self.state.gates & GATE_LOADING:
             self.blocker = "this node is loading its dataset"
@@ -57,6 +59,9 @@ class Takeover(PromotionGuard):
             self.blocker = ""  # the shard is not synchronous yet, or the master would have sent a roster
         else:
             self.blocker = f"this replica has never joined its master. {OVERRIDE}"
+            self.reason = UNPROVEN
+        if not self.blocker:
+            self.reason = NOT_BLOCKED
         return self.blocker
 
     def roster_number(self) -> int:
@@ -82,7 +87,7 @@ class Takeover(PromotionGuard):
         """End the attempt and the waiver, because the shard has a master."""
         self._stop()
         self._waived_until_ms = 0
-        self.blocker, self.missing, self.successor = "", [], ""
+        self.blocker, self.reason, self.missing, self.successor = "", NOT_BLOCKED, [], ""
 
     def _stop(self) -> None:
         for poll in (self.poll, self._nomination):
@@ -129,6 +134,7 @@ class Takeover(PromotionGuard):
             return ""
         poll.ask(evidence.roster.members())
         self.missing, self.successor = evidence.missing(), evidence.successor()
+        self.reason = SUCCESSOR if self.successor else UNPROVEN
         if self.successor:
             self._nominate()
             return f"member {self.successor} has newer data and must be promoted instead"

@@ -119,7 +119,8 @@ ROWS: Final[list[Directive]] = [
         "synchronous-replicas",
         Integer(0, INT_MAX),
         "Number of replicas that must confirm a write before any client sees the write. 0 replicates "
-        "asynchronously. Set the same value on every member of a shard.",
+        "asynchronously. In a cluster, a member with 0 uses its master's value, and only `CONFIG SET` on "
+        "the master ends the mode.",
     ),
     Directive(
         "synchronous-when-unavailable",

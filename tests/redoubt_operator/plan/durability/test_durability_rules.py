@@ -5,10 +5,12 @@ from typing import Any
 
 import pytest
 
+from redoubt.hooks import synchronous as hooks
 from redoubt_operator.kubectl.cluster_page import durability_line
 from redoubt_operator.model import actions as do
 from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import MemberStatus
+from redoubt_operator.plan.durability.reasons import Reason, reason_of
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource.durability import DURABILITY_DIRECTIVES, Durability, DurabilityMode
 from redoubt_operator.telemetry.metrics import Metrics
@@ -134,3 +136,29 @@ def test_the_metric_has_only_the_current_states() -> None:
     assert [line for line in metrics.render().decode().splitlines() if "shard_durability{" in line] == [
         'redoubt_operator_shard_durability{cluster="demo",namespace="ns",shard="0",state="Degraded"} 1.0'
     ]
+
+
+def test_the_operator_knows_every_reason_of_the_server() -> None:
+    codes = (hooks.NOT_BLOCKED, hooks.REPLICAS, hooks.PROVING, hooks.SUCCESSOR, hooks.UNPROVEN)
+    assert codes == tuple(Reason)
+
+
+@pytest.mark.parametrize(
+    ("code", "text", "reason"),
+    [
+        ("unproven", "any new wording", Reason.UNPROVEN),
+        ("replicas", "mentions REDOUBT ACCEPT-DATA-LOSS", Reason.REPLICAS),
+        ("a future code", "", Reason.PROVING),
+        ("", "", Reason.NONE),
+        ("", "this replica has never joined its master. Run REDOUBT ACCEPT-DATA-LOSS", Reason.UNPROVEN),
+        ("", "0 of 1 required replicas are available", Reason.REPLICAS),
+        ("", "this master has not proven its term", Reason.PROVING),
+        ("", "this node is loading its dataset", Reason.PROVING),
+    ],
+)
+def test_the_code_decides_and_nothing_unknown_is_a_proof(
+    world: World, code: str, text: str, reason: Reason
+) -> None:
+    status = world.observe().members[0].status
+    assert isinstance(status, MemberStatus)
+    assert reason_of(replace(status, synchronous_reason=code, synchronous_blocker=text)) is reason
