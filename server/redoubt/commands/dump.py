@@ -39,6 +39,7 @@ from redoubt.data.types.stream import Stream
 from redoubt.data.types.value import Value
 from redoubt.persist.codec.constants import TYPE_MODULE, VERSION_ARRAYS, VERSION_WRITTEN
 from redoubt.persist.codec.formats import FORMATS, NEEDS_LONG_BACK_LENGTHS
+from redoubt.persist.rdb.loader import log_rounded
 from redoubt.persist.rdb.payload import (
     BadPayload,
     UntrustedPayload,
@@ -150,7 +151,7 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
     if payload[:1] == MODULE_TYPE_BYTE:  # Its libraries must not run under the guard of the allocator.
         ctx.begin_writing()
         ctx.require_growth(MODULE_GROWTH * len(payload))
-    value, has_disputed_entry = _value_of(ctx, payload)
+    value, has_disputed_entry = _value_of(ctx, key, payload)
     ctx.begin_writing()
     if due_ms and not options.is_absolute:
         due_ms = min(due_ms + ctx.origin_ms(), INTEGER_MAX)
@@ -212,13 +213,15 @@ def _require_replica_support(ctx: Session, value: Value, has_disputed_entry: boo
         replication.admit_newer("RESTORE of this stream", NEEDS_LONG_BACK_LENGTHS, ctx.is_master_link)
 
 
-def _value_of(ctx: Session, payload: bytes) -> tuple[Value, bool]:
+def _value_of(ctx: Session, key: bytes, payload: bytes) -> tuple[Value, bool]:
     """Return the value of a payload, and whether some servers would misread the payload's listpacks."""
     is_checked = _needs_sanitizing(ctx)
     ctx.state.statistics.payloads_checked += is_checked
     try:
         source = source_of(payload, ctx.state.limits, is_checked)
         value = read_value(source)
+        if source.has_rounded_number:
+            log_rounded(key)
         return value, source.has_disputed_entry
     except UntrustedPayload:
         raise CommandError(UNTRUSTED) from None

@@ -4,7 +4,7 @@ Each step sends every shard one transaction. A command is replayed on the shard 
 that the command writes are copied from the source instead when:
 
 - the keys are on several shards (`calls.py`),
-- the target refuses the command,
+- the target refuses the command, or would store another result,
 - the command may have failed before a restart (`target_shards.py`).
 
 A copied key is ahead of the stream. Commands that its value already contains are skipped.
@@ -158,18 +158,24 @@ class Applier:
             raise FullSyncNeeded("a key moved between a followed database and one that is left out")
         elif not self.target.includes_database(database) or (len(call) > 1 and is_own(database, call[1])):
             pass
-        elif self._needs_no_keys(stream, name, end):
+        elif self._needs_no_keys(stream, call, end):
             self.target.shards[0].apply(database, call, is_replayed=True)
         else:
             require_database(self.target, max(database, calls.other_database(call) or 0))
             self._route(stream, database, call, end)
 
-    def _needs_no_keys(self, stream: Stream, name: bytes, end: int) -> bool:
+    def _needs_no_keys(self, stream: Stream, call: Call, end: int) -> bool:
         """Return whether a command can be replayed without finding its keys, which is faster."""
         shard = self.target.shards[0]
         if self.target.is_cluster or self.changes.is_tracking or self._wanted or shard.ahead:
             return False
-        return end > shard.positions[stream.name].offset and name not in self._refusals.unsupported
+        return end > shard.positions[stream.name].offset and self._can_replay(call)
+
+    def _can_replay(self, call: Call) -> bool:
+        """Redoubt rounds the numbers of JSON.SET with FPHA to other digits than Redis stores."""
+        name = call[0].upper()
+        has_fpha = name == b"JSON.SET" and any(word.upper() == b"FPHA" for word in call[4:])
+        return name not in self._refusals.unsupported and not has_fpha
 
     def _crosses(self, one: int, other: int | None) -> bool:
         """Return whether only one of two databases is followed."""
@@ -196,7 +202,7 @@ class Applier:
         if len(used) == 1 and name not in calls.READS_ANYWHERE:  # a shortcut for the most common case
             shard = self.target.shard(used[0][1])
             is_new = end > shard.positions[stream.name].offset and end > shard.ahead.get(used[0], 0)
-            if is_new and used[0] not in self._wanted and name not in self._refusals.unsupported:
+            if is_new and used[0] not in self._wanted and self._can_replay(call):
                 shard.apply(database, call, is_replayed=True)
                 return
         shards = {self.target.shard(key) for _, key in used} or set(self.target.shards)
@@ -206,7 +212,7 @@ class Applier:
         is_ahead = any(self._is_ahead(ref, end) for ref in used)
         if not used:
             self._apply_keyless(database, call, may_have_run)
-        elif may_have_run or name in self._refusals.unsupported:
+        elif may_have_run or not self._can_replay(call):
             self._schedule_copy(written)
         elif len(shards) == 1 and not is_ahead and name not in calls.READS_ANYWHERE:
             shards.pop().apply(database, call, is_replayed=True)

@@ -24,7 +24,7 @@ from redoubt.follow.libraries import copy_libraries, libraries_of, library_diffe
 from redoubt.follow.reader import KEYS_AT_ONCE, Reader
 from redoubt.follow.replicators import Replicator
 from redoubt.follow.target_shards import CONTROL, Target, TargetShard, is_own
-from redoubt.follow.values import Dumped, difference
+from redoubt.follow.values import Dumped, difference, has_lost_digits
 
 FEW_KEYS: Final = KEYS_AT_ONCE
 """With so few written keys left, another round would not shorten the write pause."""
@@ -47,6 +47,8 @@ class Comparison:
         self.compared = 0
         """The number of source keys that the scan has compared."""
         self.repaired: set[KeyRef] = set()
+        self.rounded: set[KeyRef] = set()
+        """The JSON keys that are equal only after their numbers are rounded to 64 bits."""
         self.has_libraries = False
         """Whether function libraries were compared, which needs FUNCTION LIST on the source."""
         self._replicator = replicator
@@ -91,6 +93,7 @@ class Comparison:
         if changes.is_everything:
             changes.track(True)
             self.compared, self._mismatches, self._different = 0, {}, {}
+            self.rounded.clear()
             work = self._scan()
         else:
             work = self._compare_all(sorted(changes.keys))
@@ -238,8 +241,11 @@ class Comparison:
             self._replicator.changes.keys.discard(ref)
             self._different.pop(ref, None)
             self._mismatches.pop(ref, None)
+            self.rounded.discard(ref)
             if text := difference(wanted[key], found[key], now_ms):
                 self._mismatches[ref] = text
+            elif has_lost_digits(wanted[key], found[key]):
+                self.rounded.add(ref)
 
     def _settle(self) -> Work:
         """Decide which mismatches are differences, and repair the differences on request."""

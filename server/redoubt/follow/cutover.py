@@ -11,6 +11,7 @@ If the source is lost, the target opens with its current data.
 
 from __future__ import annotations
 
+import heapq
 import threading
 import time
 from collections.abc import Iterator
@@ -21,7 +22,7 @@ from redoubt.client.nodes import ClusterError
 from redoubt.client.transfer.connections import info_fields, transfer_error
 from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.follow.checks import Evictions
-from redoubt.follow.compare import Comparison, Work
+from redoubt.follow.compare import NAMED_MAX, Comparison, Work
 from redoubt.follow.replicators import Replicator
 from redoubt.follow.target_shards import Target, unavailable
 from redoubt.follow.write_fence import WriteFence
@@ -186,6 +187,9 @@ class Cutover:
         else:
             raise TransferError(Reason.DATA_DIFFER, contradiction)
         comparison.check_libraries()
+        if comparison.rounded:
+            first = [str(key)[2:-1] for _, key in heapq.nsmallest(NAMED_MAX, comparison.rounded)]
+            self._results["roundedKeys"] = {"count": len(comparison.rounded), "first": first}
         self._results |= {
             "verifiedKeys": count,
             "repairedKeys": len(comparison.repaired),

@@ -15,6 +15,7 @@ from redoubt.client.transfer.key_sender import Counts, KeySender
 from redoubt.client.transfer.progress import Progress
 from redoubt.client.transfer.replication_link import ReplicationLink, StreamPosition
 from redoubt.client.transfer.source import SourceShard
+from redoubt.client.transfer.targets import key_text
 from redoubt.data.types.value import Value
 from redoubt.follow.target_shards import Target, is_own
 from redoubt.follow.values import is_binary_json
@@ -38,6 +39,8 @@ class _Sender(KeySender):
 
     stream_database = 0
     skipped_data: frozenset[str] = frozenset()
+    rounded_count = 0
+    first_rounded = b""
 
     def field(self, name: bytes, text: bytes) -> None:
         """Read `repl-stream-db`. A replica's stream does not start with SELECT."""
@@ -48,6 +51,11 @@ class _Sender(KeySender):
     def skipped(self, description: str) -> None:
         """Remember module data that does not reach the target."""
         self.skipped_data |= {description}
+
+    def rounded(self, key: bytes) -> None:
+        """Count a JSON key whose numbers change on the way."""
+        self.rounded_count += 1
+        self.first_rounded = self.first_rounded or key
 
     def entry(self, database: int, key: bytes, value: Value, expires_ms: int) -> None:
         """Send a key, except for the keys of another redoubt-follow."""
@@ -84,6 +92,9 @@ def copy(
     _read(source_shard, link, sender, stopped, progress)
     for description in sorted(sender.skipped_data):
         log_line(f"skipped {description}, which cannot be copied")
+    if sender.rounded_count:
+        first = key_text(sender.first_rounded)
+        log_line(f"rounded numbers to 64 bits in {sender.rounded_count} JSON keys, including {first}")
     for shard in target.shards:
         shard.send(0, [b"PING"])  # transactions start in database 0
     target.finish()

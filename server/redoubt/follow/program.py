@@ -146,6 +146,9 @@ def cutover_text(target: str, outcome: Mapping[str, Any]) -> str:
     words.append("The data was not verified" if verified is None else f"{verified} keys verified")
     if outcome.get("repairedKeys"):
         words.append(f"{outcome['repairedKeys']} keys repaired")
+    if rounded := outcome.get("roundedKeys"):
+        names = ", ".join(rounded["first"])
+        words.append(f"Numbers were rounded to 64 bits in {rounded['count']} JSON keys, including {names}")
     if outcome.get("verifiedFunctions") is False:
         words.append("Function libraries were not verified, because the source refuses FUNCTION LIST")
     words += [f"Did not copy {text}" for text in outcome.get("uncopiedIndexes", ())]

@@ -20,7 +20,7 @@ from redoubt.data.json.builder import parse
 from redoubt.data.key_slot import key_slot
 from redoubt.data.types.json_document import JsonDocument
 from redoubt.follow.calls import Call, name_of
-from redoubt.follow.values import Dumped, has_binary_json
+from redoubt.follow.values import Dumped, has_binary_json, with_json_as_text
 from redoubt.persist.rdb.payload import dump
 from redoubt.resp.replies import ErrorReply, encode_command
 
@@ -196,7 +196,7 @@ class Reader:
         now_ms = int(replies[-1][0]) * 1000 + int(replies[-1][1]) // 1000
         found: dict[bytes, Dumped | None] = {}
         for key, reply, ttl in zip(keys, replies[:-1:2], replies[1:-1:2], strict=True):
-            payload = _json_payload(key, reply) if reply and key in json_keys else reply
+            payload = reply and (_json_payload(key, reply) if key in json_keys else with_json_as_text(reply))
             if payload is None or ttl == -2:
                 found[key] = None
             elif ttl < 0:

@@ -11,6 +11,7 @@ functions are pure.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 from redoubt.command_table.type_catalog import JSON_INFO
@@ -30,18 +31,20 @@ from redoubt.persist.rdb.payload import (
     FOOTER_BYTES,
     BadPayload,
     UntrustedPayload,
+    dump,
     read_value,
     restore,
     source_of,
     version_of,
 )
-from redoubt.persist.value_types.json_document import TEXT_VERSION
+from redoubt.persist.value_types.json_document import BINARY_VERSION, TEXT_VERSION
 from redoubt.persist.value_types.registry import type_of
 
 # Before Redis 7 there is no PEXPIRETIME, and replicas receive relative TTLs.
 ESTIMATE_ERROR_MS: Final = 2_000
 MISSING: Final = "is missing on the target"
 EXTRA: Final = "exists only on the target"
+NOT_JSON: Final = -1
 # The types up to RDB version 10 that consist of listpacks.
 LISTPACK_TYPES: Final = (
     TYPE_STREAM,
@@ -124,14 +127,44 @@ def _has_disputed_entry(payload: bytes) -> bool:
 
 def is_binary_json(module_id: int) -> bool:
     """Return whether a module ID stands for JSON in an encoding that Redoubt cannot read."""
-    return (
-        module_name(module_id) == JSON_INFO.name.decode() and module_id & MODULE_VERSION_MAX != TEXT_VERSION
-    )
+    return _json_version(module_id) not in (NOT_JSON, TEXT_VERSION, BINARY_VERSION)
 
 
 def has_binary_json(payload: bytes) -> bool:
-    """Return whether a key must be read with JSON.GET. The module ID follows the type and a length marker."""
-    return payload[0] == TYPE_MODULE and is_binary_json(int.from_bytes(payload[2:10], "big"))
+    """Return whether a key must be read with JSON.GET."""
+    return is_binary_json(_module_id(payload))
+
+
+def with_json_as_text(payload: bytes) -> bytes:
+    """Convert the JSON encoding of Redis 8.8, which Valkey and earlier releases of Redoubt cannot read."""
+    if _json_version(_module_id(payload)) != BINARY_VERSION:
+        return payload
+    try:
+        return dump(restore(payload))
+    except (BadPayload, UntrustedPayload):
+        return payload  # the target or the comparison reports the key
+
+
+def has_lost_digits(source: Dumped | None, target: Dumped | None) -> bool:
+    """Return whether only the source of two equal keys has JSON numbers that do not fit in 64 bits."""
+    if source is None or target is None or source.payload[:-FOOTER_BYTES] == target.payload[:-FOOTER_BYTES]:
+        return False
+    if _json_version(_module_id(source.payload)) != TEXT_VERSION:
+        return False
+    reading = source_of(source.payload)
+    with suppress(BadPayload):  # an expired key counts as equal without being decoded
+        read_value(reading)
+    return reading.has_rounded_number
+
+
+def _module_id(payload: bytes) -> int:
+    """Return the module ID, which follows the type and a length marker, or 0 for any other type."""
+    return int.from_bytes(payload[2:10], "big") if payload[0] == TYPE_MODULE else 0
+
+
+def _json_version(module_id: int) -> int:
+    is_json = module_id and module_name(module_id) == JSON_INFO.name.decode()
+    return module_id & MODULE_VERSION_MAX if is_json else NOT_JSON
 
 
 def restore_command(key: bytes, dumped: Dumped | None) -> list[bytes]:

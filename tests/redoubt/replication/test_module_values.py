@@ -68,20 +68,20 @@ def test_a_sub_replica_without_modules_is_disconnected_before_a_json_write() -> 
     assert sub_replica.is_closed and b"JSON" not in sub_replica.received
 
 
-def test_a_replica_keeps_its_data_and_stops_at_binary_json_until_the_next_replicaof() -> None:
+def test_a_replica_keeps_its_data_and_stops_at_unknown_json_until_the_next_replicaof() -> None:
     network = Network()
     master, replica = network.add(1, "--repl-diskless-sync-delay", "5"), network.add(2)
     client = replica.connect()
     client.ask("SET", "old", 1)
     client.ask("REPLICAOF", "127.0.0.1", 1)
     network.run(200)
-    snapshot = b"REDIS0014\x07\x01k" + module_value(b"binary", 4) + b"\xff" + bytes(8)
+    snapshot = b"REDIS0014\x07\x01k" + module_value(b"binary", 5) + b"\xff" + bytes(8)
     [peer] = replication_of(master).master.peers
     peer.send(b"+FULLRESYNC %b 0\r\n$%d\r\n%b" % (b"a" * 40, len(snapshot), snapshot))
     network.run(10_000)
     info = client.info("replication")
     assert info["master_link_status"] == "down"
-    assert "version 4 of the module type 'ReJSON-RL'" in info["master_sync_stopped_reason"]
+    assert "version 5 of the module type 'ReJSON-RL'" in info["master_sync_stopped_reason"]
     assert (client.ask("KEYS", "*"), master.connect().info("stats")["sync_full"]) == ([b"old"], "1")
     assert client.ask("REPLICAOF", "127.0.0.1", 1) == OK
     network.run(7000)

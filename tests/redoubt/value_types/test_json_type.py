@@ -36,7 +36,7 @@ def test_the_values_of_the_real_module_restore_and_are_written_alike() -> None:
 @pytest.mark.parametrize(
     ("value", "message"),
     [
-        (module_value(b"1", 4), b"version 4 of the module type 'ReJSON-RL'. Migrate with redoubt-follow"),
+        (module_value(b"1", 5), b"version 5 of the module type 'ReJSON-RL'. Migrate with redoubt-follow"),
         (module_value(b"1", 0), b"version 0 of the module type 'ReJSON-RL'"),
         (module_value(b"[1,]"), b"trailing comma"),
     ],

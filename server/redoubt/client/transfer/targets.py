@@ -14,13 +14,16 @@ from redoubt.client.nodes import UNREACHABLE_FLAGS, ClusterError, Node
 from redoubt.client.options import ConnectionOptions
 from redoubt.client.transfer.connections import info_fields, node_at, text_of, transfer_error
 from redoubt.client.transfer.errors import Reason, TargetFull, TransferError
+from redoubt.data.json.tree import depths_in
 from redoubt.data.key_slot import SLOTS
 from redoubt.data.types.array import SparseArray
 from redoubt.data.types.hash import Hash
+from redoubt.data.types.json_document import JsonDocument
 from redoubt.data.types.value import Value
 from redoubt.persist.codec.constants import VERSION_ARRAYS
 from redoubt.persist.codec.formats import NEWEST, format_of_server
 from redoubt.persist.rdb.payload import dump
+from redoubt.persist.value_types.json_document import REDIS_DEPTH_MAX, TOO_DEEP_FOR_REDIS
 from redoubt.resp.replies import ErrorReply, encode_command
 
 BATCH_BYTES: Final = 512 * 1024
@@ -39,6 +42,7 @@ class Master:
         self.node = node
         self.address = node.client.address
         self.rdb_format = NEWEST  # The format of the payloads that the server reads. Set by `connect`.
+        self.is_redis = False  # Neither Redoubt nor Valkey. Set by `connect`.
         self._batch: list[bytes] = []
         self._batch_bytes = 0
         self._unanswered = 0
@@ -65,6 +69,10 @@ class Master:
                 Reason.TARGET_REFUSES,
                 f"{self.address} cannot read the value of key {key_text(key)}, which is an array: "
                 "choose Redoubt, or Redis 8.8 or later, as the target",
+            )
+        if self.is_redis and isinstance(value, JsonDocument) and max(depths_in(value.root)) > REDIS_DEPTH_MAX:
+            raise TransferError(
+                Reason.TARGET_REFUSES, f"{self.address}: key {key_text(key)} {TOO_DEEP_FOR_REDIS}"
             )
         return dump(value, True, self.rdb_format)
 
@@ -211,7 +219,11 @@ def connect(options: ConnectionOptions, address: str, make: Callable[[Node], Mas
         else:
             target = _cluster(entry, make)
         for master in target.masters:
-            master.rdb_format = format_of_server(info_fields(master.node, "server"))
+            info = info_fields(master.node, "server")
+            master.rdb_format = format_of_server(info)
+            master.is_redis = "redis_version" in info and not {"redoubt_version", "valkey_version"} & set(
+                info
+            )
     except ClusterError as error:
         raise transfer_error(error, Reason.TARGET_UNAVAILABLE) from None
     return target

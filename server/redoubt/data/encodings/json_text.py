@@ -18,6 +18,9 @@ TOO_DEEP: Final = f"recursion limit exceeded: a JSON document can have at most {
 STRING_PATTERN: Final = rb'"(?:[^"\\]++|\\.)*+"'
 
 _NEGATIVE_ZERO: Final = rb"-0(?![\d.eE])(?<![eE]-0)"
+# A 64-bit float holds every number with fewer than 16 digits, unless its exponent has three digits.
+_LONG_NUMBER_HINT: Final = rb"[\d.]{16}|[eE]-\d{3}"
+_NUMBER: Final = rb"-?\d[\d.eE+-]*+"
 _OUT_OF_RANGE: Final = "number out of range"
 # Redis's reason for each of orjson's messages that contains the key.
 _REASONS: Final = {
@@ -80,6 +83,27 @@ def with_sorted_names(text: bytes) -> bytes:
     """Return a text that is equal for values that differ only in the order of their members."""
     ordered: bytes = _orjson().dumps(decoded(text), option=_orjson().OPT_SORT_KEYS)
     return ordered
+
+
+def has_rounded_number(text: bytes) -> bool:
+    """Return whether the canonical form of a valid text has another value for any number.
+
+    valkey-json keeps the digits of a number, whereas Redoubt and Redis keep 64 bits.
+    """
+    if not re.search(_LONG_NUMBER_HINT, text):
+        return False
+    numbers = re.findall(b"%b|(%b)" % (STRING_PATTERN, _NUMBER), text)
+    return any(_exact(number) != _exact(encoded(decoded(number))) for number in numbers if number)
+
+
+def _exact(number: bytes) -> tuple[bytes, int]:
+    """Return the significant digits of a number, and the power of ten of the last digit."""
+    mantissa, _, exponent = number.lower().lstrip(b"-").partition(b"e")
+    whole, _, fraction = mantissa.partition(b".")
+    digits = (whole + fraction).rstrip(b"0")
+    # Only the digits matter for a number whose exponent is too long for `int`, because it rounds to 0.
+    power = int(exponent) if 0 < len(exponent) < 100 else 0
+    return digits.lstrip(b"0"), power + len(whole) - len(digits) if digits else 0
 
 
 @cache

@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from redoubt.data.encodings.json_text import DEPTH_MAX, TOO_DEEP, JsonError
+from redoubt.data.encodings.json_text import DEPTH_MAX, TOO_DEEP, JsonError, has_rounded_number
 from redoubt.data.json import nodes, tree
 from redoubt.data.json.query import UNCHECKED_BYTES_MAX
 from redoubt.data.json.tree import LEAF_BYTES, OBJECT, TEXT_BYTES_MAX, Member, Node, Piece, length_of
@@ -47,8 +47,13 @@ def check_length(length: int) -> None:
 class Builder:
     """Call `step` until `result` is set. The constructor and each step may raise JsonError."""
 
-    def __init__(self, text: bytes, require: Callable[[int], None] | None = None) -> None:
+    def __init__(
+        self, text: bytes, require: Callable[[int], None] | None = None, watches_numbers: bool = False
+    ) -> None:
         check_length(len(text))
+        self._watches_numbers = watches_numbers
+        # Whether the value of a number has changed so far. Set only with `watches_numbers`.
+        self.has_rounded = False
         self._require = require
         self._unchecked_bytes = 0
         self.result: Node | None = None
@@ -61,7 +66,7 @@ class Builder:
             self._allocate(len(text) + len(text) // 4)
         else:
             self._allocate(nodes.SCALAR_EXPANSION * len(text))
-            self.result = _canonical(text)
+            self.result = self._canonical_of(text)
 
     def step(self) -> None:
         """Read a run of small members or one large scalar, or enter a large container."""
@@ -121,11 +126,17 @@ class Builder:
         # The canonical form of a run of numbers can be this much longer, too.
         self._allocate(nodes.SCALAR_EXPANSION * (end - start))
         try:
-            return _canonical(brackets[:1] + self._text[start:end] + brackets[1:])
+            return self._canonical_of(brackets[:1] + self._text[start:end] + brackets[1:])
         except JsonError as error:
             if error.offset >= 0:
                 error.offset += start - len(brackets) // 2
             raise
+
+    def _canonical_of(self, text: bytes) -> bytes:
+        result: bytes = _canonical(text)
+        if self._watches_numbers and result != text and has_rounded_number(text):
+            self.has_rounded = True
+        return result
 
     def _allocate(self, size_bytes: int) -> None:
         self._unchecked_bytes += size_bytes

@@ -10,6 +10,7 @@ keep its tag, so a split does not change the index.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 from redoubt.data.json.name_index import NameIndex
@@ -80,6 +81,24 @@ def memory_of(node: Node) -> int:
     if isinstance(node, bytes):
         return size_of_length(len(node))
     return TREE_OVERHEAD_BYTES + node.root.size_bytes + (0 if node.names is None else node.names.size_bytes())
+
+
+def depths_in(node: Node) -> Iterator[int]:
+    """Yield the nesting depth that each leaf reaches within a value."""
+    if isinstance(node, bytes):
+        yield json_scan.depth(node)
+        return
+    waiting = [(node.root, 0)]
+    while waiting:
+        piece, above = waiting.pop()
+        if piece.children is not None:
+            waiting.extend([(child, above) for child in piece.children])
+        elif isinstance(piece.nested, Tree):
+            waiting.append((piece.nested.root, above + 1))
+        else:
+            yield above + (
+                json_scan.depth(piece.text) if piece.nested is None else 1 + json_scan.depth(piece.nested)
+            )
 
 
 def items_per_member(container: bytes) -> int:

@@ -71,6 +71,8 @@ class RdbSource:
         self.version = 0
         # Whether a listpack so far had an entry that some servers misread. See `back_lengths`.
         self.has_disputed_entry = False
+        # Whether the latest value has a JSON number that was rounded. The caller resets this attribute.
+        self.has_rounded_number = False
         self._crc = 0
         self._checksummed = 0  # `_crc` covers `_buffer` up to this index
         self._buffer = b""

@@ -18,11 +18,14 @@ from redoubt.data.storage.hash_table import RESERVED_AT_ONCE
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.value import Value
 from redoubt.persist.rdb.reader import RdbSink
+from redoubt.persist.rdb.writer import LOGGED_KEY_BYTES_MAX
 from redoubt.persist.replay.markers import CATALOG_FIELD
 from redoubt.persist.value_types.module_type import ModuleType
 
 log = logging.getLogger("redoubt")
 
+# A load names this many keys whose numbers it has rounded, and then only counts them.
+ROUNDED_LOGGED_MAX: Final = 100
 # More than a real server has modules. Bounds the log for a corrupt file.
 SKIPPED_LOGGED_MAX: Final = 32
 
@@ -47,6 +50,7 @@ class DatasetLoader(RdbSink):
         # from that offset still hold these keys.
         self.dropped: list[tuple[int, bytes]] = []
         self.keys_empty = 0
+        self.keys_rounded = 0
         # Descriptions of the module data that the load has skipped.
         self._skipped: set[str] = set()
         # The access hints for the next key, or -1.
@@ -81,11 +85,19 @@ class DatasetLoader(RdbSink):
             self._skipped.add(description)
             log.warning("Skipping %s, because Redoubt does not have the module", description)
 
+    def rounded(self, key: bytes) -> None:
+        """Log the first keys whose numbers have changed."""
+        self.keys_rounded += 1
+        if self.keys_rounded <= ROUNDED_LOGGED_MAX:
+            log_rounded(key)
+
     def end(self) -> None:
         """Store the last batch, and release the buckets reserved for keys that had expired."""
         self._store_gathered()
         if self.keys_empty:
             log.warning("Skipped %d empty keys while loading", self.keys_empty)
+        if self.keys_rounded > ROUNDED_LOGGED_MAX:
+            log.warning("Rounded numbers to 64 bits in %d JSON keys in total", self.keys_rounded)
         for keyspace in self.keyspaces:
             keyspace.shrink_to_fit()
 
@@ -153,3 +165,8 @@ class DatasetLoader(RdbSink):
     def used_bytes(self) -> int:
         """Return the size of the keys and values loaded so far."""
         return sum(keyspace.key_bytes + keyspace.value_bytes for keyspace in self.keyspaces)
+
+
+def log_rounded(key: bytes) -> None:
+    """Log that a loaded JSON document differs from the original."""
+    log.warning("Rounded numbers to 64 bits in the JSON key %s", repr(key[:LOGGED_KEY_BYTES_MAX])[1:])

@@ -70,6 +70,9 @@ class RdbSink:
     def empty_key(self, key: bytes) -> None:
         """Receive a key that is skipped because its value has no elements."""
 
+    def rounded(self, key: bytes) -> None:
+        """Receive the next key, if a number in its JSON document has lost digits."""
+
     def function(self, library: bytes) -> None:
         """Receive the code of a function library."""
 
@@ -202,6 +205,9 @@ class RdbReader:
         except EmptyValue:
             self._sink.empty_key(self._key)
         else:
+            if self._source.has_rounded_number:
+                self._source.has_rounded_number = False
+                self._sink.rounded(self._key)
             self._sink.entry(self._database, self._key, value, self._expires_ms)
         self._value_reader = None
         self._expires_ms = 0

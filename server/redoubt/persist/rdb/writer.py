@@ -141,7 +141,7 @@ class RdbWriter:
         value_type = type_of(value)
         type_byte = value_type.type_byte(value)
         is_newer = type_byte >= TYPE_HASH_TIMES and self._meet(type_byte) > self.rdb_format.version_max
-        if is_newer or (self.is_export and isinstance(value, Stream)):
+        if is_newer or (self.is_export and (type_byte == TYPE_MODULE or isinstance(value, Stream))):
             view = snapshot_view_of(value)
             for _ in self.entry_in_steps(Entry(key, expires_ms, idle_s, frequency), view):
                 pass
@@ -158,14 +158,19 @@ class RdbWriter:
         type_byte = value_type.adapt(view, self.rdb_format, steps)
         self._head(entry.key, type_byte, entry.expires_ms, entry.idle_s, entry.frequency)
         work = value_type.write_in_steps(view, steps)
-        return self._exported(entry.key, work, steps) if self.is_export else work
+        return self._exported(entry.key, view, work, steps) if self.is_export else work
 
-    def _exported(self, key: bytes, work: Iterator[None], steps: Steps) -> Iterator[None]:
+    def _exported(self, key: bytes, view: SnapshotView, work: Iterator[None], steps: Steps) -> Iterator[None]:
         yield from work
         if steps.wrote_long_back_length:
             self.long_back_length_key = key
             if self.rdb_format.leaves_back_lengths_open():
                 self._warn(key, LONG_BACK_LENGTH)
+        for problem in type_of(view.value).export_problems(view):
+            if problem:
+                self._warn(key, problem)
+            else:
+                yield
 
     def _warn(self, key: bytes, problem: str) -> None:
         self._warning_count += 1

@@ -107,6 +107,10 @@ class ValueType:
             return self.valkey_type_byte(view)
         return self.older_type_byte(view, rdb_format.version_max)
 
+    def export_problems(self, view: SnapshotView) -> Iterator[str]:
+        """Yield why another server may refuse the value, as a predicate. An empty text only ends a step."""
+        return iter(())
+
     def rewrite_word_count(self, value: Structure) -> int:
         """Estimate the number of arguments in `rewrite_commands`."""
         return WORDS_PER_ELEMENT * value.count()

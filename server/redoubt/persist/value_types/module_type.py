@@ -45,8 +45,10 @@ class ModuleType(ValueType):
         """As in Redis, the name in `info` is also the name in the ID. Raise ValueError if it is invalid."""
         super().__init__(info, classes)
         self.encoding_version = encoding_version
-        # The oldest version that `field_reader` accepts, and the end of the error for any other version.
+        # The versions that `field_reader` accepts, and the end of the error for any other version. Set
+        # `newest_version` only if it exceeds the version that is written.
         self.oldest_version = 0
+        self.newest_version = 0
         self.version_advice = ""
         self.module_id = module_id_of(info.name.decode(), encoding_version)
 
@@ -57,7 +59,7 @@ class ModuleType(ValueType):
 
     @abstractmethod
     def field_reader(self, encoding_version: int) -> ValueReader:
-        """Return a new reader for the fields of one value, in the current or an older encoding version."""
+        """Return a new reader for the fields of one value, in any accepted encoding version."""
         raise AssertionError
 
     def write_aux(self, keyspaces: list[Keyspace], when: int, out: ModuleWriter) -> Iterator[None]:
@@ -152,8 +154,9 @@ def _framed_value(module_type: ModuleType, view: SnapshotView, steps: Steps) -> 
 
 def _checked_version(source: RdbSource, module_type: ModuleType, module_id: int) -> int:
     version = module_id & MODULE_VERSION_MAX
-    if version > module_type.encoding_version:
-        bound = f"up to encoding version {module_type.encoding_version}"
+    newest_version = max(module_type.encoding_version, module_type.newest_version)
+    if version > newest_version:
+        bound = f"up to encoding version {newest_version}"
     elif version < module_type.oldest_version:
         bound = f"from encoding version {module_type.oldest_version} on"
     else:
