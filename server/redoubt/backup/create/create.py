@@ -18,11 +18,11 @@ from typing import Any
 from uuid import uuid4
 
 from redoubt.backup.create.rate_limit import BYTES_PER_SHARD_MIN, RateLimiter
+from redoubt.backup.create.snapshot_check import SnapshotCheck
 from redoubt.backup.create.snapshots import SnapshotStream, start_snapshots
 from redoubt.backup.format.catalogue import LogLine, check_name, claim, delete, holds_claim, remove_leftovers
 from redoubt.backup.format.manifest import MANIFEST, Manifest, ShardCopy, encode_manifest, read_manifest
 from redoubt.backup.format.packing import PartWriter, pack, part_bytes
-from redoubt.backup.format.rdb_header import KeyCountReader
 from redoubt.backup.stores.store import Store
 from redoubt.client import sync
 from redoubt.client.connection import LinkError
@@ -150,7 +150,7 @@ class ShardUpload:
         self._limiter = limiter
         self._stop = stop
         self._progress = progress
-        self._head = KeyCountReader(source.address)
+        self._check = SnapshotCheck(source.address)
 
     def run(self, store: Store, backup: str, size: int, recipient: Any) -> ShardCopy:
         """Upload the whole snapshot and return its manifest entry. Raises TransferError."""
@@ -172,8 +172,8 @@ class ShardUpload:
             source.offset,
             shard.config_epoch,
             source.taken_at_ms,
-            self._head.keys,
-            self._head.expiring_keys,
+            self._check.keys,
+            self._check.expiring_keys,
             self.rdb_bytes,
             tuple(writer.parts),
         )
@@ -186,8 +186,9 @@ class ShardUpload:
                 self.rdb_bytes += len(data)
                 self._limiter.wait(len(data))
                 self._progress.add(len(data))
-                self._head.take(data)
+                self._check.take(data)
                 yield data
+        self._check.finish()
 
 
 def _clean_up(store: Store, name: str, marker: bytes, log_line: LogLine) -> None:

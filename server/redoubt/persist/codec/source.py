@@ -268,6 +268,16 @@ class RdbSource:
         first = self.byte()
         return self.take(first) if first < 0x40 else self._encoded(first)
 
+    def string_sizes(self) -> tuple[int, int]:
+        """Read only the head of a string. Return the number of stored bytes that follow, and its length."""
+        first = self.byte()
+        if first < 0xC0:
+            size = first if first < 0x40 else self._checked(self._long_length(first))
+            return size, size
+        if first & 0x3F == ENCODING_LZF:
+            return self._compressed_sizes()
+        return 0, len(b"%d" % self._integer(first))
+
     def _encoded(self, first: int) -> bytes | int:
         is_compressed = first >= 0xC0
         if not is_compressed:

@@ -99,6 +99,8 @@ class RdbReader:
     ) -> None:
         self.is_done = False
         self.version = 0
+        # Where the current item starts. For a key, that is its type byte.
+        self.item_offset = 0
         self._source = RdbSource(path, text_bytes_max, limits)
         self._sink = sink
         self._databases = databases
@@ -140,6 +142,7 @@ class RdbReader:
                 # Raised by a corrupt listpack whose entries were not validated.
                 raise source.corrupt("a valid value", "a truncated value") from None
             else:
+                self.item_offset = source.offset()
                 if source.commit_item():
                     return not self.is_done
         return False
@@ -158,6 +161,10 @@ class RdbReader:
         """Return whether all input has been parsed and ended at an entry boundary."""
         is_begun = self._value_reader is not None or self._expires_ms != 0 or self._has_ended
         return not is_begun and self._source.is_exhausted()
+
+    def unfinished_key(self) -> bytes | None:
+        """Return the key whose value is being read, if any."""
+        return None if self._value_reader is None else self._key
 
     def rest(self) -> bytes:
         """Remove and return the bytes after the RDB data."""
@@ -292,6 +299,8 @@ class RdbReader:
             raise source.unsupported("a value of a known type", found)
         self._key = key
         self._value_reader = ModuleValueReader(source, module_type, module_id)
+        source.commit_item()
+        self._value(self._value_reader)
 
     def _refuse(self, code: int) -> None:
         source = self._source
