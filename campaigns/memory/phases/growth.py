@@ -18,6 +18,8 @@ from redoubt.resp.replies import ErrorReply
 # A script has 200,000 SETs at a limit of 1Gi.
 LIMIT_BYTES_PER_SET: Final = (1 << 30) // 200_000
 STRING_BYTES_MAX: Final = 500 << 20
+# A larger filter is refused for its size, whatever the memory limit.
+BLOOM_CAPACITY_MAX: Final = 350_000_000
 SCRATCH: Final = "{scratch}"
 
 # This script writes version 1 of a range of `Strings`, as `variant_of` defines that version.
@@ -70,7 +72,7 @@ def large_writes(round: Round) -> None:
         [("SETRANGE", SCRATCH, size_bytes, "x")],
         [("SETBIT", SCRATCH, 8 * size_bytes, 1)],
         [("SET", SCRATCH, bytes(size_bytes))],
-        [("BF.RESERVE", SCRATCH, "0.01", size_bytes)],
+        [("BF.RESERVE", SCRATCH, "0.01", min(size_bytes, BLOOM_CAPACITY_MAX))],
         [
             ("JSON.SET", SCRATCH, "$", strings),
             ("JSON.STRAPPEND", SCRATCH, "$[*]", _quoted(size_bytes // 1000)),
