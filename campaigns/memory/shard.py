@@ -14,8 +14,9 @@ from campaigns.memory.client import Violation
 from campaigns.memory.member import POLL_S, Member
 
 SLOT_LAST: Final = 16383
-# This timeout only catches work that never ends, such as a full sync that loops.
-WAIT_S_MAX: Final = 240.0
+# This timeout only catches work that never ends, such as a full sync that loops. It must outlast two saves of
+# a full 1Gi server that gets a tenth of a core.
+WAIT_S_MAX: Final = 900.0
 
 
 def wait_until(condition: Callable[[], object], what: str, timeout_s: float = WAIT_S_MAX) -> None:
