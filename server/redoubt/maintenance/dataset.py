@@ -107,10 +107,7 @@ class Maintenance(MaintenanceHook):
         if self.is_importing:
             return self.fits()
         if not self.exceeded_since_ms and not self.evictor.is_behind and not self.evictor.ceiling_bytes:
-            # The usual case. The whole backlog is an upper bound for the part that counts.
-            buffer_bytes = 0
-            if not self.state.memory.limit_bytes:
-                buffer_bytes = self.state.client_bytes + self.state.replication.backlog_bytes()
+            buffer_bytes = counted_buffer_bytes(self.state)
             if (
                 not self.evictor.limit_bytes
                 or used_memory(self.state.keyspaces) + buffer_bytes <= self.evictor.limit_bytes
@@ -234,10 +231,8 @@ class Maintenance(MaintenanceHook):
 
 
 def counted_buffer_bytes(state: ServerState) -> int:
-    """Return the buffers that count against maxmemory: clients, and the backlog up to its configured size.
+    """Return the buffers that count against maxmemory, which are those of clients.
 
     Under a hard limit, buffers come out of the memory budget instead, so that a reader never evicts a key.
     """
-    if state.memory.limit_bytes:
-        return 0
-    return state.client_bytes + min(state.replication.backlog_bytes(), state.config.repl_backlog_size)
+    return 0 if state.memory.limit_bytes else state.client_bytes

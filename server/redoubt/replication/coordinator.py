@@ -178,6 +178,9 @@ class Replication(ReplicationHook):
         receiver = None if self.link is None else self.link.receiver
         return self.replica.discard.keyspaces + ([] if receiver is None else receiver.keyspaces)
 
+    def backlog_bytes(self) -> int:
+        return 0 if self.stream.backlog is None else self.stream.backlog.size_bytes
+
     def retained_bytes(self) -> int:
         return 0 if self.stream.backlog is None else self.stream.backlog.retained_bytes
 

@@ -25,18 +25,18 @@ class MemoryReport:
         self.table_bytes = sum(keyspace.table_bytes() for keyspace in state.keyspaces if keyspace.key_count)
         self.client_bytes = state.client_bytes
         self.replica_bytes = sum([session.occupied_bytes() for session in state.replica_sessions.values()])
+        # The backlog is in neither `used` nor `uncounted`, because it never counts against maxmemory.
         self.backlog_bytes = state.replication.backlog_bytes()
         self.log_bytes = state.log.unwritten_bytes()
-        beyond = max(self.backlog_bytes - state.config.repl_backlog_size, 0)
+        self.uncounted = self.replica_bytes + self.log_bytes
         if state.memory.limit_bytes:
-            beyond = self.backlog_bytes + self.client_bytes
-        self.uncounted = self.replica_bytes + self.log_bytes + beyond
+            self.uncounted += self.client_bytes
         self.link_bytes = 0 if state.cluster is None else state.cluster.link_bytes()
         self.script_bytes = dict(state.scripting.memory_stats())
         self.start_bytes = state.process.startup_bytes()
         self.resident_bytes = state.process.resident_bytes()
         self.dataset = self.parts.total()
-        self.buffers = self.client_bytes + self.replica_bytes + self.backlog_bytes + self.log_bytes
+        self.buffers = self.client_bytes + self.replica_bytes + self.log_bytes
         self.used = self.dataset + self.buffers
         self.overhead = self.table_bytes + self.parts.expiries + self.buffers
         self.peak = max(state.rates.memory_peak_bytes, self.used)

@@ -201,3 +201,16 @@ def test_writes_that_outrun_the_snapshot_cost_no_replica_while_its_link_keeps_up
     network.run(5000)
     assert dataset(replica) == dataset(master)
     assert master.node.state.statistics.output_limit_disconnections == 0
+
+
+@pytest.mark.parametrize("is_limited", [False, True])
+def test_info_reports_the_backlog_beside_used_memory(is_limited):
+    shard = Shard(is_limited=is_limited)
+    shard.attach(MIB, is_synced=True)
+    before = shard.client.info("memory")
+    for number in range(40):
+        assert shard.client.ask("SET", number, VALUE[::-1]) == OK
+        shard.link.carry(1)
+    after = shard.client.info("memory")
+    assert 800_000 <= int(after["mem_replication_backlog"]) <= 2 * MIB
+    assert abs(int(after["used_memory"]) - int(before["used_memory"])) < 100_000
