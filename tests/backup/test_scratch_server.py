@@ -40,6 +40,12 @@ def test_a_server_that_dies_is_reported_with_its_log() -> None:
     assert raised.value.reason is Reason.TARGET_UNAVAILABLE
 
 
+def test_a_connection_that_the_server_closes_for_memory_names_that_cause() -> None:
+    eviction = pytest.raises(TransferError, match="closed the connection at its memory limit. It needs")
+    with eviction, scratch_server("--maxmemory-clients", "1mb") as node:
+        Master(node).query(0, [[b"SET", b"a", bytes(50_000_000)]])
+
+
 def test_a_server_that_dies_while_it_receives_keys_is_reported_with_its_log() -> None:
     death = pytest.raises(TransferError, match=r"killed by signal 9.*Redoubt is starting")
     with death, scratch_server() as node:

@@ -34,6 +34,7 @@ LOG_CHARACTERS: Final = 600
 """The end of the log must fit in a Pod's termination message."""
 NEEDS_MEMORY: Final = "It needs enough memory for the largest shard"
 _LOAD_FAILED: Final = "Fatal error loading the DB"
+_EVICTED: Final = "Evicting client"
 _DIRECTIVES: Final = (
     *("--port", "0", "--save", "", "--appendonly", "no", "--databases", str(DATABASES)),
     *("--maxmemory", "0", "--maxmemory-container-percent", "0", "--maxmemory-policy", "noeviction"),
@@ -127,7 +128,9 @@ def _failure(process: subprocess.Popen[bytes], log: Path, error: Exception) -> T
     if _LOAD_FAILED in logged and "MemoryError" not in logged:
         cause = logged[logged.index(_LOAD_FAILED) :].partition("Exiting. ")[2][:LOG_CHARACTERS]
         return TransferError(Reason.BACKUP_DAMAGED, f"the temporary server cannot load the data: {cause}")
-    if process.returncode is None:
+    if process.returncode is None and _EVICTED in logged:
+        what = f"closed the connection at its memory limit. {NEEDS_MEMORY}"
+    elif process.returncode is None:
         what = f"failed: {' '.join(str(error).split())}"
     elif process.returncode < 0:
         what = f"was killed by signal {-process.returncode}. {NEEDS_MEMORY}"

@@ -309,7 +309,7 @@ class Governor(Budget):
         if not self._own_limit_bytes:
             log.warning(
                 "Real memory (%d bytes) is near the memory limit (%d bytes) with %d bytes of data. Raise the "
-                "limit or lower maxmemory.", taken, self.limit_bytes, used_memory(self.state.keyspaces),
+                "limit or lower maxmemory.", taken, self.limit_bytes, self._data_bytes(),
             )  # fmt: skip
         self._own_limit_bytes = self._fitting_dataset(taken)
         self.apply_dataset_limit()
