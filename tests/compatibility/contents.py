@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from redoubt.resp.replies import SimpleString
 from testbed.processes import Connection, ServerProcess
 from tests.differential.streams import NEWER_FIELDS
 
@@ -76,7 +77,29 @@ def stream_value(client: Connection, key: bytes) -> Any:
     return lasting(plain(client.ask("XINFO", "STREAM", key, "FULL", "COUNT", 0)))
 
 
+def bloom_value(client: Connection, key: bytes) -> Any:
+    """Return the parameters, and the header and bits that BF.SCANDUMP yields."""
+    chunks = [client.ask("BF.SCANDUMP", key, 0)]
+    while chunks[-1][0]:
+        chunks.append(client.ask("BF.SCANDUMP", key, chunks[-1][0]))
+    return [client.ask("BF.CARD", key), [(chunk or b"").hex() for _, chunk in chunks]]
+
+
+def vector_set_value(client: Connection, key: bytes) -> Any:
+    """Return each element with its vector and attributes."""
+    names = sorted(client.ask("VRANDMEMBER", key, client.ask("VCARD", key)))
+    elements = [[name, client.ask("VEMB", key, name), client.ask("VGETATTR", key, name)] for name in names]
+    return plain([client.ask("VDIM", key), elements])
+
+
 VALUES = {
+    b"ReJSON-RL": lambda client, key: plain(client.ask("JSON.GET", key)),
+    b"MBbloom--": bloom_value,
+    b"array": lambda client, key: plain([client.ask("ARNEXT", key), client.ask("ARSCAN", key, 0, 1 << 62)]),
+    b"vectorset": vector_set_value,
+    b"trietype0": lambda client, key: plain(
+        [client.ask("FT.SUGLEN", key), client.ask("FT.SUGGET", key, "r", "WITHSCORES", "WITHPAYLOADS")]
+    ),
     b"string": lambda client, key: plain(client.ask("GET", key)),
     b"list": lambda client, key: plain(client.ask("LRANGE", key, 0, -1)),
     b"set": lambda client, key: plain(sorted(client.ask("SMEMBERS", key))),
@@ -98,6 +121,8 @@ def plain(reply: Any) -> Any:
     """Turn a reply into what JSON knows."""
     if isinstance(reply, list):
         return [plain(each) for each in reply]
+    if isinstance(reply, SimpleString):
+        return plain(reply.text)
     if isinstance(reply, bytes):
         return reply.decode("latin-1")
     return reply

@@ -21,7 +21,7 @@ from functools import partial
 from pathlib import Path
 
 from testbed.process_cluster import AT_ONCE, HOST, address, ask, backup, cluster, outcome, owner
-from testbed.processes import ServerProcess, environment, server_process, until
+from testbed.processes import ServerProcess, as_bytes, environment, server_process, until
 from tests.compatibility.contents import Contents, dataset
 from tests.compatibility.write_files import (
     LATER_MS,
@@ -120,7 +120,7 @@ def single_key_changes(round_number: int) -> Iterator[Words]:
 def give_to_owners(servers: Servers, commands: Iterator[Words]) -> None:
     """Send each command to the master of its key."""
     for words in commands:
-        key = words[1] if isinstance(words[1], bytes) else str(words[1]).encode()
+        key = as_bytes(words[2 if words[0] == "XGROUP" else 1])
         give(owner(servers, key).connect(), iter([words]))
 
 
