@@ -72,13 +72,14 @@ class Shutdown(FileJob):
             self.done("", now_ms)
 
     def is_busy(self, now_ms: int) -> bool:
-        """Advance the switchover and the catch-up, and return whether either is still running."""
+        """Advance the switchover, the catch-up and the AOF's rewrite. Return whether any still runs."""
         state = self.state
         if state.cluster is not None and state.cluster.leave(now_ms, self.deadline_ms):
             return True
         replication = state.replication
         if replication.is_replica or replication.unsent_bytes() == 0:
-            return False
+            # The next process may have a lower memory limit.
+            return state.log.drop_history()
         pauses.pause(state, PAUSE, False, self.deadline_ms)
         return True
 

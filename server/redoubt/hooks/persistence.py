@@ -94,6 +94,10 @@ class AppendLogHook:
         """Return whether a restart would load another dataset until a pending rewrite has finished."""
         return False
 
+    def drop_history(self) -> bool:
+        """Rewrite the AOF if its replay needs much more memory than the dataset. Return whether to wait."""
+        return False
+
     def has_rewrite_failed(self, since_ms: int) -> bool:
         """Return whether writing a base file has failed since this time, or its manifest cannot be saved."""
         return False

@@ -1,5 +1,7 @@
 """What a server does as real memory nears its hard limit. A fake process reports the memory."""
 
+from random import Random
+
 import pytest
 
 from redoubt.command_table.declare import all_rows
@@ -399,6 +401,36 @@ def test_a_lower_limit_rewrites_the_log_whose_history_would_not_fit():
     assert 0 < client.ask("DBSIZE") < 700
     assert sum(map(len, harness.files.values())) < Levels(LIMIT // 2).work
     assert dataset(Harness("--appendonly", "yes", files=harness.files)) == dataset(harness)
+
+
+@pytest.mark.parametrize("ending", ["minute", "shutdown", "crash and minute"])
+def test_the_log_of_a_shrunken_dataset_is_rewritten_for_a_restart_with_less_memory(ending):
+    words = ("--appendonly", "yes", "--save", "", "--memory-limit", "1gb")
+    harness = Harness(*words)
+    client = harness.connect()
+    for number in range(30):
+        client.ask("SET", number, Random(number).randbytes(1_000_000))
+    client.ask("BGREWRITEAOF")
+    harness.advance(1000)
+    client.ask("DEL", *range(1, 30))
+    harness.advance(1000)
+    assert sum(map(len, harness.files.values())) > 30_000_000
+    expected = dataset(harness)
+    if ending == "shutdown":
+        client.send(b"SHUTDOWN\r\n")
+    elif ending == "crash and minute":
+        harness = Harness(*words, files=harness.files)
+    harness.advance(1000 if ending == "shutdown" else 61_000)
+    assert sum(map(len, harness.files.values())) < 2_000_000
+    assert dataset(Harness(*words, files=harness.files)) == expected
+
+
+def test_a_restore_may_exceed_the_dataset_of_a_server_without_maxmemory():
+    harness, _, client = server("--maxmemory", "0")
+    harness.advance(200)
+    usual = int(field(client, "memory_dataset_limit"))
+    client.ask("CONFIG", "SET", "maxmemory-overcommit-percent", 10)
+    assert int(field(client, "memory_dataset_limit")) == usual + 2 * LEVELS.margin
 
 
 def test_no_key_is_evicted_for_the_buffers_of_a_client_that_was_just_disconnected():

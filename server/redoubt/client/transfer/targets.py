@@ -284,7 +284,8 @@ def refusal(address: str, text: str) -> TransferError:
         cause = "a key of the backup already exists: stop other clients from writing to the target"
         return TransferError(Reason.TARGET_NOT_EMPTY, f"{address}: {cause}")
     if text.startswith("OOM"):
-        cause = "the data does not fit in maxmemory. Give the target more memory or more shards"
+        limit = "its memory limit" if "memory limit" in text else "maxmemory"
+        cause = f"the data does not fit in {limit}. Give the target more memory or more shards"
         return TargetFull(Reason.TARGET_REFUSES, f"{address}: {cause}")
     if text.startswith(("MOVED", "CLUSTERDOWN", "READONLY", "LOADING", "MASTERDOWN", "TRYAGAIN", "ASK")):
         return TransferError(Reason.TARGET_UNAVAILABLE, f"{address}: the target's masters changed: {text}")

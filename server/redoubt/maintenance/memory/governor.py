@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import pauses
 from redoubt.clients.shedding import is_waiting_to_write, shed_clients
-from redoubt.command_table.gates import GATE_OVERFULL
+from redoubt.command_table.gates import GATE_LOADING, GATE_OVERFULL
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.hooks.memory import (
     LIMITING,
@@ -79,7 +79,9 @@ class Governor(Budget):
         self._is_pass_conclusive = False
         # The limit was lowered, so replaying the AOF may pass through a dataset that no longer fits.
         self._is_log_oversized = False
+        self._has_warned_of_load = False
         state.config.on_change("memory-limit", self.limit_error)
+        state.config.on_change("maxmemory-overcommit-percent", self._follow_overcommit)
         for name in ("memory-limit", "memory-limit-from-cgroup"):
             state.config.on_change(name, self.follow_limit)
         self.follow_limit()
@@ -111,6 +113,10 @@ class Governor(Budget):
             if self.on_limit is not None:
                 self.on_limit()
         process.govern(limit, counts_cgroup=limit > 0 and limit == of_cgroup)
+        return ""
+
+    def _follow_overcommit(self) -> str:
+        self.apply_dataset_limit()
         return ""
 
     def tick(self) -> None:
@@ -161,7 +167,15 @@ class Governor(Budget):
                 self.run_slice()
                 if keep_alive is not None:
                     keep_alive()
-        return self.real_bytes + self.reserved_bytes <= self.levels.writes
+        fits = self.real_bytes + self.reserved_bytes <= self.levels.writes
+        if not fits and self.state.gates & GATE_LOADING and not self._has_warned_of_load:
+            self._has_warned_of_load = True
+            log.warning(
+                "The data being loaded is near the memory limit (%d bytes). If the server is killed, start it "
+                "with a higher limit. If it loads an AOF, run BGREWRITEAOF before you lower the limit again.",
+                self.limit_bytes,
+            )
+        return fits
 
     def reclaim_now(self) -> None:
         overhead = self.measure() - self._data_bytes()
@@ -346,12 +360,14 @@ class Governor(Budget):
         """Return the largest dataset that a restart can load under this limit, or 0 without a limit.
 
         Real memory does not show this: copies share their strings, and a new Bloom filter has no pages yet.
-        Without maxmemory, the dataset also leaves room for replies and snapshots.
+        Without maxmemory, the dataset also leaves room for replies and snapshots, except during a restore.
         """
         if not self.limit_bytes:
             return 0
         levels = self.levels
-        level = levels.writes if self.state.config.maxmemory else levels.work - levels.margin
+        config = self.state.config
+        is_bounded = config.maxmemory > 0 or config.maxmemory_overcommit_percent > 0
+        level = levels.writes if is_bounded else levels.work - levels.margin
         return max(level - self.state.process.startup_unreclaimable_bytes(), 1)
 
     def apply_dataset_limit(self) -> None:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.interfaces import FileJob, RemoveFile, SaveFile
 from redoubt.persist.aof.manifest import Manifest, ManifestEntry
+from redoubt.persist.aof.peak import ReplayPeak
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
@@ -32,6 +33,7 @@ class AofFiles:
 
     def __init__(self, state: ServerState) -> None:
         self.state = state
+        self.peak = ReplayPeak(state)
         self.stage = OFF
         self.manifest = Manifest(state.config.appendfilename)
         # A copy of `dir`, which may change while the AOF is off.

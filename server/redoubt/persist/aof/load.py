@@ -378,6 +378,7 @@ class CommandFile:
             self._chunks_at = self.read_bytes - self.start - sum([len(chunk) for chunk in kept])
             self._is_transaction_new = False
         self.load.state.memory.before_replay(len(data))
+        self.load.files.peak.measure()
         self._chunks.append(data)
         self.read_bytes += len(data)
         parser = self.parser

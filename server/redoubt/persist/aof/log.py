@@ -138,10 +138,16 @@ class AppendLog(AppendLogHook):
             self.files.tried_ms = now_ms
             self.files.save_manifest()
         self.writer.sync_if_due(now_ms)
+        self.files.peak.measure()
         if self.rewriter.running is not None:
             self.rewriter.running.file.advance(self.rewriter.running)
-        elif self._may_rewrite(now_ms) and (self.rewriter.is_scheduled or self.rewriter.has_grown()):
+        elif self._may_rewrite(now_ms) and self._is_rewrite_due(now_ms):
             self._begin_rewrite(now_ms)
+
+    def _is_rewrite_due(self, now_ms: int) -> bool:
+        if self.rewriter.is_scheduled or self.rewriter.has_grown():
+            return True
+        return self.files.stage == ON and not self.files.error and self.files.peak.wants_rewrite(now_ms)
 
     def next_tick_ms(self) -> int:
         if self.rewriter.running is None or self.rewriter.running.file.snapshot.is_done:
@@ -171,6 +177,15 @@ class AppendLog(AppendLogHook):
             return False
         return self.files.stage == WAIT_REWRITE or self._is_marked_outdated or self.files.is_base_unlisted
 
+    def drop_history(self) -> bool:
+        if self.files.stage != ON or self.writer.is_suspended or not self.rewriter.is_ok or self.files.error:
+            return False
+        if not self.files.peak.is_excessive():
+            return False
+        if not self.is_rewriting:
+            self.schedule()
+        return True
+
     def has_rewrite_failed(self, since_ms: int) -> bool:
         return self.rewriter.failed_ms >= since_ms or (self.files.is_base_unlisted and self.files.error != "")
 
@@ -186,6 +201,7 @@ class AppendLog(AppendLogHook):
     def _begin_rewrite(self, now_ms: int) -> None:
         """Start a new incremental file, and a new base file of the current dataset."""
         self.rewriter.is_scheduled = False
+        self.files.peak.rewrite_began(now_ms)
         self.state.replication.before_flush(now_ms)
         is_unlisted = self.files.stage == WAIT_REWRITE or self.files.is_damaged
         before = self.writer.current
@@ -223,6 +239,7 @@ class AppendLog(AppendLogHook):
             return
         log.info("Background AOF rewrite finished successfully")
         self.rewriter.successes += 1
+        self.files.peak.rewrite_succeeded()
         self.rewriter.failures = 0
         self.rewriter.is_ok = True
         self.files.is_base_unlisted = self.is_outdated()
