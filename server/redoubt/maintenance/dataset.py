@@ -44,6 +44,10 @@ _DIRECTIVES: Final = (
     "repl-backlog-size",
     "import-mode",
 )
+# Summing 10,000 databases takes 100 us. Without maxmemory, a write pays for this many on average, because the
+# governor watches real memory anyway. Within this fraction (1/N) of the allowance, every write is checked.
+DATABASES_PER_WRITE: Final = 32
+NEAR_SHARE: Final = 32
 
 
 class Maintenance(MaintenanceHook):
@@ -67,6 +71,8 @@ class Maintenance(MaintenanceHook):
         self.evictor.on_evicted = self.key_evicted
         # Client memory at the last call of `make_room`.
         self.client_bytes = 0
+        self._skips_checks = False
+        self._unchecked_writes = 0
         for keyspace in state.keyspaces:
             keyspace.clock_ms = state.now_ms
         for name in _DIRECTIVES:
@@ -90,6 +96,8 @@ class Maintenance(MaintenanceHook):
         state = self.state
         maxmemory, lowered = state.config.dataset_bytes_max(), state.memory.dataset_limit_bytes
         self.evictor.limit_bytes = min(maxmemory, lowered) if maxmemory and lowered else maxmemory or lowered
+        self._skips_checks = not maxmemory and lowered > 0 and len(state.keyspaces) > DATABASES_PER_WRITE
+        self._unchecked_writes = 0
         is_limited = self.evictor.limit_bytes > 0 or state.memory.limit_bytes > 0
         if is_limited != bool(state.gates & GATE_MEMORY):
             state.set_gate(GATE_MEMORY, is_limited)
@@ -104,6 +112,8 @@ class Maintenance(MaintenanceHook):
             return self.fits()
         if self.state.gates & GATES_FROZEN:
             return True  # the gate refuses or postpones the command, which must not evict keys first
+        if self._skips_checks and self._may_skip_check():
+            return True
         if self.is_importing:
             return self.fits()
         if not self.exceeded_since_ms and not self.evictor.is_behind and not self.evictor.ceiling_bytes:
@@ -114,6 +124,16 @@ class Maintenance(MaintenanceHook):
             ):
                 return True
         return self.make_room(self.state.now_ms, is_for_command=True)
+
+    def _may_skip_check(self) -> bool:
+        """Return whether the dataset was far below the hard limit's allowance a few writes ago."""
+        self._unchecked_writes -= 1
+        if self._unchecked_writes >= 0:
+            return True
+        if self.evictor.counted_bytes() > self.evictor.limit_bytes - self.evictor.limit_bytes // NEAR_SHARE:
+            return False
+        self._unchecked_writes = len(self.state.keyspaces) // DATABASES_PER_WRITE
+        return True
 
     def fits(self) -> bool:
         return not self.evictor.limit_bytes or self.evictor.counted_bytes() <= self.evictor.limit_bytes

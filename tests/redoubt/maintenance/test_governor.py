@@ -425,6 +425,18 @@ def test_the_log_of_a_shrunken_dataset_is_rewritten_for_a_restart_with_less_memo
     assert dataset(Harness(*words, files=harness.files)) == expected
 
 
+def test_a_server_without_maxmemory_stops_at_its_allowance_with_any_number_of_databases():
+    counts = []
+    for databases in ("16", "1000"):
+        harness = Harness("--memory-limit", "8mb", "--databases", databases)
+        client = harness.connect()
+        harness.advance(200)
+        client.ask("SELECT", 9)
+        client.pipeline(*[f"SET {number} {'x' * 2000}" for number in range(4000)])
+        counts.append(client.ask("DBSIZE"))
+    assert 2500 < counts[0] == counts[1] < 4000
+
+
 def test_a_restore_may_exceed_the_dataset_of_a_server_without_maxmemory():
     harness, _, client = server("--maxmemory", "0")
     harness.advance(200)
