@@ -34,7 +34,8 @@ def parser() -> argparse.ArgumentParser:
     verbs = root.add_subparsers(title="commands", dest="verb", required=True, metavar="COMMAND")
     _add_create(verbs)
     _verb(verbs, "list", "list the backups in the store, and the recoverable ranges of its archives")
-    _named(_verb(verbs, "verify", "check a backup's checksums and load its data into a temporary server"))
+    about = "check a backup's checksums and load its data into a temporary server"
+    _add_renames(_named(_verb(verbs, "verify", about)))
     _add_archive(verbs)
     _add_restore(verbs)
     for name in ("export", "open"):  # `open` is the former name.
@@ -102,7 +103,13 @@ def _add_restore(verbs: Any) -> None:
     add("--to", dest="target", required=True, metavar="HOST:PORT", help="any node of the target")
     add("--skip-functions", action="store_true", help="restore no function libraries")
     add("--skip-indexes", action="store_true", help="restore no search indexes, as a Redis target requires")
+    _add_renames(verb)
     add_login(verb)
+
+
+def _add_renames(verb: argparse.ArgumentParser) -> None:
+    about = "a `rename-command` line of the archive's source, if the source does not record it (repeatable)"
+    verb.add_argument("--rename-command", nargs=2, action="append", metavar=("NAME", "NEW-NAME"), help=about)
 
 
 def _verb(verbs: Any, name: str, text: str, *, is_listed: bool = True) -> argparse.ArgumentParser:

@@ -124,6 +124,7 @@ def _verify(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome
         if timeline is None or not timeline.ranges:
             return outcome, text
         point = point_of(store, timeline, timeline.until_ms, identity)
+        point.renames = _renames(args)
         point.check_all()
         keys, until = verify.verify(point, progress).keys, precise_time_text(point.time_ms)
     text += f" Its logs are readable until {until}, and replaying them gave {_counted(keys, 'key')}."
@@ -159,6 +160,10 @@ def _archive(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcom
     return {"name": name, "source": settings.source, "archivedUntil": time_text(until_ms)}, ""
 
 
+def _renames(args: argparse.Namespace) -> dict[str, str]:
+    return {name.lower(): new_name for name, new_name in args.rename_command or ()}
+
+
 def _restore_point(
     args: argparse.Namespace, store: Store, progress: Progress
 ) -> tuple[Manifest, RestorePoint, Timeline | None]:
@@ -166,7 +171,9 @@ def _restore_point(
     identity = _identity(args)
     if args.until is not None:
         timeline, time_ms = selection.select(store, args.name, args.identity, args.until)
-        return timeline.manifest, point_of(store, timeline, time_ms, identity), timeline
+        point = point_of(store, timeline, time_ms, identity)
+        point.renames = _renames(args)
+        return timeline.manifest, point, timeline
     if not args.name:
         raise TransferError(Reason.INVALID_OPTIONS, "specify a backup NAME, or a time with --until")
     manifest = catalogue.manifest_of(store, args.name)

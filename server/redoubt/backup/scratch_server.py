@@ -21,6 +21,7 @@ from redoubt.client.connection import LinkError
 from redoubt.client.nodes import ClusterError, Node
 from redoubt.client.options import ConnectionOptions
 from redoubt.client.transfer.connections import TransferClient, info_fields
+from redoubt.client.transfer.disconnections import describe_change, server_state
 from redoubt.client.transfer.errors import Reason, TransferError
 
 DATABASES: Final = 10000
@@ -47,10 +48,11 @@ _DIRECTIVES: Final = (
 
 
 @contextmanager
-def scratch_server(*directives: str) -> Iterator[Node]:
+def scratch_server(*directives: str, load_hint: str = "") -> Iterator[Node]:
     """Start a server and wait until any files that `directives` name are loaded.
 
     Raises TransferError: BackupDamaged if the server cannot load the files, otherwise TargetUnavailable.
+    `load_hint` ends the message of BackupDamaged.
     """
     with ExitStack() as stack:
         try:
@@ -75,10 +77,10 @@ def scratch_server(*directives: str) -> Iterator[Node]:
             _wait_until_loaded(node, process)
             yield node
         except (ClusterError, LinkError) as error:
-            raise _failure(process, log, error) from None
+            raise _failure(process, log, node, error, load_hint) from None
         except TransferError as failed:
             if failed.reason is Reason.TARGET_UNAVAILABLE and path in str(failed):
-                raise _failure(process, log, failed) from None
+                raise _failure(process, log, node, failed, load_hint) from None
             raise
 
 
@@ -120,18 +122,21 @@ def _cpu_time(pid: int) -> str:
         return ""
 
 
-def _failure(process: subprocess.Popen[bytes], log: Path, error: Exception) -> TransferError:
+def _failure(
+    process: subprocess.Popen[bytes], log: Path, node: Node, error: Exception, load_hint: str
+) -> TransferError:
     # The socket of a dying process closes before its exit status is available, by seconds on a busy machine.
     with suppress(subprocess.TimeoutExpired):
         process.wait(5.0)
     logged = " ".join(log.read_text(errors="replace").split())
     if _LOAD_FAILED in logged and "MemoryError" not in logged:
         cause = logged[logged.index(_LOAD_FAILED) :].partition("Exiting. ")[2][:LOG_CHARACTERS]
+        cause = f"{cause.rstrip('. ')}. {load_hint}" if load_hint else cause
         return TransferError(Reason.BACKUP_DAMAGED, f"the temporary server cannot load the data: {cause}")
     if process.returncode is None and _EVICTED in logged:
         what = f"closed the connection at its memory limit. {NEEDS_MEMORY}"
     elif process.returncode is None:
-        what = f"failed: {' '.join(str(error).split())}"
+        what = f"failed: {' '.join(str(error).split())}. {describe_change({}, server_state(node.client))}"
     elif process.returncode < 0:
         what = f"was killed by signal {-process.returncode}. {NEEDS_MEMORY}"
     else:

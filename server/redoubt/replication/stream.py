@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.hooks.replication import ChangeListener, ReplicationHook
 from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD
 from redoubt.persist.replay.markers import TIMESTAMPS_FIELD, epoch_ping, slots_ping, time_ping
+from redoubt.persist.replay.renames import RENAMES_FIELD, encode_renames
 from redoubt.replication.backlog import Backlog
 from redoubt.replication.timestamps import Timestamps
 from redoubt.replication.unit import CHUNK_BYTES, Unit, encoded, select
@@ -219,6 +220,7 @@ class ReplicationStream:
             fields.append((b"redoubt-epoch", b"%d" % self.replication.data_epoch))
         if self.timestamps.is_enabled:
             fields.append((TIMESTAMPS_FIELD, b"1"))
+            fields.append((RENAMES_FIELD, encode_renames()))
         if self.replication.synchronous.is_on and self.state.cluster is not None:
             fields += self.state.cluster.dump_fields()
         return fields

@@ -48,7 +48,7 @@ class Archiver:
         self._announced = ""
         self._error: TransferError | None = None
         """Why no timeline is running."""
-        self._warnings = {"base": "", "retention": ""}
+        self._warnings = {"base": "", "retention": "", "commands": ""}
         self._ranges: dict[str, list[Range]] = {}
         """The ranges of the source's timelines in the store."""
         self._last_name = ""
@@ -112,6 +112,7 @@ class Archiver:
         elif current.has_advanced and self._announced != current.name:
             self._announced, self._error, self._failures, self._may_resume = current.name, None, 0, False
             self._warnings["base"] = ""
+            self._warn("commands", current.warning())
             self._log_line(f"Timeline {current.name} of {self._settings.source} {current.how}")
             self._prune_now.set()
         elif successor is None:

@@ -24,6 +24,7 @@ from redoubt.backup.archive.checkpoints import read_checkpoints
 from redoubt.backup.archive.inventory import Timeline
 from redoubt.backup.archive.logs import Log, prefetched, read_log
 from redoubt.backup.archive.marks import Cut, Ledger
+from redoubt.backup.archive.renames import OPTION_HINT, rename_directives
 from redoubt.backup.format.manifest import ShardCopy
 from redoubt.backup.format.packing import unpack
 from redoubt.backup.restore.restore_point import ShardData, check_identity
@@ -38,6 +39,7 @@ from redoubt.config.directives.cluster import CLUSTER_DATABASES_MAX
 from redoubt.data.types.value import Value
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
+from redoubt.persist.replay.renames import RENAMES_FIELD, parse_renames
 from redoubt.resp.replies import encode_command
 
 DIRECTORY: Final = "appendonlydir"
@@ -47,6 +49,7 @@ REPLAYED: Final = "replayed.rdb"
 READ_BYTES: Final = 1 << 20
 AOF_MANIFEST: Final = f"file {BASE} seq 1 type b\nfile {INCREMENT} seq 1 type i\n"
 CLUSTER_DIRECTIVES: Final = ("--cluster-enabled", "yes", "--cluster-databases", str(CLUSTER_DATABASES_MAX))
+RENAMED: Final = f"If the source has renamed a command, pass {OPTION_HINT}"
 MIGRATION: Final = b"SYNCSLOTS"
 HEAD_BYTES: Final = 64 * 1024
 """The auxiliary fields are the first thing in a snapshot."""
@@ -72,6 +75,8 @@ class _Replay:
         self.time_ms = time_ms
         self.warning = ""
         """Set by `check` if completeness cannot be proven."""
+        self.renames: dict[str, str] = {}
+        """The user's `--rename-command` options, which add to those that the snapshot records."""
         self._store = store
         self._timeline = timeline
         self._identity = identity if timeline.manifest.encrypted_for else None
@@ -97,8 +102,9 @@ class _Replay:
                     "0",
                 ),
                 *(CLUSTER_DIRECTIVES if is_cluster else ()),
+                *rename_directives(_recorded_renames(Path(directory.name, DIRECTORY, BASE)) | self.renames),
             )
-            with scratch_server(*directives) as node:
+            with scratch_server(*directives, load_hint=RENAMED) as node:
                 if failed := int(info_fields(node, "persistence")["aof_load_failed_commands"]):
                     text = f"{self.name}: {failed} archived commands of shard {base.index} fail when replayed"
                     raise TransferError(Reason.BACKUP_DAMAGED, f"{text}. Restore an earlier time")
@@ -274,14 +280,25 @@ def _read_snapshot(path: Path, sink: RdbSink) -> None:
 
 
 def _stream_database(snapshot: Path) -> bytes:
+    database = _fields_of(snapshot).get(b"repl-stream-db", b"0")
+    return database if database.isdigit() else b"0"
+
+
+def _recorded_renames(snapshot: Path) -> dict[str, str]:
+    try:
+        return parse_renames(_fields_of(snapshot).get(RENAMES_FIELD, b""))
+    except ValueError:
+        raise TransferError(Reason.BACKUP_DAMAGED, "the snapshot lists invalid command names") from None
+
+
+def _fields_of(snapshot: Path) -> dict[bytes, bytes]:
     fields = _Fields()
     with snapshot.open("rb") as file:
         try:
             RdbReader(str(snapshot.name), fields).take(file.read(HEAD_BYTES))
         except CorruptFile as error:
             raise TransferError(Reason.BACKUP_DAMAGED, str(error)) from None
-    database = fields.found.get(b"repl-stream-db", b"0")
-    return database if database.isdigit() else b"0"
+    return fields.found
 
 
 def _disk_full(error: OSError) -> TransferError:

@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from redoubt.backup.archive.discovery import Master
 from redoubt.backup.archive.probe import TIMEOUT_S, Probe, Sample, now
+from redoubt.backup.archive.renames import rename_warning
 from redoubt.backup.format.manifest import ShardCopy
 from redoubt.backup.format.packing import PartWriter, pack
 from redoubt.backup.format.rdb_header import KeyCountReader
@@ -26,6 +27,7 @@ from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.client.transfer.progress import Progress
 from redoubt.client.transfer.replication_link import ReplicationLink, StreamPosition
 from redoubt.cluster.slots import ranges_of
+from redoubt.persist.replay.renames import RENAMES_FIELD
 
 # The resolution of a restore for a source without timestamps. Keep this well below a second.
 SAMPLE_S: Final = 0.25
@@ -48,6 +50,8 @@ class ShardReader:
         self.confirmed: deque[Sample] = deque(maxlen=SAMPLES_MAX)
         self.problem = ""
         """Why the master cannot be sampled at the moment."""
+        self.warning = ""
+        """Why the stream may not be replayable."""
         self.error: TransferError | None = None
         """A permanent error that prevents resuming the stream."""
         self._options = options
@@ -121,6 +125,9 @@ class ShardReader:
 
         pack(pieces(), writer, recipient)
         writer.end()
+        if RENAMES_FIELD not in head.field_names:
+            master = node_at(self._options, self.master.address, Reason.SOURCE_UNAVAILABLE, TIMEOUT_S)
+            self.warning = rename_warning(master)
         return head, size_bytes
 
     @property

@@ -95,6 +95,10 @@ class TimelineWriter:
         self.request_end()
         self._thread.join()
 
+    def warning(self) -> str:
+        """Return why a restore of this timeline may need more than the store, or ""."""
+        return next(filter(None, (shard.reader.warning for shard in self._shards.shards())), "")
+
     def problem(self) -> TransferError | None:
         """Return the reason why the recoverable range is not advancing, or None."""
         shards = self._shards.shards()

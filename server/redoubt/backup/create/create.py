@@ -8,6 +8,7 @@ process after an hour without changes.
 from __future__ import annotations
 
 import sys
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -28,6 +29,7 @@ from redoubt.client import sync
 from redoubt.client.connection import LinkError
 from redoubt.client.options import ConnectionOptions
 from redoubt.client.transfer.connections import transfer_error
+from redoubt.client.transfer.disconnections import describe_change, server_state
 from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.client.transfer.progress import Progress
 from redoubt.version import REDOUBT_VERSION
@@ -147,6 +149,7 @@ class ShardUpload:
         self.index = index
         self.source = source
         self.rdb_bytes = 0
+        self._pause_s_max = 0.0
         self._limiter = limiter
         self._stop = stop
         self._progress = progress
@@ -159,7 +162,12 @@ class ShardUpload:
         try:
             pack(self._pieces(), writer, recipient)
         except LinkError as error:
-            text = f"{self.source.address}: the snapshot of shard {self.index} was interrupted: {error}"
+            change = describe_change(self.source.state_at_start, server_state(self.source.client))
+            text = (
+                f"{self.source.address}: the snapshot of shard {self.index} was interrupted after "
+                f"{self.rdb_bytes} bytes: {error}. {change}. The upload delayed reading by up to "
+                f"{self._pause_s_max:.1f} s, which must stay below the server's repl-timeout"
+            )
             raise transfer_error(LinkError(text), Reason.SOURCE_UNAVAILABLE) from None
         writer.end()
         source, shard = self.source, self.source.shard
@@ -183,11 +191,13 @@ class ShardUpload:
             if self._stop.is_set():
                 raise _Stopped
             if data:
+                received_s = time.monotonic()
                 self.rdb_bytes += len(data)
                 self._limiter.wait(len(data))
                 self._progress.add(len(data))
                 self._check.take(data)
                 yield data
+                self._pause_s_max = max(self._pause_s_max, time.monotonic() - received_s)
         self._check.finish()
 
 

@@ -1,7 +1,8 @@
 """Start a snapshot of every shard at nearly the same time, covering each slot exactly once.
 
-Each snapshot comes from a replica through PSYNC, which spares the master. Only a shard without a synced
-replica is read from its master. All snapshots are requested in parallel, and each start time is recorded.
+Each snapshot comes from a replica through PSYNC, which spares the master. A shard is read from its master
+only if no replica catches up within a few seconds. All snapshots are requested in parallel, and each start
+time is recorded.
 
 Slots can migrate, masters can change and replicas can lag. The slot map and the config epochs must therefore
 be equal before and after the requests, and each snapshot must reach the offset that its master had
@@ -29,12 +30,16 @@ from redoubt.client.transfer.connections import (
     replica_addresses,
     transfer_error,
 )
+from redoubt.client.transfer.disconnections import server_state
 from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.data.key_slot import SLOTS
 from redoubt.persist.codec.formats import CAPABILITY
 
 ATTEMPTS: Final = 5
 PAUSE_S: Final = 1.0
+CATCH_UP_S: Final = 5.0
+"""How long a replica may take to reach the offset that its master had at the start."""
+POLL_S: Final = 0.02
 CHANGED: Final = "a slot migration or a failover happened while the snapshots were starting"
 
 
@@ -60,6 +65,7 @@ class SnapshotStream:
         self.replid = ""
         self.offset = 0
         self.taken_at_ms = 0
+        self.state_at_start: dict[str, str] = {}  # INFO of the server, to explain a lost connection.
         self.client = TransferClient(node.client.options, node.client.host, node.client.port)
 
     def begin(self) -> None:
@@ -96,11 +102,13 @@ def start_snapshots(options: ConnectionOptions, address: str) -> list[SnapshotSt
         sources: list[SnapshotStream] = []
         try:
             before = read_shards(entry)
-            sources = [_choose_source(shard) for shard in before]
-            with ThreadPoolExecutor(len(sources)) as pool:
+            with ThreadPoolExecutor(len(before)) as pool:
+                sources = list(pool.map(_choose_source, before))
                 list(pool.map(SnapshotStream.begin, sources))
             why = difference(before, read_shards(entry)) or _lagging_replica(sources)
             if not why:
+                for source in sources:
+                    source.state_at_start = server_state(source.client)
                 return sources
         except ClusterError as error:
             _close(sources)
@@ -177,24 +185,30 @@ def _replication_position(node: Node) -> tuple[str, int]:
 
 
 def _choose_source(shard: Shard) -> SnapshotStream:
-    """Choose the synced replica with the highest offset, or else the master."""
-    best: tuple[int, Node] | None = None
-    for node in shard.members[1:]:
-        try:
-            fields = info_fields(node, "replication")
-        except ClusterError:
-            continue
-        is_synced = fields.get("master_link_status") == "up" and fields.get("master_sync_in_progress") == "0"
-        offset = int(fields.get("master_repl_offset", "0"))
-        if is_synced and (best is None or offset > best[0]):
-            best = (offset, node)
-    if best is not None:
-        return SnapshotStream(best[1], shard, "replica")
+    """Choose the first replica that has every write from before the backup, or else the master."""
+    replicas, deadline_s = list(shard.members[1:]), time.monotonic() + CATCH_UP_S
+    while replicas and time.monotonic() < deadline_s:
+        offsets = {node: offset for node in replicas if (offset := _synced_offset(node, shard)) is not None}
+        replicas = sorted(offsets, key=lambda node: -offsets[node])
+        if replicas and offsets[replicas[0]] >= shard.offset:
+            return SnapshotStream(replicas[0], shard, "replica")
+        time.sleep(POLL_S)
     [master, *_] = shard.members
     role = (
         "replica" if not shard.slots and info_fields(master, "replication")["role"] == "slave" else "master"
     )
     return SnapshotStream(master, shard, role)
+
+
+def _synced_offset(replica: Node, shard: Shard) -> int | None:
+    """Return a replica's offset, or None if the replica does not receive its master's stream."""
+    try:
+        fields = info_fields(replica, "replication")
+    except ClusterError:
+        return None
+    is_synced = fields.get("master_link_status") == "up" and fields.get("master_sync_in_progress") == "0"
+    is_current = is_synced and fields.get("master_replid") == shard.replid
+    return int(fields.get("master_repl_offset", "0")) if is_current else None
 
 
 def difference(before: list[Shard], after: list[Shard]) -> str:

@@ -21,6 +21,7 @@ class KeyCountReader(RdbSink):
     def __init__(self, path: str) -> None:
         self.keys = 0
         self.expiring_keys = 0
+        self.field_names: set[bytes] = set()
         self._reader: RdbReader | None = RdbReader(path, self)
         self._seen_bytes = 0
 
@@ -38,6 +39,10 @@ class KeyCountReader(RdbSink):
             raise TransferError(Reason.SOURCE_UNAVAILABLE, str(error)) from None
         if self._seen_bytes > HEAD_BYTES_MAX:
             self._reader = None
+
+    def field(self, name: bytes, text: bytes) -> None:
+        """Record which auxiliary fields the snapshot has."""
+        self.field_names.add(name)
 
     def resize(self, database: int, key_count: int, expiry_count: int) -> None:
         """Sum the counts of all databases."""
