@@ -17,6 +17,7 @@ class ConnectionOptions:
     port: int = 6379
     socket_path: str = ""
     connect_timeout_s: float = 10.0
+    transfer_connect_timeout_s: float = 60.0  # The transfer tools use this limit instead.
     password: str = ""
     password_file: str = ""  # The transfer tools read this file again for each connection.
     user: str = ""

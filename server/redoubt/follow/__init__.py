@@ -5,5 +5,6 @@ standby cluster runs it permanently.
 
 Start with `follower.py`, the main loop. `replicators.py` has the two ways to get writes: the replication
 stream (`applier.py`) and keyspace notifications (`key_scanner.py`). `target_shards.py` writes to the target.
+`refresh.py` copies all keys again without emptying the target. `status.py` reports the progress.
 `compare.py` verifies every key for `cutover.py`. `program.py` is the command line.
 """

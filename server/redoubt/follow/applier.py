@@ -13,9 +13,11 @@ A copied key is ahead of the stream. Commands that its value already contains ar
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Final
 
 from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.data.key_slot import key_slot
 from redoubt.follow import calls
 from redoubt.follow.calls import Call, KeyRef
 from redoubt.follow.changes import Changes
@@ -80,10 +82,13 @@ class Applier:
         self._wanted: dict[KeyRef, None] = {}
         """Keys to copy at the end of this step."""
         self._wants_libraries = False
+        self._migrating_slots: set[int] = set()
+        """Slots that the source migrates key by key. A DEL there may not be a deletion, and is skipped."""
+        self._has_migrated = False
 
     def step(self) -> bool:
         """Apply the received writes. Return whether there were any. Raises TransferError."""
-        found = False
+        found = self._has_migrated = False
         for stream in self.streams:
             for unit in stream.take():
                 found = True
@@ -91,6 +96,8 @@ class Applier:
                     self._apply(stream, database, call, unit.end)
         if found:
             self.settle()
+        if self._migrating_slots and not self._has_migrated:  # The last batch of MIGRATE is complete.
+            raise FullSyncNeeded("the source is migrating slots")
         return found
 
     def repair(self, refs: Iterable[KeyRef]) -> None:
@@ -135,10 +142,13 @@ class Applier:
     def _apply(self, stream: Stream, database: int, call: Call, end: int) -> None:
         name = call[0].upper()
         if name in calls.BY_KEY and stream.source_shard.slots:
-            own = calls.without_foreign_keys(call, stream.source_shard.has_key)
+            own = calls.without_foreign_keys(call, partial(self._may_delete, stream))
             if own is None:
                 return
             call = own
+        if name in calls.RESTORING and not stream.source_shard.has_key(call[1]):
+            self._keep_migrated(database, call)
+            return
         if name == b"XADD" and calls.is_duplicate_entry(call):
             return
         if name == b"CLUSTER":
@@ -163,6 +173,19 @@ class Applier:
         else:
             require_database(self.target, max(database, calls.other_database(call) or 0))
             self._route(stream, database, call, end)
+
+    def _keep_migrated(self, database: int, call: Call) -> None:
+        """Keep a key that MIGRATE has moved. The DEL in the other shard's stream may come before or after."""
+        self._migrating_slots.add(key_slot(call[1]))
+        self._has_migrated = True
+        if self.target.includes_database(database):
+            options = [word for word in call[4:] if word.upper() != b"REPLACE"]
+            restore = [b"RESTORE", *call[1:4], b"REPLACE", *options]
+            self.target.shard(call[1]).apply(database, restore, is_replayed=True)
+
+    def _may_delete(self, stream: Stream, key: bytes) -> bool:
+        is_migrating = bool(self._migrating_slots) and key_slot(key) in self._migrating_slots
+        return stream.source_shard.has_key(key) and not is_migrating
 
     def _needs_no_keys(self, stream: Stream, call: Call, end: int) -> bool:
         """Return whether a command can be replayed without finding its keys, which is faster."""

@@ -30,6 +30,7 @@ KeyRef = tuple[int, bytes]
 NOTHING: Final = frozenset((b"PING", b"REPLCONF", b"PUBLISH", b"SPUBLISH", b"TRIMSLOTS"))
 EVERYWHERE: Final = frozenset((b"SCRIPT", b"FUNCTION"))
 EMPTYING: Final = frozenset((b"FLUSHALL", b"FLUSHDB", b"SWAPDB"))
+RESTORING: Final = frozenset((b"RESTORE", b"RESTORE-ASKING"))
 BY_KEY: Final = frozenset((b"DEL", b"UNLINK"))
 BY_PAIR: Final = frozenset((b"MSET", b"MSETNX"))
 # These commands read keys that are not among their arguments and may be on any shard.

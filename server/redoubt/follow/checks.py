@@ -49,7 +49,7 @@ def check_before_copy(source_shards: list[SourceShard], target: Target, may_repl
 
 def source_data_loss(source_shards: list[SourceShard], target: Target) -> str:
     """Describe a source that has restarted without most of the data that the target has copied."""
-    followed = {position.replid for shard in target.shards for position in shard.positions.values()}
+    followed = {replid for shard in target.shards for replid in shard.followed_replids()}
     source_keys, has_restarted = 0, False
     for source_shard in source_shards:
         source = Reader(source_shard.find)

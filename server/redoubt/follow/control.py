@@ -14,7 +14,7 @@ import time
 from typing import Any, Final
 
 from redoubt.client.nodes import ClusterError, Node
-from redoubt.client.transfer.connections import new_connection
+from redoubt.client.transfer.connections import TransferClient, new_connection
 from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.data.key_slot import key_slot
 from redoubt.follow.target_shards import CONTROL, Target, unavailable
@@ -40,6 +40,15 @@ class ControlKey:
     def new_connection(self) -> ControlKey:
         """Return a second handle with a separate connection, for another thread."""
         return ControlKey(new_connection(self._node))
+
+    def interrupt(self) -> None:
+        """Make another thread's command on this handle fail."""
+        assert isinstance(self._node.client, TransferClient)
+        self._node.client.interrupt()
+
+    def disconnect(self) -> None:
+        """Close the connection."""
+        self._node.client.close()
 
     def write(self, status: dict[str, Any]) -> None:
         """Publish the status. Raises TransferError."""
@@ -85,9 +94,8 @@ class ControlKey:
         """Return the target's clock, which both processes share."""
         return float(self._execute("TIME")[0])
 
-    def close(self, status: dict[str, Any]) -> None:
-        """Publish the final status, and let the key expire."""
-        self.write(status)
+    def expire(self) -> None:
+        """Let the key expire after the final status. Raises TransferError."""
         self._execute("EXPIRE", CONTROL, KEPT_S)
 
     def _execute(self, *words: str | bytes | int) -> Any:

@@ -235,8 +235,9 @@ def failure(request: dict[str, Any], reason: Reason, message: str) -> Outcome:
 def open_without_source(replicator: Replicator | None, target: Target, request: dict[str, Any]) -> Outcome:
     """Open the target with the writes that have arrived from a lost source. Raises TransferError."""
     stale = 0 if replicator is None else replicator.drain()
+    is_mixed = any(shard.earlier_replids is not None for shard in target.shards)
     open_target(target)
-    results = {"heldMs": 0, "verifiedKeys": None, "staleKeys": stale}
+    results = {"heldMs": 0, "verifiedKeys": None, "staleKeys": stale, "mixedCopy": is_mixed}
     return {"id": request.get("id", ""), "reason": "", "message": "", **results}
 
 

@@ -1,21 +1,21 @@
 """Run the main loop: copy the source, apply its writes, and reconnect after every failure.
 
     connect -> does the target have progress keys, and does the source's backlog still cover their offsets?
-                 yes: resume there        no: check both sides, empty the target, copy everything
+                 yes: resume there        no: check both sides, and copy everything
             -> apply writes until the cutover or a signal
 
 Temporary failures are retried without limit, because a standby cluster must outlast an outage of its source.
 The process exits on a failure before the first full sync has started, and when the target keeps refusing
-data.
+data. Only the first full sync and `--replace` empty the target. Later ones overwrite it (`refresh.py`).
 """
 
 from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -23,7 +23,7 @@ from redoubt.client.connection import LinkError
 from redoubt.client.nodes import ClusterError, SlotRange
 from redoubt.client.options import ConnectionOptions
 from redoubt.client.transfer.connections import transfer_error
-from redoubt.client.transfer.errors import TEMPORARY_REASONS, Reason, TransferError
+from redoubt.client.transfer.errors import TEMPORARY_REASONS, Reason, TargetIsReplica, TransferError
 from redoubt.client.transfer.progress import Progress
 from redoubt.client.transfer.replication_link import ReplicationLink, StreamPosition
 from redoubt.client.transfer.source import SourceShard, SourceTopology
@@ -35,14 +35,15 @@ from redoubt.follow.cutover import failure, open_without_source
 from redoubt.follow.full_sync import BinaryJson, Interrupted, check_snapshot, copy
 from redoubt.follow.indexes import IndexCopier
 from redoubt.follow.libraries import copy_libraries
+from redoubt.follow.refresh import Refresh
 from redoubt.follow.replicators import Replicator, ScanReplicator, StreamReplicator
 from redoubt.follow.requests import Requests
+from redoubt.follow.status import STATUS_S, StatusBoard
 from redoubt.follow.streams import Stream
 from redoubt.follow.target_shards import Target
 from redoubt.follow.transactions import Unsupported
 
 IDLE_S: Final = 0.003
-STATUS_S: Final = 0.5
 PROGRESS_S: Final = 1.0
 INDEXES_S: Final = 1.0
 LAYOUT_S: Final = 2.0
@@ -98,16 +99,18 @@ class Follower:
         self.log_line = log_line
         self.progress = Progress()
         self.stopped = threading.Event()
-        self.latest: dict[str, Any] = {"step": "Starting"}
-        """The last published status."""
+        self.board = StatusBoard(self._details)
         self._links: dict[str, ReplicationLink] = {}
         self._has_begun = False
+        self._has_found_copy = False
+        """The target had a complete copy, so it may have to take over before the source ever answers."""
         self._must_copy = False
         self._has_binary_json = False
         self._source_loss = ""
         """Stays set while the target has its copy, so that new writes to the source cannot hide the loss."""
         self._source_shards: list[SourceShard] = []
         self._problem = ""
+        self._reason = ""
         self._members: list[str] = []
         """The last known addresses of the target's members."""
         self._refusals = Refusals(log_line)
@@ -148,17 +151,25 @@ class Follower:
                 self._refusals.unsupported.add(name)
                 self._refusals.note([name], error)
             return
+        is_started = self._has_begun or self._has_found_copy
+        if isinstance(problem, TargetIsReplica) and is_started:  # a failover is under way
+            problem = TransferError(Reason.TARGET_UNAVAILABLE, str(problem))
         is_refusal = problem.reason is Reason.TARGET_REFUSES and not isinstance(problem, TargetEvicts)
         is_temporary = problem.reason in TEMPORARY_REASONS or (
             is_refusal and self._refusal_count < REFUSALS_MAX
         )
-        if not self._has_begun or not is_temporary:
+        if not is_started or not is_temporary:
             raise problem
         self._refusal_count += is_refusal
         self._must_copy = self._must_copy or isinstance(problem, FullSyncNeeded)
         self._failures += 1
         self._log_problem(f"{problem.reason}: {problem}")
+        self._reason = str(problem.reason)
+        self._report_waiting()
         self.stopped.wait(RETRY_S)
+
+    def _report_waiting(self) -> None:
+        self.board.update("Waiting", trouble=self._problem, reason=self._reason, failures=self._failures)
 
     def _log_problem(self, problem: str) -> None:
         """Log why following is interrupted, unless that was the last message."""
@@ -171,44 +182,56 @@ class Follower:
         target.databases = self.settings.databases
         control_key = control_key_of(target)
         try:
-            if self._has_begun:
-                self._evictions.check(target)
-            if all(shard.read_progress() for shard in target.shards) and self._wait_for_source(
-                target, control_key
-            ):
-                return self._end(control_key)
-            self._source_shards = source_shards = self.settings.sources.source_shards()
-            if self._has_binary_json:
-                return self._follow_by_scanning(target, source_shards, control_key)
-            try:
-                streams = self._resume(target, source_shards) or self._full_sync(
-                    target, source_shards, control_key
-                )
-            except NoReplication as refusal:
-                self._close_links()
-                if self._method != "passes":
-                    self.log_line(f"{refusal}: using SCAN and keyspace notifications instead")
-                return self._follow_by_scanning(target, source_shards, control_key)
-            self._method = "history"
-            return self._follow(
-                target, control_key, StreamReplicator(Applier(target, streams, self._refusals))
-            )
+            self.board.may_write = target.has_progress()
+            with self.board.repeated(control_key, self._cut_off_source):
+                return self._replicate(target, control_key)
         except TransferError as problem:
             self._fail_cutover(control_key, problem)
             raise
         finally:
             self._requests.cancel(Reason.TARGET_UNAVAILABLE, "the connection to the target was lost")
+            self.settings.sources.is_cut_off = False
+            control_key.disconnect()
             target.close()
+
+    def _replicate(self, target: Target, control_key: ControlKey) -> dict[str, Any]:
+        if self._has_begun:
+            self._evictions.check(target)
+        if target.has_copy() and self._wait_for_source(target, control_key):
+            return self._end(control_key)
+        self._source_shards = source_shards = self.settings.sources.source_shards()
+        if self._has_binary_json:
+            return self._follow_by_scanning(target, source_shards, control_key)
+        try:
+            streams = self._resume(target, source_shards) or self._full_sync(target, source_shards)
+        except NoReplication as refusal:
+            self._close_links()
+            if self._method != "passes":
+                self.log_line(f"{refusal}: using SCAN and keyspace notifications instead")
+            return self._follow_by_scanning(target, source_shards, control_key)
+        self._method = "history"
+        return self._follow(target, control_key, StreamReplicator(Applier(target, streams, self._refusals)))
+
+    def _cut_off_source(self, is_lost: bool) -> None:
+        """End every wait for a source that the user has declared lost. The status thread calls this."""
+        if not is_lost:
+            self.settings.sources.is_cut_off = False
+            return
+        self.settings.sources.cut_off()
+        for link in list(self._links.values()):
+            link.reconnect()
 
     def _fail_cutover(self, control_key: ControlKey, problem: TransferError) -> None:
         if self._requests.progress() is not None:
             self._requests.cancel(problem.reason, str(problem))
+            self.board.update("Waiting", trouble=str(problem))
             with suppress(TransferError):
-                control_key.write(self.status("Waiting", trouble=str(problem)))
+                self.board.write(control_key)
 
     def _wait_for_source(self, target: Target, control_key: ControlKey) -> bool:
         """Serve a target that has a complete copy. Return whether the target took over from a lost source."""
         self._prepare(target)
+        self._has_found_copy = not self.settings.replaces
         request = control_key.peek_request()
         if request is not None and request.get("sourceLost"):
             self._requests.last = open_without_source(self._unapplied_writes(target), target, request)
@@ -217,7 +240,8 @@ class Follower:
             control_key.take_request()
             text = f"following is interrupted: {self._problem}"
             self._requests.last = failure(request, Reason.SOURCE_UNAVAILABLE, text)
-        control_key.write(self.status("Waiting", trouble=self._problem))
+        self._report_waiting()
+        self.board.write(control_key)
         return False
 
     def _prepare(self, target: Target) -> None:
@@ -228,7 +252,7 @@ class Follower:
 
     def _resume(self, target: Target, source_shards: list[SourceShard]) -> list[Stream] | None:
         """Resume at the saved positions. Return None if one is missing or no longer in the backlog."""
-        if self._must_copy or not all(shard.read_progress() for shard in target.shards):
+        if self._must_copy or not target.has_copy():
             return None
         streams = []
         for source_shard in source_shards:
@@ -258,33 +282,26 @@ class Follower:
         self._links[source_shard.name] = link
         return link
 
-    def _full_sync(
-        self, target: Target, source_shards: list[SourceShard], control_key: ControlKey
-    ) -> list[Stream]:
+    def _full_sync(self, target: Target, source_shards: list[SourceShard]) -> list[Stream]:
         """Copy everything. The target keeps its keys until the snapshots are known to be readable."""
-        self._close_links()
         self._protect_copy(target, source_shards)
-        has_keys = self._check(target, source_shards)
+        self._close_links()
+        has_keys, is_refresh = self._check(target, source_shards), self._keeps_copy(target)
         links = self._links
-        self.progress.restart("Copying")
-        self.log_line("waiting for the source's snapshot")
         try:
-            with self._publishing_status(control_key, "Copying", target.has_progress()):
-                for source_shard in source_shards:
-                    links[source_shard.name] = ReplicationLink(source_shard.find, self.settings.directory)
-                with ThreadPoolExecutor(len(source_shards)) as pool:  # each source may delay its snapshot
-                    list(pool.map(lambda link: _begin(link, None), links.values()))
-                for source_shard in source_shards if has_keys else ():
-                    self.log_line(
-                        f"checking the snapshot of {source_shard.find().address} before emptying the target"
-                    )
-                    check_snapshot(source_shard, links[source_shard.name], self.stopped)
-            self._claim(target)
-            with self._publishing_status(control_key, "Copying"):
-                positions = {
-                    one.name: copy(one, links[one.name], target, self.progress, self.stopped, self.log_line)
-                    for one in source_shards
-                }
+            if is_refresh:
+                self.settings.sources.check_stable(source_shards)
+            self.progress.restart("Copying")
+            self.board.update("Copying")
+            self.log_line("waiting for the source's snapshot")
+            for source_shard in source_shards:
+                links[source_shard.name] = ReplicationLink(source_shard.find, self.settings.directory)
+            with ThreadPoolExecutor(len(source_shards)) as pool:  # each source may delay its snapshot
+                list(pool.map(lambda link: _begin(link, None), links.values()))
+            if is_refresh:
+                positions = self._refresh(target, source_shards)
+            else:
+                positions = self._copy_into_empty(target, source_shards, has_keys)
             self._evictions.check(target)
             for shard in target.shards:
                 shard.positions, shard.confirmed = dict(positions), dict(positions)
@@ -296,10 +313,39 @@ class Follower:
         self.log_line(f"copied {self.progress.counts()['keys']} keys")
         return [Stream(one, links[one.name], positions[one.name]) for one in source_shards]
 
+    def _keeps_copy(self, target: Target) -> bool:
+        """Return whether the target has data of an earlier full sync, which must not be flushed."""
+        return (self._has_begun or not self.settings.replaces) and target.has_progress()
+
+    def _refresh(self, target: Target, source_shards: list[SourceShard]) -> dict[str, StreamPosition]:
+        # A key that moved between two snapshots is in neither. The source may also have restarted just now.
+        self.settings.sources.check_stable(source_shards)
+        self._protect_copy(target, source_shards)
+        with closing(Refresh(target, self.settings.directory, self.stopped, self.log_line)) as refresh:
+            for source_shard in source_shards:
+                refresh.add(source_shard, self._links[source_shard.name])
+            self._prepare(target)
+            self._has_begun = True
+            self._evictions.reset(target)
+            self.board.update("Refreshing")
+            return refresh.run(self.progress)
+
+    def _copy_into_empty(
+        self, target: Target, source_shards: list[SourceShard], has_keys: bool
+    ) -> dict[str, StreamPosition]:
+        for link in self._links.values() if has_keys else ():
+            self.log_line(f"checking the snapshot of {link.address} before emptying the target")
+            check_snapshot(link, self.stopped)
+        self._claim(target)
+        return {
+            one.name: copy(one, self._links[one.name], target, self.progress, self.stopped, self.log_line)
+            for one in source_shards
+        }
+
     def _protect_copy(self, target: Target, source_shards: list[SourceShard]) -> None:
         """Raise TransferError rather than replace the possibly only copy of the data."""
         is_requested = self.settings.replaces and not self._has_begun
-        if is_requested or not all(shard.read_progress() for shard in target.shards):
+        if is_requested or not target.has_copy():
             self._source_loss = ""
         elif loss := self._source_loss or source_data_loss(source_shards, target):
             self._source_loss, self._has_begun = loss, True
@@ -321,6 +367,7 @@ class Follower:
         self._has_begun = True
         for shard in target.shards:
             shard.clear()
+        self.board.may_write = True
         if replaces:
             copy_libraries({}, target)
             target.commit(is_complete=False)
@@ -336,20 +383,25 @@ class Follower:
         self, target: Target, source_shards: list[SourceShard], control_key: ControlKey
     ) -> dict[str, Any]:
         self._method = "passes"
+        self._protect_copy(target, source_shards)
         self._check(target, source_shards)
         replicator = ScanReplicator(source_shards, target, lambda keys: self.progress.add(keys=keys))
         try:
             replicator.begin()
-            if all(shard.read_progress() and not shard.positions for shard in target.shards):
+            is_scanned = target.has_copy() and not any(shard.positions for shard in target.shards)
+            if is_scanned or self._keeps_copy(target):
+                self._prepare(target)
                 self._has_begun = True  # A scan updates the earlier copy, which stays usable meanwhile.
+                for shard in target.shards:
+                    shard.begin_refresh()
             else:
                 self._claim(target)
-            with self._publishing_status(control_key, "Copying"):
-                while replicator.is_scanning:
-                    if self.stopped.is_set():
-                        raise Interrupted
-                    replicator.step(is_complete=False)
-                    self._evictions.check(target)
+            self.board.update("Copying")
+            while replicator.is_scanning:
+                if self.stopped.is_set():
+                    raise Interrupted
+                replicator.step(is_complete=False)
+                self._evictions.check(target)
             replicator.save_progress()
             return self._follow(target, control_key, replicator)
         finally:
@@ -361,7 +413,7 @@ class Follower:
         """Apply writes and serve cutover requests. Return the last status. Raises TransferError."""
         timers, requests = Timers(), self._requests
         known = {source_shard.slots for source_shard in replicator.source_shards}
-        self._failures = 0
+        self._failures, self._problem, self._reason = 0, "", ""
         timers.now("refusals", REFUSALS_FORGOTTEN_S)
         while not self.stopped.is_set():
             is_busy = replicator.step()
@@ -373,7 +425,8 @@ class Follower:
             if timers.now("indexes", INDEXES_S):
                 self._copy_indexes(replicator.indexes)
             if timers.now("status", STATUS_S):
-                control_key.write(self.status("Following", **replicator.lag()))
+                self.board.update("Following", **replicator.lag())
+                self.board.write(control_key)
                 requests.poll(control_key, replicator, target)
             is_busy = requests.step() or is_busy
             if requests.is_done:
@@ -386,9 +439,9 @@ class Follower:
                 time.sleep(IDLE_S)
         requests.cancel(Reason.NOT_RUNNING, "`redoubt-follow start` was stopped during the cutover")
         replicator.save_progress()
-        stopped = self.status("Stopped")
-        control_key.write(stopped)
-        return stopped
+        self.board.update("Stopped")
+        self.board.write(control_key)
+        return self.board.read()
 
     def _copy_indexes(self, indexes: IndexCopier) -> None:
         """Copy the search indexes. After a failure, the keys keep following and the next call tries again."""
@@ -406,18 +459,25 @@ class Follower:
 
     def _end(self, control_key: ControlKey) -> dict[str, Any]:
         """Publish the last status. No error may cause another attempt, which would empty the live target."""
-        done = self.status("Done")
+        self.board.update("Done")
         try:
-            control_key.close(done)
+            self.board.write(control_key)
+            control_key.expire()
         except TransferError as error:
             self.log_line(f"the cutover is complete, but the status could not be written: {error}")
-        return done
+        return self.board.read()
 
     def _unapplied_writes(self, target: Target) -> Replicator | None:
         """Return the writes that have arrived and are not applied, or None if this process has none."""
         if len(self._links) < len(self._source_shards) or not self._source_shards:
             return None
-        streams = self._resume(target, self._source_shards)
+        self.settings.sources.cut_off()  # A link that lacks the offset must not wait for the lost source.
+        try:
+            streams = self._resume(target, self._source_shards)
+        except TransferError as error:
+            if error.reason is not Reason.SOURCE_UNAVAILABLE:
+                raise
+            return None
         return None if streams is None else StreamReplicator(Applier(target, streams, self._refusals))
 
     def _layout(self) -> set[tuple[SlotRange, ...]] | None:
@@ -429,11 +489,9 @@ class Follower:
 
     # The status.
 
-    def status(self, step: str, **more: Any) -> dict[str, Any]:
-        """Build the status and update `latest`."""
+    def _details(self) -> dict[str, Any]:
         counts = self.progress.counts()
-        self.latest = {
-            "step": step,
+        return {
             "way": self._method,
             "keys": counts["keys"],
             "bytes": counts["bytes"],
@@ -442,32 +500,8 @@ class Follower:
             "uncopiedIndexes": self._uncopied_indexes,
             "comparing": self._requests.progress(),
             "cutover": self._requests.last,
-            **more,
+            "targets": self._members or self.settings.target,
         }
-        return self.latest
-
-    @contextmanager
-    def _publishing_status(
-        self, control_key: ControlKey, step: str, may_write: bool = True
-    ) -> Iterator[None]:
-        """Publish the status from another thread during a long step."""
-        ended = threading.Event()
-        own = control_key.new_connection()
-
-        def publish() -> None:
-            while may_write and not ended.wait(STATUS_S):
-                try:
-                    own.write(self.status(step))
-                except TransferError:
-                    return  # the main thread meets the same failure
-
-        publisher = threading.Thread(target=publish, daemon=True, name="status")
-        publisher.start()
-        try:
-            yield
-        finally:
-            ended.set()
-            publisher.join()
 
 
 def _begin(link: ReplicationLink, position: StreamPosition | None) -> bool:

@@ -1,7 +1,7 @@
 """Run a full sync: send a source shard's snapshot from the spool to the target, key by key.
 
 Because of the spool, the source never waits for the target. Before a target with keys is emptied,
-`check_snapshot` decodes the snapshot as a dry run.
+`check_snapshot` decodes the snapshot as a dry run. Reading the spool needs no connection to the source.
 """
 
 from __future__ import annotations
@@ -70,9 +70,9 @@ class _Discarder(RdbSink):
         """Drop the key. Decoding was the check."""
 
 
-def check_snapshot(source_shard: SourceShard, link: ReplicationLink, stopped: threading.Event) -> None:
+def check_snapshot(link: ReplicationLink, stopped: threading.Event) -> None:
     """Wait for and decode the whole snapshot, without writing anything. Raises TransferError."""
-    _read(source_shard, link, _Discarder(), stopped, None)
+    read_snapshot(link, _Discarder(), stopped, None)
 
 
 def copy(
@@ -82,14 +82,18 @@ def copy(
     progress: Progress,
     stopped: threading.Event,
     log_line: Callable[[str], None],
+    replaces: bool = False,
 ) -> StreamPosition:
-    """Copy the snapshot. Return the position where the replication stream starts. Raises TransferError."""
+    """Copy the snapshot. Return the position where the replication stream starts. Raises TransferError.
+
+    `replaces` overwrites existing keys, and leaves the snapshot in the spool for another attempt.
+    """
     assert link.snapshot is not None
     replid, offset = link.replid, link.applied_offset
     # Copy expired keys too. The stream will either delete such a key or extend its TTL.
     counts, keys_before = Counts(), progress.counts()["keys"]
-    sender = _Sender(target, source_shard.slots, counts, progress, keeps_expired=True)
-    _read(source_shard, link, sender, stopped, progress)
+    sender = _Sender(target, source_shard.slots, counts, progress, keeps_expired=True, replaces=replaces)
+    read_snapshot(link, sender, stopped, progress, is_last=not replaces)
     for description in sorted(sender.skipped_data):
         log_line(f"skipped {description}, which cannot be copied")
     if sender.rounded_count:
@@ -98,22 +102,23 @@ def copy(
     for shard in target.shards:
         shard.send(0, [b"PING"])  # transactions start in database 0
     target.finish()
-    link.snapshot.discard()
+    if not replaces:
+        link.snapshot.discard()
     progress.add(keys=keys_before + counts.restored - progress.counts()["keys"])
     return StreamPosition(replid, offset, sender.stream_database)
 
 
-def _read(
-    source_shard: SourceShard,
+def read_snapshot(
     link: ReplicationLink,
     sink: RdbSink,
     stopped: threading.Event,
     progress: Progress | None,
+    is_last: bool = False,
 ) -> None:
-    """Feed the snapshot to a sink. Without `progress` the snapshot stays in the spool for a second read."""
+    """Feed the snapshot to a sink. The last read frees the spool as it goes. Raises TransferError."""
     snapshot = link.snapshot
     assert snapshot is not None
-    reader = RdbReader(f"the snapshot of {source_shard.find().address}", sink)
+    reader = RdbReader(f"the snapshot of {link.address}", sink)
     at = 0
     while not reader.is_done:
         if stopped.is_set():
@@ -133,6 +138,7 @@ def _read(
             raise TransferError(Reason.TARGET_REFUSES, str(error)) from None
         if progress is not None:
             progress.add(len(data))
+        if is_last:
             snapshot.release(at)
 
 

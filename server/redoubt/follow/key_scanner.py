@@ -23,7 +23,7 @@ from redoubt.follow.calls import KeyRef
 from redoubt.follow.changes import Changes
 from redoubt.follow.notifications import Listener, ListenerLost
 from redoubt.follow.reader import KEYS_AT_ONCE, Reader
-from redoubt.follow.target_shards import Target, is_own, require_database
+from redoubt.follow.target_shards import CONTROL, Target, is_own, require_database
 from redoubt.persist.rdb.payload import BadPayload, UntrustedPayload, restore
 
 EMPTYING: Final = ("flushdb", "flushall", "swapdb")
@@ -168,6 +168,9 @@ class KeyScanner:
                         key for key in found if not is_own(database, key) and self.source_shard.has_key(key)
                     ]
                     self._copy(database, self.reader.absent(database, keys))
+                    for key in found:  # Resharding the target leaves progress keys with outdated offsets.
+                        if is_own(database, key) and key not in (CONTROL, shard.progress_key):
+                            shard.apply(0, [b"DEL", key])
                     yield True
 
     def _copy(self, database: int, keys: list[bytes]) -> None:

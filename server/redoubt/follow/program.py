@@ -39,6 +39,8 @@ from redoubt.version import REDOUBT_VERSION
 
 SWITCH_S: Final = 0.0005
 """The GIL switch interval. The thread that drains the socket must run soon, or the source drops the link."""
+CONNECT_S_MAX: Final = 5.0
+"""The address of a deleted Pod does not answer at all, and the next address must be tried soon."""
 ANSWER_S_MAX: Final = 30.0
 WITHDRAWAL_S_MAX: Final = 3.0
 POLL_S: Final = 0.05
@@ -63,13 +65,14 @@ def run(words: list[str], environment: Mapping[str, str]) -> int:
 def _start(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
     sys.setswitchinterval(SWITCH_S)
     source = login_of(args, environment, "from_", "REDOUBT_SOURCE_AUTH")
-    sources = SourceTopology(source, args.source.split(","), args.master_name)
     target = login_of(args, environment)
+    source.transfer_connect_timeout_s = target.transfer_connect_timeout_s = CONNECT_S_MAX
+    sources = SourceTopology(source, args.source.split(","), args.master_name)
     databases = frozenset(args.databases) if args.databases else None
     settings = Settings(sources, args.target.split(","), target, databases, args.replace, args.spool or None)
     follower = Follower(settings, lambda line: print(line, file=sys.stderr, flush=True))
     _on_signals(follower.stopped)
-    serve_progress(lambda: follower.latest, args)
+    serve_progress(follower.board.read, args)
     status = follower.run()
     report(args, {"reason": "", **status})
     return status, status_text(status)
@@ -97,14 +100,18 @@ def _cutover(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcom
     interrupted = threading.Event()
     _on_signals(interrupted)
     control_key.request(request)
-    outcome = _await_outcome(control_key, request_id, args.pause_timeout, interrupted)
+    outcome = _await_outcome(control_key, request_id, args.pause_timeout, interrupted, args.source_lost)
     if outcome["reason"]:
         raise TransferError(Reason(outcome["reason"]), f"the cutover failed: {outcome['message']}")
     return outcome, cutover_text(args.target, outcome)
 
 
 def _await_outcome(
-    control_key: ControlKey, request_id: str, pause_s: float, interrupted: threading.Event
+    control_key: ControlKey,
+    request_id: str,
+    pause_s: float,
+    interrupted: threading.Event,
+    is_source_lost: bool,
 ) -> dict[str, Any]:
     """Wait while the comparison makes progress. After a signal, withdraw the request and await the answer."""
     timeout_s = pause_s + ANSWER_S_MAX
@@ -122,6 +129,14 @@ def _await_outcome(
             is_withdrawn, deadline_s = True, time.monotonic() + pause_s + WITHDRAWAL_S_MAX
         if not is_withdrawn and timers.now("renewal", RENEWAL_S):
             control_key.renew(request_id)
+        if (
+            is_source_lost
+            and found.get("step") == "Refreshing"
+            and found["at"] != last_at
+            and not is_withdrawn
+        ):
+            # The snapshots have arrived, so the full sync ends without the source.
+            last_at, deadline_s = found["at"], time.monotonic() + timeout_s
         if comparing.get("id") == request_id and found["at"] != last_at:
             last_at, deadline_s = found["at"], time.monotonic() + timeout_s
             if timers.now("progress", PROGRESS_S):
@@ -154,6 +169,8 @@ def cutover_text(target: str, outcome: Mapping[str, Any]) -> str:
     words += [f"Did not copy {text}" for text in outcome.get("uncopiedIndexes", ())]
     if outcome.get("staleKeys"):
         words.append(f"{outcome['staleKeys']} keys may lack their last writes")
+    if outcome.get("mixedCopy"):
+        words.append("A full sync was interrupted, so some keys are older than others")
     if unclosed := outcome.get("unclosedReplicas"):
         words.append(
             f"Could not close {unclosed['count']} of the source's replicas ({unclosed['firstError']})"

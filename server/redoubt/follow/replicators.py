@@ -6,7 +6,9 @@
 from __future__ import annotations
 
 import time
+from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Final, Protocol
 
 from redoubt.client.transfer.errors import TransferError
@@ -23,6 +25,8 @@ from redoubt.follow.target_shards import Target
 
 STREAMS_S: Final = 10.0
 """How often `ScanReplicator` copies the streams again while their consumer groups are in use."""
+SIGHTINGS_MAX: Final = 10_000
+"""Bounds memory. A target that lags by more status updates than this reports a large lag anyway."""
 
 
 class Replicator(Protocol):
@@ -74,6 +78,8 @@ class StreamReplicator:
         self.indexes = applier.indexes
         self.source_shards = [stream.source_shard for stream in applier.streams]
         self._sources = [Reader(source_shard.find) for source_shard in self.source_shards]
+        self._sightings: list[deque[tuple[int, float]]] = [deque() for _ in self._sources]
+        """For each source shard, the offsets that the target lacks, and when the source had them."""
 
     def step(self) -> bool:
         for stream in self._applier.streams:
@@ -100,23 +106,29 @@ class StreamReplicator:
 
     def drain(self) -> int:
         self._applier.has_source = False
-        while self._applier.step():
-            pass
+        with suppress(FullSyncNeeded):  # The writes up to that command are all that can be applied.
+            while self._applier.step():
+                pass
         return len(self._applier.stale)
 
     def lag(self) -> dict[str, Any]:
         streams = self._applier.streams
-        missing = 0
-        for source, stream in zip(self._sources, streams, strict=True):
+        missing, lag_s, problems = 0, 0.0, []
+        for source, stream, sightings in zip(self._sources, streams, self._sightings, strict=True):
+            problem = stream.link.problem
             try:
-                missing += max(0, _offset(source) - stream.position.offset)
-            except TransferError:
-                continue  # the replication link reports why the source is unreachable
-        return {
-            "behindBytes": missing,
-            "behindMs": round(1000 * max(stream.link.lag_s() for stream in streams)),
-            "trouble": "; ".join(stream.link.problem for stream in streams if stream.link.problem),
-        }
+                offset = _offset(source)
+            except TransferError as error:
+                offset, problem = stream.position.offset, problem or str(error)
+            missing += max(0, offset - stream.position.offset)
+            # The link knows only the age of writes that have arrived. A stalled link delivers none.
+            if len(sightings) < SIGHTINGS_MAX:
+                sightings.append((offset, time.monotonic()))
+            while sightings and sightings[0][0] <= stream.position.offset:
+                sightings.popleft()
+            lag_s = max(lag_s, stream.link.lag_s(), time.monotonic() - sightings[0][1] if sightings else 0.0)
+            problems += [problem] if problem else []
+        return {"behindBytes": missing, "behindMs": round(1000 * lag_s), "trouble": "; ".join(problems)}
 
 
 def _offset(source: Reader) -> int:

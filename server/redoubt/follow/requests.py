@@ -38,7 +38,8 @@ class Requests:
 
     def progress(self) -> dict[str, Any] | None:
         """Return the status fields of the running cutover."""
-        return None if self._running is None else self._running.progress()
+        running = self._running  # The status thread calls this method too.
+        return None if running is None else running.progress()
 
     def poll(self, control_key: ControlKey, replicator: Replicator, target: Target) -> None:
         """Start a requested cutover, or cancel an abandoned cutover. Raises TransferError."""

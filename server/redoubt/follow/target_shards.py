@@ -9,6 +9,8 @@ two positions in the replication stream of each source shard:
 A restart resumes at `confirmed`. Commands between the two positions may have failed, so their keys are copied
 from the source. No write is skipped or applied twice, whenever the process is killed or a master fails over.
 
+During a full sync over an earlier copy (`refresh.py`), the field `refreshing` replaces both positions.
+
 The key `redoubt:follow` holds the status and cutover requests (`control.py`). The cutover deletes the
 progress keys.
 
@@ -35,12 +37,13 @@ from redoubt.client.transfer.connections import (
     text_of,
     transfer_error,
 )
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.client.transfer.errors import Reason, TargetIsReplica, TransferError
 from redoubt.client.transfer.replication_link import StreamPosition
 from redoubt.data.key_slot import key_slot
 from redoubt.follow import transactions
 from redoubt.follow.calls import Call, KeyRef
 from redoubt.follow.reader import Reader
+from redoubt.follow.target_addresses import candidates
 from redoubt.follow.transactions import Queued, Result
 from redoubt.follow.values import Dumped, portable, restore_command
 from redoubt.resp.replies import ErrorReply
@@ -51,6 +54,7 @@ SLOTS_FIELD: Final = b"slots"
 POSITION_FIELD: Final = b"place "
 CONFIRMED_FIELD: Final = b"confirmed "
 KEY_FIELD: Final = b"key "
+REFRESHING_FIELD: Final = b"refreshing"
 
 
 def is_own(database: int, key: bytes) -> bool:
@@ -81,6 +85,8 @@ class TargetShard(targets.Master):
         """By source shard, the position up to which commands are known to have succeeded."""
         self.ahead: dict[KeyRef, int] = {}
         """Keys that were copied from the source, with the replication offset of the copy."""
+        self.earlier_replids: set[str] | None = None
+        """The replication IDs of the copy that an unfinished full sync is overwriting."""
         self._queued: list[Queued] = []
         self._sent: list[Queued] = []
 
@@ -93,12 +99,30 @@ class TargetShard(targets.Master):
         self.confirmed = self.positions | _parse_positions(
             fields, CONFIRMED_FIELD
         )  # Older releases wrote only `place`.
+        refreshing = fields.get(REFRESHING_FIELD)
+        self.earlier_replids = None if refreshing is None else set(refreshing.decode().split())
         self.ahead = {}
         for name, value in fields.items():
             if name.startswith(KEY_FIELD):
                 database, _, key = name.removeprefix(KEY_FIELD).partition(b" ")
                 self.ahead[int(database), key] = int(value)
         return fields.get(SLOTS_FIELD) == self._slots_text()
+
+    def followed_replids(self) -> set[str]:
+        """Return the replication IDs of the source that the shard's data came from."""
+        return {position.replid for position in self.positions.values()} | (self.earlier_replids or set())
+
+    def begin_refresh(self) -> None:
+        """Drop the positions, and keep the mark of a complete copy. Raises TransferError and ClusterError."""
+        is_complete = self.read_progress()
+        self.earlier_replids = self.followed_replids()
+        self.positions, self.confirmed, self.ahead = {}, {}, {}
+        self.apply(0, [b"DEL", self.progress_key])
+        mark = [SLOTS_FIELD, self._slots_text()] if is_complete else []
+        replids = " ".join(sorted(self.earlier_replids)).encode()
+        self.apply(0, [b"HSET", self.progress_key, *mark, REFRESHING_FIELD, replids])
+        self._send_queued()
+        self.result()
 
     def invalidate(self) -> None:
         """Make the next start copy everything again. Raises ClusterError."""
@@ -141,6 +165,7 @@ class TargetShard(targets.Master):
             # A full server accepts FLUSHALL only outside a transaction.
             self.node.execute_checked("FLUSHALL")
         self.positions, self.confirmed, self.ahead = {}, {}, {}
+        self.earlier_replids = None
         self.apply(0, [b"FLUSHALL"])
         if control:
             self.apply(0, [b"HSET", CONTROL, *control])
@@ -166,6 +191,9 @@ class TargetShard(targets.Master):
             self.progress_key,
             *([SLOTS_FIELD, self._slots_text()] if is_complete else [b"copying", b"1"]),
         ]
+        if is_complete and self.earlier_replids is not None:
+            self.earlier_replids = None
+            self.apply(0, [b"HDEL", self.progress_key, REFRESHING_FIELD])
         if rewrites_progress:
             for ref, offset in self.ahead.items():
                 words += [_key_field(ref), b"%d" % offset]
@@ -248,6 +276,10 @@ class Target(targets.Target):
             dumped = portable(dumped, partial(shard.payload, key))
         shard.apply(database, restore_command(key, dumped))
 
+    def has_copy(self) -> bool:
+        """Load the progress keys. Return whether every shard has a complete copy. Raises ClusterError."""
+        return all([shard.read_progress() for shard in self.shards])  # noqa: C419 - loads every shard
+
     def has_progress(self) -> bool:
         """Return whether redoubt-follow has written to this target. Raises ClusterError."""
         return any(shard.node.execute_checked("EXISTS", shard.progress_key) for shard in self.shards)
@@ -282,11 +314,11 @@ def results(shards: list[TargetShard]) -> list[Result]:
 def connect(options: ConnectionOptions, addresses: list[str]) -> Target:
     """Find the masters behind the first address that answers. Raises TransferError if a slot has none."""
     problem: TransferError | None = None
-    for address in addresses:
+    for address in candidates(addresses):
         try:
             return _connect(options, address)
         except TransferError as error:
-            if error.reason is not Reason.TARGET_UNAVAILABLE:
+            if error.reason is not Reason.TARGET_UNAVAILABLE and not isinstance(error, TargetIsReplica):
                 raise
             problem = problem or error
     assert problem is not None

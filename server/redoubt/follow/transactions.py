@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 from redoubt.client.connection import LinkError
 from redoubt.client.nodes import Node
 from redoubt.client.transfer.connections import text_of, transfer_error
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.client.transfer.errors import Reason, TargetFull, TransferError
 from redoubt.follow.calls import Call, name_of
 from redoubt.resp.replies import ErrorReply, encode_command
 
@@ -113,7 +113,7 @@ def refusal(address: str, call: Call, text: str) -> TransferError:
         message = (
             f"the data does not fit in the maxmemory of {address}. Give the target more memory or more shards"
         )
-        return TransferError(Reason.TARGET_REFUSES, message)
+        return TargetFull(Reason.TARGET_REFUSES, message)
     reason = Reason.TARGET_UNAVAILABLE if cause.startswith(TEMPORARY) else Reason.TARGET_REFUSES
     return TransferError(reason, f"{address} refused {name_of(call)}: {text}")
 

@@ -448,6 +448,44 @@ def test_a_restore_that_fails_for_good_has_its_own_words() -> None:
 SOURCE = {"addresses": ["10.0.0.5:6379"], "passwordSecretName": "old", "tls": {}}
 
 
+def migrating(progress: dict[str, Any]) -> World:
+    world = World({**SMALL, "bootstrap": {"replicaOf": SOURCE}})
+    rounds(world, 12)
+    assert world.restore is not None
+    world.restore = replace(world.restore, progress=progress)
+    return world
+
+
+@pytest.mark.parametrize(
+    "progress", [{"ageMs": 6000}, {"behindMs": 6000}, {"trouble": "timed out"}, {"step": "Refreshing"}]
+)
+def test_a_migration_is_in_sync_only_with_fresh_and_healthy_progress(progress: dict[str, Any]) -> None:
+    world = migrating({"step": "Following", "behindMs": 0, "ageMs": 0, **progress})
+    world.reconcile()
+    assert world.status["restore"]["reason"] == "Running"
+
+
+@pytest.mark.parametrize("knows_a_member", [True, False])
+def test_a_migration_pod_that_dials_only_old_addresses_is_replaced(knows_a_member: bool) -> None:
+    world = migrating({})
+    assert world.restore is not None
+    ip = world.observe().pods[0].ip if knows_a_member else "192.0.2.1"
+    progress = {"step": "Waiting", "reason": "TargetUnavailable", "failures": 3, "targets": [f"{ip}:6379"]}
+    world.restore = replace(world.restore, progress=progress)
+    rounds(world, 3)
+    assert world.restore is not None and world.restore.attempt == (1 if knows_a_member else 2)
+
+
+def test_a_stopped_migration_pod_is_no_cutover() -> None:
+    world = migrating({})
+    assert world.restore is not None
+    world.restore = replace(world.restore, exit_code=0, report={"reason": "", "step": "Stopped"})
+    world.reconcile()
+    world.now_s += 60
+    rounds(world, 3)
+    assert world.restore is not None and (world.restore.attempt, world.condition("Ready")) == (2, "False")
+
+
 def test_a_new_cluster_follows_a_running_server_until_the_cutover() -> None:
     world = World({**SMALL, "bootstrap": {"replicaOf": SOURCE}})
     rounds(world, 12)
@@ -461,7 +499,8 @@ def test_a_new_cluster_follows_a_running_server_until_the_cutover() -> None:
     assert container["command"] == ["redoubt-follow"]
     words = " ".join(container["args"])
     assert "--from 10.0.0.5:6379" in words and "--from-password-file /etc/redoubt-source/password" in words
-    assert "--from-tls" in words and words.count(":6379,") == 2  # all masters are named
+    assert "--from-tls" in words and words.count(":6379,") == 3  # all masters are named
+    assert f",demo-members.{pod['metadata']['namespace']}.svc:6379 " in words
     world.restore = replace(world.restore, progress={"step": "Following", "behindMs": 20})
     world.reconcile()
     assert world.status["restore"]["reason"] == "Following"

@@ -12,13 +12,14 @@ from typing import Any, Final
 
 from redoubt_operator.model.actions import CreatePod, DeletePod
 from redoubt_operator.model.names import restore_pod_name
-from redoubt_operator.model.observation import Observation, Unknown
+from redoubt_operator.model.observation import JobPod, Observation, Unknown
 from redoubt_operator.plan.backup.restore_report import restored_message
 from redoubt_operator.plan.backup.volume_adoption import NOT_EMPTY_HINT, TARGET_NOT_EMPTY, adopt_volumes
 from redoubt_operator.plan.core.conditions import FOLLOWING, RESTORING_S, slots_covered
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.jobs import (
     ATTEMPTS_MAX,
+    EXIT_TEMPFAIL,
     UNLIMITED_ATTEMPTS,
     JobStatus,
     Phase,
@@ -35,6 +36,10 @@ from redoubt_operator.resource.spec import ClusterSpec
 
 CUTOVER_LAG_MS: Final = 2000
 """With at most this lag, a cutover pauses the writers only briefly."""
+PROGRESS_AGE_MS_MAX: Final = 5000
+"""A healthy migration renews its progress twice a second."""
+LOST_TARGET_FAILURES: Final = 3
+"""After this many attempts, the migration Pod has also failed to find the members by their DNS name."""
 
 
 def bootstrap_status(spec: ClusterSpec, seen: Observation) -> JobStatus | None:
@@ -76,6 +81,10 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
     blocked = "" if covered.status == "True" and masters else covered.message
     assert spec.bootstrap is not None
     follows = spec.bootstrap.replica_of is not None
+    if follows and work is not None and work.exit_code == 0 and work.report.get("step") == "Stopped":
+        # An eviction or a deletion is no cutover.
+        report = {"reason": "PodStopped", "message": "The migration Pod was stopped before the cutover."}
+        work = replace(work, exit_code=EXIT_TEMPFAIL, report=report)
     after, pod_action = advance_job(
         before, work, blocked, now_s, UNLIMITED_ATTEMPTS if follows else ATTEMPTS_MAX
     )
@@ -100,6 +109,9 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
     elif pod_action is PodAction.DELETE and work is not None:
         because = f"Deleted bootstrap Pod {work.name}, which exited with reason {after.reason}."
         draft.do(DeletePod(work.name, work.uid, work.resource_version, because), WAITING_S)
+    elif follows and work is not None and masters and _has_lost_members(work, view):
+        because = f"Deleted migration Pod {work.name}, which knows no current member's address."
+        draft.do(DeletePod(work.name, work.uid, work.resource_version, because), WAITING_S)
     if after.phase is Phase.FAILED:
         hint = "Fix the reported error, then delete the cluster and create it again."
         hint = NOT_EMPTY_HINT if after.reason == TARGET_NOT_EMPTY else hint
@@ -108,12 +120,23 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
         draft.requeue(RESTORING_S)
 
 
+def _has_lost_members(work: JobPod, view: ClusterView) -> bool:
+    """Return whether the migration Pod keeps dialing addresses that no member has any longer."""
+    progress = work.progress
+    if progress.get("reason") != "TargetUnavailable" or progress.get("failures", 0) < LOST_TARGET_FAILURES:
+        return False
+    known = {str(one).rpartition(":")[0].strip("[]") for one in progress.get("targets", ())}
+    return known.isdisjoint(one.pod.ip for one in view.servers)
+
+
 def with_migration_progress(journal: JobStatus, progress: Mapping[str, Any], name: str) -> JobStatus:
     """Summarize a migration's progress in a message that rarely changes. Each change is a status write."""
-    if progress.get("step") != "Following":
-        return replace(journal, message="The initial sync from the source is in progress.")
     if progress.get("trouble"):
-        return replace(journal, message=f"The source is unreachable: {progress['trouble']}")
+        return replace(journal, message=f"Replication from the source is interrupted: {progress['trouble']}")
+    if progress.get("step") != "Following":
+        return replace(journal, message="A full sync from the source is in progress.")
+    if (progress.get("ageMs") or 0) > PROGRESS_AGE_MS_MAX:
+        return replace(journal, message="The migration Pod has stopped reporting its progress.")
     if (progress.get("behindMs") or 0) > CUTOVER_LAG_MS:
         return replace(journal, message="The cluster replicates from the source and is catching up.")
     failed = (progress.get("cutover") or {}).get("message")

@@ -166,7 +166,9 @@ def migration_pod(
     source = cluster.bootstrap.replica_of
     builder = PodBuilder("start", "redoubt-follow")
     builder.arguments += ["--from", ",".join(source.addresses)]
-    builder.arguments += ["--to", ",".join(f"{target}:{names.PORT_CLIENT}" for target in targets)]
+    # A rolling update changes every Pod IP. The headless Service then leads to the new members.
+    hosts = [*targets, f"{names.headless_service_name(name)}.{namespace}.svc"]
+    builder.arguments += ["--to", ",".join(f"{host}:{names.PORT_CLIENT}" for host in hosts)]
     for option, value in (("--master-name", source.master_name), ("--from-user", source.username)):
         if value is not None:
             builder.arguments += [option, value]

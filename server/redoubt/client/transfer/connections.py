@@ -43,7 +43,8 @@ class TransferClient(Client):
 
     def dial(self) -> socket.socket:
         """Open the socket within the time limit. Raises OSError."""
-        options, self.options = self.options, replace(self.options, connect_timeout_s=self.timeout_s)
+        timeout_s = min(self.timeout_s, self.options.transfer_connect_timeout_s)
+        options, self.options = self.options, replace(self.options, connect_timeout_s=timeout_s)
         try:
             return super().dial()
         finally:
@@ -71,6 +72,14 @@ class TransferClient(Client):
         if isinstance(reply, ErrorReply) and reply.text.startswith((b"NOAUTH", b"WRONGPASS", b"NOPERM")):
             self.close()
             raise LinkError(f"{self.address}: {reply.text.decode(errors='replace')}")
+
+    def interrupt(self) -> None:
+        """Make another thread's read on this connection fail."""
+        sock = self.socket
+        if sock is not None:
+            with suppress(OSError):
+                # Not `sock.shutdown`: on a TLS socket that would drop the state under the reading thread.
+                socket.socket.shutdown(sock, socket.SHUT_RDWR)
 
 
 def _with_current_password(options: ConnectionOptions) -> ConnectionOptions:

@@ -11,12 +11,10 @@ Source: the Redis documentation on replication, and the replies of Redis 2.8 to 
 
 from __future__ import annotations
 
-import socket
 import threading
 import time
 from collections import deque
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -94,6 +92,11 @@ class ReplicationLink:
         self.failure: TransferError | None = None
         """Set while the local disk refuses to spool data. The source is not at fault."""
 
+    @property
+    def address(self) -> str:
+        """The server that this link has connected to last."""
+        return "" if self._client is None else self._client.address
+
     def begin(self, position: StreamPosition | None) -> bool:
         """Send PSYNC. Return True for a partial sync and False for a full sync. Raises TransferError."""
         try:
@@ -120,11 +123,8 @@ class ReplicationLink:
 
     def reconnect(self) -> None:
         """Break the connection from another thread. The reader then asks `find` again."""
-        sock = None if self._client is None else self._client.socket
-        if sock is not None:
-            with suppress(OSError):
-                # Not `link.shutdown`: on a TLS socket that would drop the state under the reading thread.
-                socket.socket.shutdown(sock, socket.SHUT_RDWR)
+        if self._client is not None:
+            self._client.interrupt()
 
     def close(self) -> None:
         """Close the connection."""
@@ -200,7 +200,7 @@ class ReplicationLink:
         assert client is not None and client.socket is not None
         self.writes.append(client.decoder.take_rest())
         client.socket.settimeout(ACKNOWLEDGE_S)
-        received_s = acknowledged_s = 0.0
+        received_s, acknowledged_s = time.monotonic(), 0.0
         self.problem = ""
         while not self._is_stopped:
             now_s = time.monotonic()
@@ -211,7 +211,7 @@ class ReplicationLink:
             try:
                 data = client.socket.recv(READ_BYTES)
             except TimeoutError:
-                if received_s and now_s - received_s > READ_TIMEOUT_S:
+                if now_s - received_s > READ_TIMEOUT_S:
                     raise client.disconnect(
                         f"the source has sent nothing for {READ_TIMEOUT_S:.0f} s"
                     ) from None

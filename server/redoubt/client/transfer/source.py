@@ -12,10 +12,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
+from weakref import ref
 
 from redoubt.client.nodes import UNREACHABLE_FLAGS, ClusterError, Node, SlotRange, ranges, slots_of
 from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import info_fields, node_at, transfer_error
+from redoubt.client.transfer.connections import TransferClient, info_fields, node_at, transfer_error
 from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.data.key_slot import key_slot
 
@@ -51,6 +52,31 @@ class SourceTopology:
         self.options = options
         self.addresses = self._named = addresses
         self.master_name = master_name
+        self.is_cut_off = False
+        self._clients: list[ref[TransferClient]] = []
+
+    def cut_off(self) -> None:
+        """Break all connections from another thread, and refuse new ones until `is_cut_off` is reset."""
+        self.is_cut_off = True
+        for reference in list(self._clients):
+            if (client := reference()) is not None:
+                client.interrupt()
+
+    def check_stable(self, source_shards: list[SourceShard]) -> None:
+        """Raise TransferError unless these shards are current and no key is moving between them."""
+        layout = self.layout()
+        if set(layout) != {one.slots for one in source_shards}:
+            raise TransferError(Reason.SLOTS_MOVE, "the source has been resharded")
+        for address in layout.values() if len(layout) > 1 else ():
+            node = self._node(address, Reason.SOURCE_UNAVAILABLE)
+            try:
+                node.refresh()
+            except ClusterError as error:
+                raise transfer_error(error, Reason.SOURCE_UNAVAILABLE) from None
+            finally:
+                node.client.close()
+            if slots := [*node.migrating, *node.importing]:
+                raise TransferError(Reason.SLOTS_MOVE, f"slot {min(slots)} is being migrated on {address}")
 
     def source_shards(self) -> list[SourceShard]:
         """List the shards of the source. Raises TransferError."""
@@ -60,7 +86,7 @@ class SourceTopology:
         """Return the current layout from the first address that replies. Raises TransferError."""
         problem: list[str] = []
         for address in self.addresses:
-            node = node_at(self.options, address, Reason.INVALID_OPTIONS)
+            node = self._node(address, Reason.INVALID_OPTIONS)
             try:
                 return self._layout_by(node)
             except ClusterError as error:
@@ -73,7 +99,16 @@ class SourceTopology:
         address = self.layout().get(slots)
         if address is None:
             raise TransferError(Reason.SLOTS_MOVE, "the source has been resharded")
-        return node_at(self.options, address, Reason.SOURCE_UNAVAILABLE)
+        return self._node(address, Reason.SOURCE_UNAVAILABLE)
+
+    def _node(self, address: str, reason: Reason) -> Node:
+        if self.is_cut_off:
+            raise TransferError(Reason.SOURCE_UNAVAILABLE, "the source was declared lost")
+        node = node_at(self.options, address, reason)
+        assert isinstance(node.client, TransferClient)
+        # The list drops a reference when its client is freed. Appending and copying are atomic.
+        self._clients.append(ref(node.client, self._clients.remove))
+        return node
 
     def _layout_by(self, node: Node) -> Layout:
         if self.master_name:

@@ -13,7 +13,7 @@ from redoubt.client.connection import LinkError
 from redoubt.client.nodes import UNREACHABLE_FLAGS, ClusterError, Node
 from redoubt.client.options import ConnectionOptions
 from redoubt.client.transfer.connections import info_fields, node_at, text_of, transfer_error
-from redoubt.client.transfer.errors import Reason, TargetFull, TransferError
+from redoubt.client.transfer.errors import Reason, TargetFull, TargetIsReplica, TransferError
 from redoubt.data.json.tree import depths_in
 from redoubt.data.key_slot import SLOTS
 from redoubt.data.types.array import SparseArray
@@ -212,7 +212,7 @@ def connect(options: ConnectionOptions, address: str, make: Callable[[Node], Mas
     try:
         if info_fields(entry, "cluster").get("cluster_enabled") != "1":
             if info_fields(entry, "replication").get("role") != "master":
-                raise TransferError(
+                raise TargetIsReplica(
                     Reason.TARGET_REFUSES, f"{entry.address} is a replica. Use its master as the target"
                 )
             target = Target([make(entry)], [])
