@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import subprocess
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
@@ -60,12 +60,18 @@ def resolve_unanswered(history: Iterable[Operation]) -> list[Operation]:
 
 def check_linearizability(history: Iterable[Operation], visualizations: Path | None = None) -> list[Finding]:
     """Return the keys whose history is not linearizable. Write an HTML view of each to `visualizations`."""
-    program = build_module(Path(__file__).with_name("porcupine"))
     names = {"called_ns": "call", "returned_ns": "return"}
-    lines = (
-        json.dumps({names.get(name, name): value for name, value in asdict(one).items()})
+    rows = (
+        {names.get(name, name): value for name, value in asdict(one).items()}
         for one in resolve_unanswered(history)
     )
+    return run_porcupine(rows, visualizations)
+
+
+def run_porcupine(rows: Iterable[Mapping[str, object]], visualizations: Path | None = None) -> list[Finding]:
+    """Check operations that have the fields of the Go program's `operation`."""
+    program = build_module(Path(__file__).with_name("porcupine"))
+    lines = map(json.dumps, rows)
     words = [str(program), *([str(visualizations)] if visualizations else [])]
     done = subprocess.run(words, input="\n".join(lines), capture_output=True, text=True, check=True)
     found = [json.loads(line) for line in done.stdout.splitlines()]

@@ -33,6 +33,7 @@ class Operation:
     began_ms: int
     ended_ms: float = math.inf
     reply: Reply = None
+    key: bytes = b""
 
 
 def check(history: list[Operation], final: bytes) -> None:
@@ -76,6 +77,10 @@ class Recorder:
         self._running: Operation | None = None
         self._step()
 
+    def write(self, token: bytes) -> list[bytes]:
+        """Return the command that writes a token."""
+        return [b"APPEND", self.key, token]
+
     def _step(self) -> None:
         world = self.world
         if self.is_stopped:
@@ -87,10 +92,10 @@ class Recorder:
         if self._end is not None and self._running is None:
             is_write = world.random.random() < self.write_share
             token = b"%04d," % len(self.history) if is_write else b""
-            self._running, self._replies = Operation(token, world.now_ms), []
+            self._running, self._replies = Operation(token, world.now_ms, key=self.key), []
             self.history.append(self._running)
             # Without the cluster protocol, a replica also answers reads. ROLE reveals that.
-            words = [b"APPEND", self.key, token] if token else [b"GET", self.key]
+            words = self.write(token) if token else [b"GET", self.key]
             world.send(self._end, encode_command(words) + encode_command([b"ROLE"]))
 
     def _connect(self) -> None:
@@ -117,3 +122,11 @@ class Recorder:
             running.ended_ms = self.world.now_ms
         if isinstance(reply, ErrorReply) or role[0] != b"master":
             self.world.hang_up(end)
+
+
+class VolatileRecorder(Recorder):
+    """A client that overwrites its key with SET. Half of the values expire within two pauses."""
+
+    def write(self, token: bytes) -> list[bytes]:
+        ttl_ms = self.world.random.choice([1 + self.world.random.randrange(2 * PAUSE_MS_MAX), 3_600_000])
+        return [b"SET", self.key, token, b"PX", b"%d" % ttl_ms]

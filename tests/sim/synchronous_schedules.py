@@ -7,6 +7,8 @@ If a host is lost during another member's full sync, two copies are gone and the
 uses the override, is counted separately, and must still be linearizable.
 With --power-failures, every schedule fsyncs, and crashes also lose the unsynced disk writes.
 With --configuration-faults, the directives of the members are missing, changed or not saved.
+With --volatile-keys, keys also expire and are evicted, and the mode ends under load.
+Porcupine checks every history as well.
 """
 
 from __future__ import annotations
@@ -20,7 +22,8 @@ from random import Random
 
 from redoubt.cluster.slots import key_slot
 from redoubt.resp.replies import ErrorReply
-from tests.sim.linearizability import NotLinearizable, Operation, Recorder, check
+from tests.sim.linearizability import NotLinearizable, Operation, Recorder, VolatileRecorder, check
+from tests.sim.porcupine import check_appends, check_volatile
 from tests.sim.shards import tag_in
 from tests.sim.synchronous_shards import DEGRADE, FSYNC, SynchronousShards
 from tests.sim.test_voters import name_voters
@@ -60,7 +63,7 @@ class Schedule:
         self.may_wait = self.has_waited = False
         self.lost: list[tuple[int, str]] = []
 
-    def run(self) -> None:
+    def run(self, uses_porcupine: bool = False) -> None:
         """Raise NotLinearizable for a wrong history, and AssertionError if the cluster does not recover."""
         clients = [Recorder(self.world, self.any_master, KEY, self.history, share) for share in (0, 0.5, 1)]
         self.world.run(200)
@@ -76,7 +79,10 @@ class Schedule:
         self.world.run(150)
         for client in clients:
             client.is_stopped = True
-        check(self.history, self.final_value())
+        final = self.final_value()
+        check(self.history, final)
+        if uses_porcupine:
+            check_appends(self.history, final)
 
     def any_master(self) -> str:
         """Return any node that believes that it owns the key, including a master that was replaced."""
@@ -265,10 +271,10 @@ class ConfigurationSchedule(Schedule):
     def faults(self) -> list[Callable[[str], None]]:
         return [*super().faults(), self.crash, self.misconfigure, self.misconfigure]
 
-    def run(self) -> None:
+    def run(self, uses_porcupine: bool = False) -> None:
         for address in self.shards.addresses():
             self.misconfigure(address)
-        super().run()
+        super().run(uses_porcupine)
 
     def misconfigure(self, address: str) -> None:
         """Change the member's configuration file, and the running process too if it is a replica."""
@@ -319,6 +325,48 @@ class ConfigurationSchedule(Schedule):
         return cluster.synchronous.is_used() or cluster.state.replication.offset > 0
 
 
+class VolatileSchedule(Schedule):
+    """A schedule with further keys that expire or are evicted. At the end, the mode stops under load."""
+
+    def __init__(self, seed: int, is_synchronous: bool = True) -> None:
+        super().__init__(seed, is_synchronous)
+        self.evicted = self.expired = 0
+
+    def run(self, uses_porcupine: bool = True) -> None:
+        history: list[Operation] = []
+        for name in (b"{%b}a" % KEY, b"{%b}b" % KEY):
+            for share in (0, 0.3):
+                VolatileRecorder(self.world, self.any_master, name, history, share)
+        self.world.run(1_000)
+        self.evict("")
+        super().run(uses_porcupine)
+        check_volatile(history)
+
+    def faults(self) -> list[Callable[[str], None]]:
+        return [*super().faults(), self.evict, self.evict]
+
+    def evict(self, address: str) -> None:
+        """Make a master evict a fresh key with a TTL, and every other such key."""
+        master = self.any_master()
+        if not master:
+            return
+        ask = partial(self.shards.client.ask, master, limit_ms=10)
+        ask("SET", b"{%b}spare" % KEY, 1, "EX", 3_600)
+        ask("CONFIG", "SET", "maxmemory", 1, "maxmemory-policy", "volatile-random")
+        self.world.run(10)
+        if self.shards.is_running(master):
+            state = self.shards.cluster(master).state
+            state.config.assign([("maxmemory", ["0"])])  # A command could get lost, and leave the limit.
+            self.evicted += state.statistics.evicted_keys
+            self.expired += state.statistics.expired_keys
+
+    def repair(self) -> None:
+        super().repair()
+        for address in self.random.sample(self.shards.addresses(), len(self.shards.addresses())):
+            self.shards.client.ask(address, "CONFIG", "SET", "synchronous-replicas", 0)
+            self.world.run(self.random.choice(PAUSES_MS[:5]))
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description="Check random fault schedules for linearizability.")
     parser.add_argument("--seeds", type=int, default=100, help="Number of seeds.")
@@ -327,13 +375,14 @@ def main() -> None:
     add = partial(parser.add_mutually_exclusive_group().add_argument, dest="kind", action="store_const")
     add("--power-failures", const=PowerSchedule, help="Lose unsynced disk writes.")
     add("--configuration-faults", const=ConfigurationSchedule, help="Drop and change the directives.")
+    add("--volatile-keys", const=VolatileSchedule, help="Expire and evict keys, and switch the mode off.")
     options = parser.parse_args()
     logging.disable()
     failures = replies = waits = 0
     for seed in range(options.first, options.first + options.seeds):
         schedule = options.kind(seed)
         try:
-            schedule.run()
+            schedule.run(uses_porcupine=True)
         except (NotLinearizable, AssertionError) as error:
             failures += 1
             print(f"Seed {seed}: {error!r}", *schedule.story, sep="\n  ", flush=True)

@@ -25,13 +25,19 @@ const (
 )
 
 // operation is one read or write. Value is nil for a read of a missing key.
+//
+// A write with Appends adds to the value. Length is then its reply, or 0 if the reply was lost. A Volatile key
+// can expire or be evicted at any time, and must then stay missing until the next write.
 type operation struct {
-	Client int     `json:"client"`
-	Key    string  `json:"key"`
-	Writes bool    `json:"writes"`
-	Value  *string `json:"value"`
-	Call   int64   `json:"call"`
-	Return int64   `json:"return"`
+	Client   int     `json:"client"`
+	Key      string  `json:"key"`
+	Writes   bool    `json:"writes"`
+	Appends  bool    `json:"appends"`
+	Length   int     `json:"length"`
+	Volatile bool    `json:"volatile"`
+	Value    *string `json:"value"`
+	Call     int64   `json:"call"`
+	Return   int64   `json:"return"`
 }
 
 func (one operation) String() string {
@@ -72,7 +78,11 @@ var model = porcupine.Model{
 	Init: func() any { return register{} },
 	Step: func(state, input, _ any) (bool, any) {
 		one := input.(operation)
-		if one.Writes {
+		if one.Appends {
+			value := state.(register).value + *one.Value
+			return one.Length == 0 || one.Length == len(value), register{value, true}
+		}
+		if one.Writes || (one.Volatile && one.Value == nil) {
 			return true, stateOf(one.Value)
 		}
 		return state == any(stateOf(one.Value)), state
