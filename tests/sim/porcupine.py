@@ -1,4 +1,4 @@
-"""Check simulated histories with Porcupine, which shares no code and no method with `linearizability.check`."""
+"""Check simulated histories with Porcupine, which shares no code with `linearizability.check`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Porcupine judges the simulated histories too, including those with eviction, expiry and the end of the mode."""
+"""Porcupine checks simulated histories, also with eviction, expiry and the end of the mode."""
 
 from __future__ import annotations
 
