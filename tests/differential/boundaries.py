@@ -28,19 +28,18 @@ LENGTHS: Final = around(1, 11, 20, 44, 63, 64, 125, 255, 4095, 8192, 16378, 1638
 # The last boundary of a back length. Each value takes 256 MiB.
 HUGE_LENGTHS: Final = around(268435450)
 INTEGERS: Final = around(0, *[sign << bits for sign in (1, -1) for bits in (7, 12, 15, 23, 31, 63)])
-# The limits of RDB lengths, stream nodes and packed encodings, and the count in a listpack's header.
-COUNTS: Final = around(64, 128) + effort(test=[513], proof=around(100, 512, 4096, 16384, 32767, 65535))
+# The limits of RDB lengths, stream nodes and packed encodings.
+COUNTS: Final = around(64, 128) + effort(test=[513], proof=around(100, 512, 16384))
 # Packed encodings then hold long strings and many elements.
 LARGE_PACKS: Final = {
     "hash-max-listpack-value": 1 << 22,
     "set-max-listpack-value": 1 << 22,
     "zset-max-listpack-value": 1 << 22,
     "hash-max-listpack-entries": 40_000,
-    "set-max-intset-entries": 70_000,
     "list-max-listpack-size": -5,
     "list-compress-depth": 1,
     "stream-node-max-bytes": 1 << 23,
-    "stream-node-max-entries": 70_000,
+    "stream-node-max-entries": 12_000,
 }
 FAR_MS: Final = 4_000_000_000_000
 # Keeps a command far below any limit on its arguments.
@@ -77,7 +76,7 @@ def element_lists(has_large_packs: bool) -> Iterator[tuple[str, list[bytes]]]:
         yield f"random:{length}", [Random(number).randbytes(length) for number in range(6)]
         yield f"several:{length}", [b"%d" % number + text_of(length - 1) for number in range(9)]
     yield "integers", [b"%d" % number for number in INTEGERS]
-    if has_large_packs and not IS_PROOF:
+    if has_large_packs:
         return
     for count in COUNTS:
         yield f"count:{count}", [b"e%d" % number for number in range(count)]
@@ -106,11 +105,15 @@ def cases_of_collections(server: str, has_large_packs: bool) -> list[Case]:
         builders.append(timed_hash_case)
     if server == "redis-8.8":
         builders.append(array_case)
-    return [
+    found = [
         builder(f"{builder.__name__}:{has_large_packs}:{name}".encode(), elements)
         for name, elements in element_lists(has_large_packs)
         for builder in builders
     ]
+    if has_large_packs and IS_PROOF:  # The header of a listpack can count only 65,534 entries.
+        for builder, count in ((hash_case, 32767), (hash_case, 32768), (stream_case, 11_000)):
+            found.append(builder(b"uncounted:%d" % count, [b"e%d" % number for number in range(count)]))
+    return found
 
 
 def _batched(head: Call, groups: list[tuple[Word, ...]]) -> list[Call]:
