@@ -31,6 +31,7 @@ VECTOR_BYTES: Final = 4 * 1536
 LARGE_KEYS: Final = 2_300_000
 LARGE_VALUE_BYTES: Final = 1000
 SHORT_KEYS: Final = 9_500_000
+SHORT_VALUE_BYTES: Final = 48  # The server is then 85% full.
 
 
 def master_of(deployment: Deployment) -> redis.Redis:
@@ -71,7 +72,7 @@ def scripts(deployment: Deployment) -> None:
 
 def backup(deployment: Deployment) -> None:
     """Back up many short keys, and verify the backup in a temporary server."""
-    fill(master_of(deployment), "key:", SHORT_KEYS, 16)
+    fill(master_of(deployment), "key:", SHORT_KEYS, SHORT_VALUE_BYTES)
     check(back_up(deployment, STEP_S_MAX)["verifiedKeys"] == SHORT_KEYS, "the backup lacks keys")
 
 
