@@ -4,8 +4,8 @@
 
 An in-process node is timed in CPU time, which excludes other load on the machine. The benchmark covers
 inserts while the hash table grows, mass expiry and eviction, young-generation garbage collection with the
-server's thresholds, and the time slices of snapshots, compaction and /metrics. No pause may take 2 ms. Use the
-Python in `.venv-compiled`.
+server's thresholds, and the time slices of snapshots, compaction and /metrics. No pause may take 2 ms. Use
+the Python in `.venv-compiled`.
 """
 
 from __future__ import annotations
