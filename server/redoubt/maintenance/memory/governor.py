@@ -171,8 +171,8 @@ class Governor(Budget):
         if not fits and self.state.gates & GATE_LOADING and not self._has_warned_of_load:
             self._has_warned_of_load = True
             log.warning(
-                "The data being loaded is near the memory limit (%d bytes). If the server is killed, start it "
-                "with a higher limit. If it loads an AOF, run BGREWRITEAOF before you lower the limit again.",
+                "The data being loaded is near the memory limit (%d bytes). If the server is killed, start "
+                "it with a higher limit. With an AOF, run BGREWRITEAOF before you lower the limit again.",
                 self.limit_bytes,
             )
         return fits
