@@ -41,7 +41,7 @@ def test_a_server_that_dies_is_reported_with_its_log() -> None:
 
 
 def test_a_connection_that_the_server_closes_for_memory_names_that_cause() -> None:
-    eviction = pytest.raises(TransferError, match="closed the connection at its memory limit. It needs")
+    eviction = pytest.raises(TransferError, match=r"closed the connection at its memory limit\. It needs")
     with eviction, scratch_server("--maxmemory-clients", "1mb") as node:
         Master(node).query(0, [[b"SET", b"a", bytes(50_000_000)]])
 
