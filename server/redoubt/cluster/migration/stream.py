@@ -259,14 +259,10 @@ class SlotStream(ChangeListener):
         return self.keys.pending_bytes + self.keys.queue.own_bytes + self.changes_bytes
 
     @property
-    def skipped_bytes(self) -> int:
-        """Return the memory of the names of the keys that the walk must skip."""
-        return sum([cursor.skipped.size_bytes for cursor in self._cursors.values()])
-
-    @property
     def extra_bytes(self) -> int:
         """Return an upper bound of all the memory that the stream costs."""
-        return self.pending_bytes + self.keys.queue.shared_bytes + self.skipped_bytes
+        skipped_bytes = sum([cursor.skipped.size_bytes for cursor in self._cursors.values()])
+        return self.pending_bytes + self.keys.queue.shared_bytes + skipped_bytes
 
     def take_keys(self) -> list[bytes]:
         """Remove and return the key batches."""
