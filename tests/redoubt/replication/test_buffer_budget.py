@@ -145,7 +145,9 @@ def test_an_observer_or_a_backup_never_delays_a_write_and_its_failures_are_repor
         assert reader.ask("REPLCONF", "listening-port", 7, "capa", "eof", *option) == OK
         reader.reads = False
         reader.send(b"PSYNC ? -1\r\n")
-        shard.run(800, write_every_ms=2)
+        for _ in range(20):  # How soon the snapshot's copies fill the budget depends on the hash seed.
+            if not reader.is_closed:
+                shard.run(100, write_every_ms=2)
         assert reader.is_closed
     assert (shard.longest_wait_ms(), shard.info("repl_writes_throttled_ms")) == (2, 0)
     assert (shard.info("connected_slaves"), shard.info("repl_full_syncs_failed")) == (1, 2)
