@@ -274,6 +274,46 @@ def test_slowed_writers_leave_half_of_the_targets_speed_to_the_snapshot() -> Non
     assert len(move.changes()) > 40
 
 
+def test_the_changes_that_wait_behind_a_large_value_stay_within_the_memory_budget() -> None:
+    move = Move(keys=5)
+    move.client.ask("DEL", move.keys[1])
+    for number in range(300):
+        move.client.ask("RPUSH", move.keys[1], b"%d" % number * 15_000)
+    move.client.ask("SET", move.keys[0], "x" * 50_000)
+    move.stage.talk(200)  # A tick measures the tables.
+    limit_memory(move.stage, spare_bytes=2 * MIB)
+    move.target.say(b"+OK\r\n")
+    move.target.tell("CAPA", "PARTS")
+    is_waiting = False
+    for _ in range(3_000):
+        if not is_waiting:
+            move.client.send(large_write(move))
+        move.stage.talk(2)
+        move.target.acknowledge()
+        is_waiting = not move.client.replies()
+        if move.row()["state"] != b"snapshotting":
+            break
+    assert b"SNAPSHOT-EOF" in move.target.words() and len(move.changes()) > 5
+
+
+def test_a_vector_set_is_sent_without_first_deriving_the_graph_that_only_redis_needs() -> None:
+    move = Move()
+    for number in range(600):
+        assert move.client.ask("VADD", move.keys[0], "VALUES", 3, 1, number, number % 7, number) == 1
+    move.target.say(b"+OK\r\n" + encode_command([b"CLUSTER", b"SYNCSLOTS", b"CAPA", b"PARTS"]))
+    for _ in range(2_000):
+        move.stage.talk(1)
+        move.target.acknowledge()
+        if b"SNAPSHOT-EOF" in move.target.words():
+            break
+    batches = [argv[4] for argv in move.target.got if argv[2:3] == [b"KEYS"]]
+    reader = EntryReader()
+    [(_, vector_set, _, _)] = [item for batch in batches for item in reader.read(batch)]
+    assert vector_set.count() == 600
+    # A chain has two links for each element, and a graph has up to 32.
+    assert sum(map(len, batches)) < 600 * 60
+
+
 def test_an_export_keeps_no_table_alive_after_its_end() -> None:
     move = Move(keys=5)
     table = move.stage.node.state.keyspaces[0].table_of(move.keys[0])

@@ -50,6 +50,8 @@ WAITING_BYTES_MAX: Final = 256 * 1024 * 1024
 BUFFER_SHARE: Final = 3
 # Writers are slowed from this fraction on. Free memory would be no measure, because it can vanish at once.
 THROTTLE_SHARE: Final = 12
+# Writers stop when their changes have filled this fraction.
+WRITERS_SHARE: Final = 4
 KEEPALIVE_MS: Final = 1_000
 # The interval for sending new changes while otherwise idle.
 STREAM_EVERY_MS: Final = 5
@@ -299,14 +301,17 @@ class Export(LinkOwner):
     def _throttle_writes(self, stream: SlotStream, now_ms: int) -> None:
         """Hold or release writes to the slots. Only a hard limit requires this."""
         memory, throttle = self.state.memory, self._throttle
-        if memory.limit_bytes and self._buffered_bytes() > memory.spare_bytes() // THROTTLE_SHARE:
+        buffered_bytes, spare_bytes = self._buffered_bytes(), memory.spare_bytes()
+        if memory.limit_bytes and buffered_bytes > spare_bytes // THROTTLE_SHARE:
             throttle.has_begun = True
+        # Waiting writers would not free the names that the walk must skip, so those take none of their room.
+        lag_bytes = buffered_bytes - stream.skipped_bytes
+        room_percent = max(100 - 100 * lag_bytes * WRITERS_SHARE // max(spare_bytes, 1), 0)
+        throttle.note_target(self.acked_bytes, self.acked_bytes == self.sent_bytes, room_percent, now_ms)
         near_bytes = max(self.state.config.slot_migration_max_failover_repl_bytes, 0)
         must_wait = throttle.must_wait(
             self.sent_bytes + stream.extra_bytes - stream.walked_bytes,
-            self.acked_bytes,
             self._has_sent_end and self.job.remaining_bytes <= near_bytes,
-            now_ms,
         )
         if must_wait and not self._is_throttled:
             self.context.routing.hold(self.job.mask, HELD_WRITES)

@@ -60,6 +60,9 @@ class KeyBatches:
     def __init__(self) -> None:
         self.queue = EntryQueue(RdbWriter(is_compressed=False, is_checksummed=False), writes_usage=False)
         self.queue.is_whole = True
+        self.queue.is_portable = (
+            False  # Writers may be waiting, and Redis's graph can take minutes to derive.
+        )
         self.pending_bytes = 0
         self.keys_written = 0
         self._batches: list[bytes] = []
@@ -259,10 +262,14 @@ class SlotStream(ChangeListener):
         return self.keys.pending_bytes + self.keys.queue.own_bytes + self.changes_bytes
 
     @property
+    def skipped_bytes(self) -> int:
+        """Return the memory of the names of the keys that the walk must skip."""
+        return sum([cursor.skipped.size_bytes for cursor in self._cursors.values()])
+
+    @property
     def extra_bytes(self) -> int:
         """Return an upper bound of all the memory that the stream costs."""
-        skipped_bytes = sum([cursor.skipped.size_bytes for cursor in self._cursors.values()])
-        return self.pending_bytes + self.keys.queue.shared_bytes + skipped_bytes
+        return self.pending_bytes + self.keys.queue.shared_bytes + self.skipped_bytes
 
     def take_keys(self) -> list[bytes]:
         """Remove and return the key batches."""

@@ -153,6 +153,8 @@ class SnapshotView:
         self.is_live = False
         # Whether the key has dropped a live value, which its last view must then free.
         self.is_abandoned = False
+        # False if only Redoubt reads the output, so that parts which only Redis needs can be left out.
+        self.is_portable = True
         # The memory that exists only for this view, and a callback that receives each change of it.
         self.held_bytes = 0
         self.on_held: Callable[[int], None] | None = None

@@ -42,9 +42,10 @@ class ExportedGraph:
         self.ids = ids
         self.m = members.shape.m
         self.layers: list[dict[int, array[int]]] = [{} for _ in range(LAYERS_MAX)]
-        self.is_chain = False
+        self.is_chain = True
 
     def build(self) -> Work[None]:
+        """Derive the links. Without this, the graph is only the chain."""
         budget = self.members.store.budget
         room = max(int(BUDGET_SHARE * budget.available_bytes()), UNCHECKED_BYTES)
         needed = len(self.ids) * (NODE_BYTES + 8 * min(self.m, len(self.ids)))
@@ -53,8 +54,8 @@ class ExportedGraph:
                 "The graph of a vector set with %d elements does not fit in the memory limit, so the "
                 "snapshot has all vectors but no usable graph. Only Redis needs that graph.", len(self.ids),
             )  # fmt: skip
-            self.is_chain = True
             return
+        self.is_chain = False
         vector_bytes = 4 * self.members.shape.dimensions
         block_bytes = min(max(room - needed, UNCHECKED_BYTES), BLOCK_BYTES_MAX)
         block_size = min(block_bytes // vector_bytes + 1, GRAPH_VECTORS_MIN, len(self.ids))

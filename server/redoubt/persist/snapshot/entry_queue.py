@@ -59,6 +59,8 @@ class EntryQueue:
         self.writes_usage = writes_usage
         # Serialize every value immediately, because the reader does not accept partial values.
         self.is_whole = False
+        # See `SnapshotView.is_portable`.
+        self.is_portable = True
         self.held_bytes = 0
         self.shared_bytes = 0
         # Called whenever `held_bytes` grows.
@@ -108,6 +110,7 @@ class EntryQueue:
         keyspace.note_slow_change()
         view = snapshot_view_of(value)
         view.on_held = self._count_held
+        view.is_portable = self.is_portable
         waiting = WaitingEntry(entry, view, work, keyspace.discarded)
         self._waiting.append(waiting)
         size_bytes = size_of(value)

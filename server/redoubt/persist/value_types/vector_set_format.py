@@ -41,9 +41,10 @@ def write_set(view: VectorSetView, out: ModuleWriter) -> Iterator[None]:
         out.unsigned(shape.input_dimensions)
         yield from out.long_string(partial(matrix_slice, shape), matrix_bytes(shape))
     graph = ExportedGraph(view.members, view.ids)
-    # The links come from the memory budget. As held bytes of the view, they would make the snapshot hurry
-    # through the whole set, and its output is far larger than the links.
-    yield from graph.build()
+    if view.is_portable:
+        # The links come from the memory budget. As held bytes of the view, they would make the snapshot
+        # hurry through the whole set, and its output is far larger than the links.
+        yield from graph.build()
     for member_id, (name, attributes, blob, scales) in view.elements():
         for text in (name, attributes, blob) if view.has_attributes else (name, blob):
             if out.string(text):
