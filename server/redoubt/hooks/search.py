@@ -65,6 +65,10 @@ class SearchHook:
         """Count the indexes that cannot answer queries yet."""
         return 0
 
+    def movable_lists(self) -> list[object]:
+        """Return the lists of per-document objects, for `redoubt.data.keyspace.compaction`."""
+        return []
+
     def forget(self) -> None:
         """Drop the catalog on this node only, because the node leaves its cluster."""
 

@@ -26,7 +26,7 @@ CLUSTER = ("--cluster-enabled", "yes", "--cluster-require-full-coverage", "no")
 
 def compact(harness, between=lambda: None):
     close_sparse_slabs()
-    compaction = Compaction(harness.node.state.keyspaces)
+    compaction = Compaction(harness.node.state.keyspaces, harness.node.state.search.movable_lists())
     while compaction.step():
         between()
     reopen()
@@ -98,6 +98,28 @@ def test_the_gaps_that_deleted_data_leaves_between_other_data_are_closed(name):
     compact(harness)
     # The objects of pytest cannot move, and each of their slabs can be chosen in place of one that could.
     assert not is_moving or sparse_bytes() - 2 * baseline < max(gaps / 10, 300_000) < gaps
+
+
+def test_the_gaps_between_the_documents_of_a_search_index_are_closed():
+    is_moving = is_compiled(compaction_module)
+    count = 40_000 if is_moving else 400
+    harness = Harness()
+    client = harness.connect()
+    client.ask("FT.CREATE", "i", "SCHEMA", "title", "TEXT", "SORTABLE", "group", "TAG")
+    gc.collect()
+    baseline = sparse_bytes()
+    for first in range(0, count, 200):
+        numbers = range(first, first + 200)
+        client.pipeline(*(f"HSET {number:060} title {'t' * 90}{number % 50} group 1" for number in numbers))
+    for first in range(0, count, 200):
+        client.ask("DEL", *(f"{number:060}" for number in range(first, first + 200) if number % 4))
+    harness.advance(1000)
+    query = ("FT.SEARCH", "i", "@group:{1}", "SORTBY", "title", "LIMIT", 0, 100, "TIMEOUT", 0)
+    found, gaps = client.ask("MULTI") and client.ask(*query) and client.ask("EXEC"), sparse_bytes() - baseline
+    compact(harness)
+    assert not is_moving or sparse_bytes() - 2 * baseline < gaps / 4  # The terms do not move.
+    assert found[0][0] == count // 4
+    assert (client.ask("MULTI") and client.ask(*query) and client.ask("EXEC")) == found
 
 
 def test_commands_between_the_steps_find_every_key_of_a_cluster_node():

@@ -5,7 +5,7 @@ changes, so snapshots, WATCH and replication need no notice. Commands run betwee
 miss a block or visit it twice, which costs only some of the gain.
 
 `PARTS` lists the attributes through which each class owns more memory. The parts of other classes stay where
-they are: vector sets, suggestions, the consumer groups of a stream, and search indexes.
+they are: vector sets, suggestions, the consumer groups of a stream, and the terms of search indexes.
 """
 
 from __future__ import annotations
@@ -66,12 +66,14 @@ _move_items: Final = heap.move_items
 class Compaction:
     """One walk over all databases."""
 
-    def __init__(self, keyspaces: list[Keyspace]) -> None:
+    def __init__(self, keyspaces: list[Keyspace], lists: list[object]) -> None:
+        """`lists` hold further objects that may move, directly or in nested lists."""
         self._keyspaces = list(keyspaces)
         self._table_index = 0
         self._bucket_index = 0
         # Objects that have moved, but whose parts have not. A sequence comes with the position to resume at.
         self._owners: list[tuple[Any, int]] = [(keyspace.field_deadlines, 0) for keyspace in keyspaces]
+        self._add(lists)
 
     def step(self) -> bool:
         """Move the parts of one object. Return False at the end."""

@@ -62,7 +62,8 @@ class Reclaim:
             return
         yield from _for_all_slabs(heap.choose_sparse, SLABS_VISITED)
         self.is_compacting = True
-        compaction = Compaction(self.state.keyspaces + self.state.replication.side_keyspaces())
+        keyspaces = self.state.keyspaces + self.state.replication.side_keyspaces()
+        compaction = Compaction(keyspaces, self.state.search.movable_lists())
         while self.is_compacting and compaction.step():
             yield
         self.is_compacting = False

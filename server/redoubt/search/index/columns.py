@@ -51,6 +51,10 @@ class Column(Generic[V]):
             if row >= self._length:
                 self._length = row + 1
 
+    def pages(self) -> list[list[V | None]]:
+        """Return the pages, whose objects a compaction of the heap may replace with copies."""
+        return list(self._pages.values())
+
     def free(self) -> Work[None]:
         """Release the memory in steps."""
         while self._pages:

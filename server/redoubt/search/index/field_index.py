@@ -51,6 +51,10 @@ class FieldIndex(ABC):
     def size_bytes(self) -> int:
         return self.sort_texts.size_bytes
 
+    def columns(self) -> list[Column[Any]]:
+        """Return the columns that have an object for most documents."""
+        return [self.sort_texts]
+
     def free(self) -> Work[None]:
         """Release the memory in steps."""
         yield from self.sort_texts.free()

@@ -179,6 +179,11 @@ class Index:
             documents + self.corpus.size_bytes() + sum([each.size_bytes() for each in self.fields.values()])
         )
 
+    def columns(self) -> list[Column[Any]]:
+        """Return the columns that have an object for most documents."""
+        of_fields = [column for field in self.fields.values() for column in field.columns()]
+        return [self._table.keys, self.payloads, *self.corpus.sequences, *of_fields]
+
     def statistics(self) -> dict[str, int | float]:
         """Return the counts and sizes of FT.INFO."""
         return statistics_of(self._table, self.corpus, list(self.fields.values()), self.size_bytes())

@@ -92,5 +92,8 @@ class ShapeIndex(FieldIndex):
     def size_bytes(self) -> int:
         return self._shapes.size_bytes + sum(column.__sizeof__() for column in self._edges)
 
+    def columns(self) -> list[Column[Any]]:
+        return [*super().columns(), self._shapes]
+
     def free(self) -> Work[None]:
         return self._shapes.free()

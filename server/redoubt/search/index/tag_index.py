@@ -69,6 +69,9 @@ class TagIndex(FieldIndex):
         postings = self.tags.count * _POSTINGS_BYTES + self._record_count * POSTING_BYTES
         return super().size_bytes() + self.tags.size_bytes + postings + self._by_document.size_bytes
 
+    def columns(self) -> list[Column[Any]]:
+        return [*super().columns(), self._by_document]
+
     def free(self) -> Work[None]:
         yield from super().free()
         yield from self._by_document.free()

@@ -330,6 +330,9 @@ class SearchService(SearchHook):
     def building_count(self) -> int:
         return len(self.indexes.backfills())
 
+    def movable_lists(self) -> list[object]:
+        return [column.pages() for live in self.indexes.all() for column in live.index.columns()]
+
     def forget(self) -> None:
         self.indexes.replace_catalog([])
         self.state.log.mark_outdated()
