@@ -21,23 +21,33 @@ NAME_BYTES: Final = 512
 PATTERN_BYTES: Final = 2048
 
 
-def shed_clients(state: ServerState, wanted_bytes: int, spares_waiting: bool) -> int:
+def shed_clients(state: ServerState, wanted_bytes: int, spares_waiting: bool, spared_id: int = 0) -> int:
     """Close the largest clients until they have freed `wanted_bytes`. Return what they held."""
     if wanted_bytes <= 0:
         return 0
-    candidates: list[tuple[int, int]] = []
-    for session in state.sessions.values():
-        size = session.occupied_bytes() + _registered_bytes(session)
-        is_spared = spares_waiting and is_waiting_to_write(session)
-        if size > LARGE_CLIENT_BYTES and may_be_evicted(session) and not is_spared:
-            candidates.append((size, session.session_id))
     freed_bytes = 0
-    for size, session_id in sorted(candidates, reverse=True):
+    for size, session_id in sorted(_large_clients(state, spares_waiting, spared_id), reverse=True):
         if freed_bytes >= wanted_bytes:
             break
         freed_bytes += size
         evict(state.sessions[session_id])
     return freed_bytes
+
+
+def sheddable_bytes(state: ServerState, writer_id: int) -> int:
+    """Return what `shed_clients` could free for one writer, without closing any writer."""
+    return sum([size for size, _ in _large_clients(state, True, writer_id)])
+
+
+def _large_clients(state: ServerState, spares_waiting: bool, spared_id: int) -> list[tuple[int, int]]:
+    """Return the size and the ID of each client that is worth closing."""
+    clients: list[tuple[int, int]] = []
+    for session in state.sessions.values():
+        size = session.occupied_bytes() + _registered_bytes(session)
+        is_spared = session.session_id == spared_id or (spares_waiting and is_waiting_to_write(session))
+        if size > LARGE_CLIENT_BYTES and may_be_evicted(session) and not is_spared:
+            clients.append((size, session.session_id))
+    return clients
 
 
 def evict_unless_fitting(session: Session) -> None:

@@ -32,11 +32,11 @@ from redoubt.command_table.declare import (
 from redoubt.command_table.gates import GATE_NO_TOUCH, GATE_SYNCHRONOUS, GATE_TRACKING, MONITORED
 from redoubt.dispatch.admission import admit
 from redoubt.dispatch.command_time import CommandTime
-from redoubt.dispatch.memory_guard import run_guarded
+from redoubt.dispatch.memory_guard import run_guarded, waits_for_room
 from redoubt.dispatch.readmission import readmit
 from redoubt.dispatch.slow_commands import NEVER_US, SlowCommands
 from redoubt.hooks.memory import UNGUARDED
-from redoubt.resp.replies import CommandError, ErrorReply, Reply
+from redoubt.resp.replies import NO_REPLY, CommandError, ErrorReply, Reply
 from redoubt.state.server import Dispatcher, ServerState, Session, UsageMeter, Waiter
 
 if TYPE_CHECKING:
@@ -176,6 +176,8 @@ class CommandDispatcher(Dispatcher):
                     self.serve_ready()
             return reply
         except CommandError as error:
+            if ctx.db.changes == changes and waits_for_room(ctx, row, argv, error):
+                return NO_REPLY
             row.failed_calls += 1
             return ErrorReply(error.text)
         except MemoryError:
@@ -316,7 +318,7 @@ class CommandDispatcher(Dispatcher):
         if self.is_monitored and row.flags & SKIP_MONITOR:
             monitors.feed(ctx, row, argv)  # a script appears before its commands
         reply = self.run(ctx, row, argv)
-        if self.is_monitored and row.gates & MONITORED:
+        if self.is_monitored and row.gates & MONITORED and ctx.postponed is None:
             monitors.feed(ctx, row, argv)
         end_us = self.clock_us()
         duration_us = end_us - start_us

@@ -4,15 +4,18 @@ The size of most results is unknown until they are complete. A read, or the firs
 SUNIONSTORE, therefore runs under the allocator's guard (`redoubt.data.native.heap`). The guard raises
 MemoryError instead of crossing the budget, and the partial result is dropped. Other writes cannot be stopped
 halfway, so they estimate their needs beforehand (`Session.require_growth`).
+
+A write that was refused before its first change can run again. It waits if other clients hold its memory.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from redoubt.command_table.declare import WRITE
-from redoubt.hooks.memory import GUARDED, REFUSED, UNGUARDED
-from redoubt.resp.replies import Reply
+from redoubt.clients import pauses
+from redoubt.command_table.declare import DENYOOM, WRITE
+from redoubt.hooks.memory import GUARDED, REFUSED, UNGUARDED, NoRoom
+from redoubt.resp.replies import CommandError, Reply
 
 if TYPE_CHECKING:
     from redoubt.command_table.declare import Row
@@ -42,3 +45,14 @@ def run_guarded(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
     if ctx.is_refusable():
         raise memory.refusal("the result" if row.flags & WRITE else "the reply")
     return row.run(ctx, argv)
+
+
+def waits_for_room(ctx: Session, row: Row, argv: list[bytes], error: CommandError) -> bool:
+    """Postpone a write that failed without a change, if memory is being freed. Return whether it waits."""
+    if not isinstance(error, NoRoom) or not row.flags & DENYOOM or ctx.is_atomic or not ctx.is_refusable():
+        return False
+    if not ctx.state.memory.hold_for(error.missing_bytes, ctx.session_id):
+        return False
+    row.calls -= 1
+    pauses.postpone(ctx, argv)
+    return True

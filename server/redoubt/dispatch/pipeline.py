@@ -266,8 +266,16 @@ def limit_request(ctx: Session) -> None:
     parser = ctx.parser
     if parser.arguments_missing and not ctx.is_closed:
         size = parser.gathered_bytes + parser.big_missing
-        if parser.is_dropping or not ctx.state.memory.fits_growth(parser.big_missing + REQUEST_COPIES * size):
+        if parser.is_dropping or not _fits_request(ctx, parser.big_missing + REQUEST_COPIES * size):
             parser.drop_request()
+
+
+def _fits_request(ctx: Session, size_bytes: int) -> bool:
+    """Return whether a request fits, or may fit once other clients have been disconnected for it."""
+    memory = ctx.state.memory
+    if memory.fits_growth(size_bytes):
+        return True
+    return not memory.is_overfull and memory.shed_for(size_bytes - memory.growth_room(), ctx.session_id)
 
 
 def note_large(ctx: Session, argv: list[bytes], reply: Reply, size: int) -> None:

@@ -40,6 +40,14 @@ GUARDED: Final = 1
 REFUSED: Final = 3
 
 
+class NoRoom(CommandError):
+    """The refusal of work that would fit if `missing_bytes` were freed."""
+
+    def __init__(self, text: bytes, missing_bytes: int) -> None:
+        super().__init__(text)
+        self.missing_bytes = missing_bytes
+
+
 @mypyc_attr(allow_interpreted_subclasses=True)
 class MemoryHolder:
     """A component with memory outside the dataset that it can give up."""
@@ -118,6 +126,22 @@ class MemoryBudget:
     def refusal(self, work: str) -> CommandError:
         """Count and return the error for work that does not fit."""
         raise AssertionError
+
+    def growth_room(self) -> int:
+        """Return by how much the dataset can grow now. The result is negative above the level for writes."""
+        return UNLIMITED_BYTES
+
+    def growth_refusal(self, size_bytes: int) -> NoRoom:
+        """Count and return the error for a write that `fits_growth` has rejected."""
+        return NoRoom(self.refusal("the command").text, size_bytes - self.growth_room())
+
+    def shed_for(self, missing_bytes: int, writer_id: int) -> bool:
+        """Disconnect other clients if that makes room for a write. Return whether memory is being freed."""
+        return False
+
+    def hold_for(self, missing_bytes: int, writer_id: int) -> bool:
+        """Make writes wait, and withdraw the refusal of one, if it may fit soon. Return whether they wait."""
+        return False
 
     def available_bytes(self) -> int:
         """Return what work outside the dataset may allocate now. Measuring takes a few microseconds."""

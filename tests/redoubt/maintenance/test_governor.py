@@ -140,6 +140,76 @@ def test_a_reader_that_never_reads_evicts_no_key_and_is_disconnected_when_writes
     assert client.ask("DBSIZE") == 950 and reader.is_closed
 
 
+def stalled_reader(harness, client, size_bytes):
+    client.ask("SET", "read", VALUE)
+    reader = harness.connect()
+    reader.reads = False
+    for _ in range(size_bytes // len(VALUE) // 10):
+        reader.pipeline(*["GET read"] * 10)
+    harness.advance(200)
+    return reader
+
+
+LARGE_WRITES = [
+    [b"SETRANGE", b"big", b"3000000", b"x"],
+    [b"JSON.SET", b"big", b"$", b"[%b0]" % (b'"%b",' % VALUE * 200)],
+    [b"SET", b"big", VALUE * 200],
+]
+
+
+@pytest.mark.parametrize("words", LARGE_WRITES, ids=lambda words: words[0].decode())
+def test_a_large_write_waits_for_the_memory_of_a_reader_that_never_reads(words):
+    harness, process, client = server("--maxmemory", "10mb")
+    reader = stalled_reader(harness, client, 7 << 20)
+    process.fixed = LEVELS.writes - process.unreclaimable_bytes() - 2_800_000
+    harness.advance(200)
+    assert not reader.is_closed
+    client.ask("CONFIG", "RESETSTAT")
+    request = encode_command(words)
+    for at in range(0, len(request), 64_000):
+        client.send(request[at : at + 64_000])
+    harness.advance(500)
+    assert client.replies() in ([OK], [3_000_001]) and reader.is_closed
+    assert field(client, "memory_limit_refusals") == "0"
+    counts = client.info("commandstats")[f"cmdstat_{words[0].decode().lower()}"]
+    assert counts.startswith("calls=1,") and "failed_calls=0" in counts
+
+
+def test_no_reader_is_disconnected_for_a_write_that_cannot_fit_anyway():
+    harness, process, client = server("--maxmemory", "10mb")
+    reader = stalled_reader(harness, client, 2 << 20)
+    process.fixed = LEVELS.work - process.unreclaimable_bytes()
+    assert b"the command does not fit" in client.ask("SETRANGE", "big", 6_000_000, "x").text
+    assert not reader.is_closed
+
+
+def test_a_large_value_stays_readable_when_the_dataset_and_its_gaps_fill_the_budget():
+    harness, process, client = server("--maxmemory", "10mb")
+    client.ask("RPUSH", "list", *[VALUE] * 30)
+    process.fixed = LEVELS.work - process.unreclaimable_bytes()
+    harness.advance(200)
+    assert client.ask("LRANGE", "list", 0, -1) == [VALUE] * 30
+    process.fixed -= 2 << 20
+    stalled_reader(harness, client, 2 << 20)
+    process.fixed += LEVELS.work - process.unreclaimable_bytes()
+    assert b"the reply does not fit" in client.ask("LRANGE", "list", 0, -1).text
+
+
+def test_a_master_learns_at_once_that_its_replica_has_room_again():
+    network, master, replica = pair("--maxmemory", "12mb")
+    govern(master)
+    process = govern(replica)
+    process.fixed = 7 << 20
+    network.run(1500)
+    client = master.connect()
+    assert write(network.run, client, range(900))[-1] != OK
+    for number in range(5):  # Acknowledgements also come once a second.
+        process.fixed -= 1 << 19
+        network.run(200)
+        assert write(network.run, client, [1001 + 8 * number]) == [OK]
+        assert write(network.run, client, range(2000 + 100 * number, 2100 + 100 * number))[-1] != OK
+
+
 def test_a_cache_without_maxmemory_evicts_at_the_limit_and_grows_again_when_memory_returns():
     harness, process, client = server("--maxmemory-policy", "allkeys-lru")
     process.fixed = 6 << 20

@@ -29,6 +29,24 @@ def step(link):
     link.carry(1)
 
 
+def test_the_passing_overhead_of_a_full_sync_does_not_lower_the_capacity_of_a_replica():
+    network = Network()
+    master, replica = network.add(1), network.add(2)
+    fill(master, "new", 40)
+    memory = limit_memory(replica, spare_bytes=4 * MIB)
+    replica.advance(200)
+    budget = replica.node.state.memory
+    capacity = budget.capacity_bytes
+    link = start_sync(network, replica)
+    while replication_of(replica).link.receiver is None:
+        step(link)
+    memory.base_bytes += 8 * MIB + MIB // 2
+    for _ in range(300):
+        replica.advance(1)
+    assert int(replica.connect().info("memory")["used_memory_unreclaimable"]) > budget.levels.writes
+    assert budget.capacity_bytes >= capacity
+
+
 @pytest.mark.parametrize("words", FILES)
 def test_the_old_files_stay_until_a_full_sync_is_complete(words):
     network = Network()

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from redoubt.data.keyspace.memory import used_memory
-from redoubt.hooks.memory import UNCHECKED_BYTES, UNLIMITED_BYTES, MemoryBudget
+from redoubt.hooks.memory import SHED_READERS, UNCHECKED_BYTES, UNLIMITED_BYTES, MemoryBudget, NoRoom
 from redoubt.maintenance.memory.levels import Levels
 from redoubt.maintenance.memory.reclaim import release_steps
 from redoubt.resp.replies import CommandError
@@ -56,15 +56,16 @@ class Budget(MemoryBudget):
         return max(self.levels.margin, self.levels.work - dataset - self.state.process.startup_bytes())
 
     def require(self, size_bytes: int, work: str) -> None:
-        if size_bytes > UNCHECKED_BYTES and size_bytes > self.available_bytes():
+        if self.limit_bytes and size_bytes > UNCHECKED_BYTES and size_bytes > self._work_room():
             self.release_now()
-            if size_bytes > self.available_bytes():
-                raise self.refusal(work)
+            missing_bytes = size_bytes - self._work_room()
+            if missing_bytes > 0:
+                raise NoRoom(self.refusal(work).text, missing_bytes)
         self.unmeasured_bytes_left -= size_bytes
 
     def require_growth(self, size_bytes: int) -> None:
         if not self.fits_growth(size_bytes):
-            raise self.refusal("the command")
+            raise self.growth_refusal(size_bytes)
 
     def fits_growth(self, size_bytes: int) -> bool:
         if not self.limit_bytes:
@@ -75,17 +76,17 @@ class Budget(MemoryBudget):
                 self.measure()
                 self.unmeasured_bytes_left = -1  # The next chance to call `check` must not be missed.
             return not self.is_overfull
-        if self._growth_room() < size_bytes < self.levels.writes:
+        if self.growth_room() < size_bytes < self.levels.writes:
             self.reclaim_now()
         self.unmeasured_bytes_left -= size_bytes
-        return size_bytes <= self._growth_room()
+        return size_bytes <= self.growth_room()
 
     def reserve(self, size_bytes: int) -> None:
         self.reserved_bytes += size_bytes
         self.update_guard()
 
     def update_guard(self) -> None:
-        self.state.process.guard(self, max(self.levels.work - self.reserved_bytes, 0))
+        self.state.process.guard(self, max(self._work_level() - self.reserved_bytes, 0))
 
     def fits_copy(self, size_bytes: int) -> bool:
         return self.measure() - self.unwritten_bytes + size_bytes <= self.levels.overfull
@@ -96,7 +97,23 @@ class Budget(MemoryBudget):
             b"OOM %b does not fit in the memory limit (%d bytes)" % (work.encode(), self.limit_bytes)
         )
 
-    def _growth_room(self) -> int:
+    def _work_room(self) -> int:
+        taken = self.measure()
+        return self._work_level() - taken
+
+    def _work_level(self) -> int:
+        """Return the level up to which one command may allocate, according to the latest measurement.
+
+        The dataset and its gaps may rest above `Levels.work` for good. All readers together then still get up
+        to one margin, or no large value could be read again.
+        """
+        levels = self.levels
+        if self.real_bytes + levels.margin <= levels.work:
+            return levels.work
+        readers = self.state.client_bytes + sum([each.held_bytes() for each in self.holders[SHED_READERS]])
+        return max(levels.work, min(self.real_bytes - readers + levels.margin, levels.short))
+
+    def growth_room(self) -> int:
         # A new Bloom filter counts as data at once, but becomes real memory only as its pages are written.
         promised = used_memory(self.state.keyspaces) + self.reserved_bytes
         return self.levels.writes - max(self.measure(), promised)

@@ -23,7 +23,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import pauses
-from redoubt.clients.shedding import is_waiting_to_write, shed_clients
+from redoubt.clients.shedding import is_waiting_to_write, shed_clients, sheddable_bytes
 from redoubt.command_table.gates import GATE_LOADING, GATE_OVERFULL
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.hooks.memory import (
@@ -179,12 +179,30 @@ class Governor(Budget):
 
     def reclaim_now(self) -> None:
         overhead = self.measure() - self._data_bytes()
-        if self.reclaim is None and overhead - self._settled_overhead < self.levels.margin // 4:
-            return  # A client that repeats an oversized command must not block the server each time.
-        self._begin_pass()
+        # A client that repeats an oversized command must not block the server each time.
+        if overhead - self._settled_overhead >= self.levels.margin // 4:
+            self._begin_pass()
         reclaim, until_us = self.reclaim, self.clock_us() + BLOCKING_US_MAX
         while reclaim is not None and reclaim is self.reclaim and self.clock_us() < until_us:
             self.run_slice()
+        self.update_guard()
+
+    def shed_for(self, missing_bytes: int, writer_id: int) -> bool:
+        state = self.state
+        if state.now_ms >= self._shedding_until_ms:
+            wanted_bytes = missing_bytes + self.levels.margin // 4
+            if wanted_bytes > sheddable_bytes(state, writer_id):
+                return False  # Nobody loses a connection for a write that cannot fit anyway.
+            shed_clients(state, wanted_bytes, spares_waiting=True, spared_id=writer_id)
+            self._shedding_until_ms = state.now_ms + SHEDDING_MS
+        return True
+
+    def hold_for(self, missing_bytes: int, writer_id: int) -> bool:
+        if self.measure() <= self._holding_level() and not self.shed_for(missing_bytes, writer_id):
+            return False
+        self._hold_writes()
+        self.state.statistics.limit_refusals -= 1
+        return True
 
     def run_slice(self) -> None:
         """Continue the running pass, and let the writers go as soon as they have room."""
@@ -233,7 +251,7 @@ class Governor(Budget):
             session for session in self.state.blocking.postponed.values() if is_waiting_to_write(session)
         ]
         taken = self.measure() - sum([session.input_bytes() for session in waiting])
-        is_short = self.holds_writes and taken > levels.writes - levels.margin // 4
+        is_short = self.holds_writes and taken > levels.short
         if is_short and self._is_pass_conclusive and now_ms >= self._shedding_until_ms:
             self._shed(taken - levels.work)
         self._note_disconnections()
@@ -245,7 +263,8 @@ class Governor(Budget):
             self._relax(taken)
             return
         self._settled_bytes = taken
-        if self._is_pass_conclusive:
+        # A full sync has gaps and buffers that end with it, so it does not show what the replica can hold.
+        if self._is_pass_conclusive and not self.state.replication.side_keyspaces():
             self.capacity_bytes = self._capacity(taken)
             self.state.replication.follow_memory()
         if is_short:
@@ -349,7 +368,10 @@ class Governor(Budget):
 
     def _relax(self, taken: int) -> None:
         """Raise the limits of the dataset. Only a pass may lower them, because gaps look like used memory."""
-        self.capacity_bytes = max(self.capacity_bytes, self._capacity(taken))
+        gain_bytes = max(self._capacity(taken) - self.capacity_bytes, 0)
+        self.capacity_bytes += gain_bytes
+        if gain_bytes > self.levels.margin // 4:
+            self.state.replication.follow_memory()  # The master may be refusing writes.
         if self._own_limit_bytes:
             fitting = max(self._own_limit_bytes, self._fitting_dataset(taken))
             self._own_limit_bytes = fitting if taken > self.levels.reclaim else 0

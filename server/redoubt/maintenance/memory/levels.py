@@ -28,6 +28,8 @@ class Levels:
         self.overfull = limit_bytes - 3 * margin // 2
         # Writes wait for memory to be reclaimed. If none can be, the server evicts keys or refuses writes.
         self.writes = limit_bytes - 2 * margin
+        # A pass that ends above this has not made enough room for waiting writes. No read may go beyond it.
+        self.short = self.writes - margin // 4
         # Work outside the dataset waits or fails.
         self.work = limit_bytes - 3 * margin
         # The server reclaims memory eagerly, and also between the commands of a pipeline.
