@@ -44,7 +44,7 @@ def _append_within_budget(ctx: Session, reply: Reply) -> int:
         size: int = _encode(reply, ctx.resp, out)
         memory.guard_state = UNGUARDED
         if size > UNCHECKED_BYTES:
-            memory.require(size, "the reply")
+            memory.require_for_command(size, "the reply")
             memory.expect_output(size)
         return size
     except MemoryError:

@@ -51,7 +51,7 @@ def check_reply_size(ctx: Session, size_bytes: int) -> int:
     limit = _checked_limit(ctx, size_bytes)
     if not ctx.state.memory.limit_bytes or not ctx.is_refusable():
         return limit
-    ctx.state.memory.require(size_bytes, "the reply")
+    ctx.state.memory.require_for_command(size_bytes, "the reply")
     return min(limit, size_bytes + size_bytes // RECHECK_SHARE)
 
 

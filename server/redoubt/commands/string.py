@@ -421,5 +421,5 @@ def strlen(ctx: Session, argv: list[bytes]) -> Reply:
 def _reply_bytes(ctx: Session, value: Text) -> bytes:
     """Return a whole string for a reply. A growable string is copied, and the copy must fit in memory."""
     if isinstance(value, GrowableText) and ctx.is_refusable():
-        ctx.state.memory.require(len(value.buffer), "the reply")
+        ctx.state.memory.require_for_command(len(value.buffer), "the reply")
     return text_bytes(value)

@@ -157,6 +157,9 @@ class MemoryBudget:
     def require(self, size_bytes: int, work: str) -> None:
         """Raise an OOM `CommandError` that names the limit and `work`, unless the work fits."""
 
+    def require_for_command(self, size_bytes: int, work: str) -> None:
+        """Like `require`, but first block for a compaction if necessary. Not for work in time slices."""
+
     def require_growth(self, size_bytes: int) -> None:
         """Raise an OOM `CommandError` unless the dataset can grow by this much. Call this before any change.
 

@@ -229,7 +229,7 @@ class ScriptEngine:
         """Return a read's reply, or an error if passing the reply to Lua would exceed the memory budget."""
         memory = self.state.memory
         try:
-            memory.require(REPLY_COPIES * self.size_of(reply), "the reply")
+            memory.require_for_command(REPLY_COPIES * self.size_of(reply), "the reply")
         except CommandError as error:
             return ErrorReply(error.text)
         memory.note(0)  # This lowers the limit of Lua by what the reply has taken.

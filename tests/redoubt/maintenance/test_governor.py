@@ -8,6 +8,7 @@ from redoubt.command_table.declare import all_rows
 from redoubt.command_table.memory_use import ACCUMULATING, BUILDERS
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.data.keyspace.snapshot_cursor import SnapshotCursor
+from redoubt.data.native import heap
 from redoubt.hooks.memory import SHED_BUFFERS, SHED_CACHES, SHED_READERS, MemoryHolder
 from redoubt.hooks.process import ProcessHook
 from redoubt.maintenance.memory.levels import Levels
@@ -193,6 +194,24 @@ def test_a_large_value_stays_readable_when_the_dataset_and_its_gaps_fill_the_bud
     stalled_reader(harness, client, 2 << 20)
     process.fixed += LEVELS.work - process.unreclaimable_bytes()
     assert b"the reply does not fit" in client.ask("LRANGE", "list", 0, -1).text
+
+
+@pytest.mark.parametrize("words", [("LRANGE", "list", 0, -1), ("JSON.GET", "json"), ("GET", "text")], ids=str)
+def test_a_reply_gets_the_memory_that_only_a_compaction_returns(words, monkeypatch):
+    harness, process, client = server("--maxmemory", "10mb")
+    client.ask("RPUSH", "list", *[VALUE] * 50)
+    client.ask("JSON.SET", "json", "$", b'"%b"' % (VALUE * 50))
+    client.ask("SETRANGE", "text", 500_000, "x")
+    expected = client.ask(*words)
+    harness.advance(200)
+    process.fixed = LEVELS.writes - process.unreclaimable_bytes()
+
+    def count_slabs(*_):
+        process.fixed = 0
+        return 0
+
+    monkeypatch.setattr(heap, "count_slabs", count_slabs)
+    assert client.ask(*words) == expected
 
 
 def test_a_master_learns_at_once_that_its_replica_has_room_again():

@@ -56,7 +56,7 @@ class ReplyBudget:
 def require_temporary(ctx: Session, size_bytes: int, work: str = "the command") -> None:
     """Raise CommandError unless the budget has room for memory that the command frees again."""
     if size_bytes > UNCHECKED_BYTES and ctx.is_refusable():
-        ctx.state.memory.require(size_bytes, work)
+        ctx.state.memory.require_for_command(size_bytes, work)
 
 
 def require_multiplied(ctx: Session, size_bytes: int) -> None:

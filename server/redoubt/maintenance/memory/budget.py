@@ -63,6 +63,13 @@ class Budget(MemoryBudget):
                 raise NoRoom(self.refusal(work).text, missing_bytes)
         self.unmeasured_bytes_left -= size_bytes
 
+    def require_for_command(self, size_bytes: int, work: str) -> None:
+        # While writes wait, the end of a pass would shed memory, which must happen between commands.
+        is_checked = self.limit_bytes > 0 and size_bytes > UNCHECKED_BYTES and not self.holds_writes
+        if is_checked and self._work_room() < size_bytes < self.levels.work:
+            self.reclaim_now()
+        self.require(size_bytes, work)
+
     def require_growth(self, size_bytes: int) -> None:
         if not self.fits_growth(size_bytes):
             raise self.growth_refusal(size_bytes)

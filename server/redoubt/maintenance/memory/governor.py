@@ -33,6 +33,7 @@ from redoubt.hooks.memory import (
     SHED_BUFFERS,
     SHED_CACHES,
     SHED_READERS,
+    UNGUARDED,
     UNLIMITED_BYTES,
 )
 from redoubt.maintenance.memory.budget import Budget
@@ -183,8 +184,10 @@ class Governor(Budget):
         if overhead - self._settled_overhead >= self.levels.margin // 4:
             self._begin_pass()
         reclaim, until_us = self.reclaim, self.clock_us() + BLOCKING_US_MAX
+        guard_state, self.guard_state = self.guard_state, UNGUARDED  # A pass must not be stopped halfway.
         while reclaim is not None and reclaim is self.reclaim and self.clock_us() < until_us:
             self.run_slice()
+        self.guard_state = guard_state
         self.update_guard()
 
     def shed_for(self, missing_bytes: int, writer_id: int) -> bool:
