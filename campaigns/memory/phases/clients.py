@@ -34,6 +34,8 @@ MEGABYTE: Final = 1_000_000
 RANDOM_COUNT_MAX: Final = 1_000_000
 READERS: Final = 4
 SLOW_CLIENTS: Final = 12
+# Writes go this far during a backfill. A new index rightly fails if they fill the server before it is built.
+BACKFILL_LEVEL: Final = 0.6
 INDEX: Final = "documents"
 SCHEMA: Final = ("group", "TAG", "rank", "NUMERIC", "SORTABLE", "title", "TEXT")
 QUERIES: Final = (
@@ -105,10 +107,13 @@ def queries(round: Round) -> None:
     data.make_room(0.3)
     if INDEX.encode() not in [getattr(name, "text", name) for name in master.client.must("FT._LIST")]:
         master.client.must("FT.CREATE", INDEX, "PREFIX", 1, DOCUMENT_PREFIX, "SCHEMA", *SCHEMA)
-    data.fill(round.random.choice(LEVELS), [data.new_series(Documents, round.random.choice((400, 3000)))])
-    round.shard.wait_for_replica()
-    for member in round.shard.members:
-        _wait_for_indexes(member)
+    level = round.random.choice(LEVELS)
+    documents = data.new_series(Documents, round.random.choice((400, 3000)))
+    for step in (BACKFILL_LEVEL, level):
+        data.fill(step, [documents])
+        round.shard.wait_for_replica()
+        for member in round.shard.members:
+            _wait_for_indexes(member)
     with no_evictions(data):
         for member in round.shard.members:
             reads = [encode(*query, "TIMEOUT", 0) for query in QUERIES]
