@@ -21,6 +21,7 @@ FLOAT_TYPES: Final = {
     b"FP64": ("F64", 53, 1024),
 }
 _DOUBLE_BITS: Final = 53
+_SINGLE_BITS: Final = 24
 _SINGLE_DIGITS_MAX: Final = 9
 _TOKEN: Final = STRING_PATTERN + rb"|\[]|{}|[-.\w]+|."
 _STRING_OR_NUMBERS: Final = STRING_PATTERN + rb"|(\[[-+.,\deE\s]++])"
@@ -61,13 +62,20 @@ def with_float_arrays(text: bytes, float_type: bytes, require: Callable[[int], N
 
 
 def _shortest(number: float, bits: int, exponent_max: int) -> float:
-    """Return the number with the fewest digits that rounds to the same value of the type."""
+    """Return the number with the fewest digits that rounds to the same value of the type.
+
+    For a 16-bit type, Redis prints all digits of a whole number, and rounds a decimal tie away from zero.
+    Source: the serializer of ijson, the library that RedisJSON stores documents with.
+    """
     if bits == _DOUBLE_BITS:
         return number
     stored = _rounded(number, bits, exponent_max)
     if math.frexp(stored)[1] > exponent_max:
         raise OverflowError
-    candidates = (float(f"{stored:.{decimals}e}") for decimals in range(_SINGLE_DIGITS_MAX))
+    if bits < _SINGLE_BITS and stored.is_integer():
+        return stored
+    printed = math.nextafter(stored, 2 * stored) if bits < _SINGLE_BITS else stored
+    candidates = (float(f"{printed:.{decimals}e}") for decimals in range(_SINGLE_DIGITS_MAX))
     return next(one for one in candidates if _rounded(one, bits, exponent_max) == stored)
 
 
