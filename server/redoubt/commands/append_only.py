@@ -1,7 +1,7 @@
 """BGREWRITEAOF, and the INFO fields and metrics of the append-only file (AOF).
 
-`redoubt.persist.aof.log` does the work. A rewrite starts at the next tick, never inside a transaction or
-script. WAITAOF is in `redoubt.replication.commands`.
+`redoubt.persist.aof.log` does the work. A rewrite that cannot start at once, as inside a transaction, starts
+at a later tick. WAITAOF is in `redoubt.replication.commands`.
 
 INFO field names follow Redis, and metric names follow the community exporter.
 """
@@ -44,8 +44,11 @@ def bgrewriteaof(ctx: Session, argv: list[bytes]) -> Reply:
     log = append_log(ctx.state)
     if log.is_rewriting:
         raise CommandError(IN_PROGRESS)
+    ctx.begin_writing()
     log.schedule()
-    return SCHEDULED if ctx.state.persistence.is_saving() or ctx.is_atomic else STARTED
+    if not ctx.is_atomic:
+        log.start_due_rewrite(ctx.state.now_ms)
+    return STARTED if log.is_rewriting else SCHEDULED
 
 
 def append_only_fields(state: ServerState) -> Fields:

@@ -246,6 +246,27 @@ def test_a_rewrite_replaces_what_was_logged_and_writes_go_on(preamble):
     assert again.ask("MGET", "key", "other", "last") == [b"199", b"1", b"1"]
 
 
+@pytest.mark.parametrize("appendonly", ["yes", "no"])
+def test_a_rewrite_that_is_said_to_have_started_is_in_progress(appendonly):
+    made = server("--appendonly", appendonly)
+    client = made.connect()
+    client.received = b""
+    client.send(b"INCR n\r\nBGREWRITEAOF\r\nINCR n\r\nINFO persistence\r\nBGREWRITEAOF\r\n")
+    assert b"rewriting started" in client.received and b"already in progress" in client.received
+    assert b"aof_rewrite_in_progress:1\r\naof_rewrite_scheduled:0" in client.received
+    made.advance(1000)
+    assert restarted(made).connect().ask("GET", "n") == b"2"
+
+
+def test_a_rewrite_that_must_wait_is_said_to_be_scheduled():
+    made = server()
+    client = made.connect()
+    client.received = b""
+    client.send(b"BGSAVE\r\nBGREWRITEAOF\r\nINFO persistence\r\n")
+    assert b"rewriting scheduled" in client.received
+    assert b"aof_rewrite_in_progress:0\r\naof_rewrite_scheduled:1" in client.received
+
+
 def test_a_log_that_has_doubled_is_rewritten_by_itself():
     made = server("--auto-aof-rewrite-min-size", "1000")
     client = made.connect()

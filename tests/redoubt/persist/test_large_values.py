@@ -259,7 +259,6 @@ def test_a_rewrite_under_changes_makes_the_same_data(preamble):
     state.latency.clock_us = count(0, 400).__next__
     random = Random(1)
     client.ask("BGREWRITEAOF")
-    harness.advance(100)
     rounds = 0
     while client.info("persistence")["aof_rewrite_in_progress"] == "1":
         harness.advance(3)

@@ -68,6 +68,22 @@ class Life:
         if is_done or self.client.is_closed:
             self.count = number  # without an answer it may have happened
 
+    def rewrite(self) -> None:
+        """Start a rewrite, alone or in one iteration with writes before and after it."""
+        increment = b"INCRBY count 1\r\n"
+        before, after = self.random.randrange(2), self.random.randrange(2)
+        self.client.send(increment * before + b"BGREWRITEAOF\r\n" + increment * after)
+        replies = self.client.replies()
+        if self.client.is_closed:
+            assert self.refused_ms <= self.server.now_ms, "only a disk error closes the connection"
+            self.count += before + after  # without an answer they may have happened
+            return
+        assert len(replies) == before + 1 + after
+        for reply in replies:
+            if isinstance(reply, int):
+                self.count = max(self.count, reply)
+                self.acknowledged.append((self.server.now_ms, reply))
+
     def live(self) -> None:
         """Do something of everything."""
         random = self.random
@@ -79,7 +95,7 @@ class Life:
                 self.pass_time(random.choice((1, 10, 200, 1200)))
             elif choice < 0.97:
                 if not self.client.is_closed:
-                    self.client.ask("BGREWRITEAOF")
+                    self.rewrite()
             else:
                 self.server.refusals = random.randint(1, 4)
                 self.refused_ms = min(self.refused_ms, self.server.now_ms)
@@ -127,3 +143,19 @@ def lives(seed: int, policy: str) -> None:
 def test_power_loss(policy, group):
     for seed in range(group * SEEDS // GROUPS // 2, (group + 1) * SEEDS // GROUPS // 2):
         lives(seed, policy)
+
+
+def test_a_write_behind_a_rewrite_survives_if_the_new_file_cannot_be_created():
+    words = ("--appendonly", "yes")
+    server = PowerHarness(*words, random=Random(0))
+    client, replica = server.connect(), server.connect()
+    client.ask("SET", "before", 1)
+    server.refusals = 1
+    # PSYNC passes the write to the AOF buffer before the creation of the file has failed.
+    server.node.received(client.link, b"BGREWRITEAOF\r\nSET after 1\r\n", server.now_ms)
+    replica.send(b"PSYNC other 1\r\n")
+    assert client.replies()[-1] == OK
+    server.node.log.rewriter.retry_ms = 1 << 62  # A later rewrite would hide the loss.
+    server.advance(3000)
+    restarted = PowerHarness(*words, random=Random(0), files=dict(server.files))
+    assert restarted.connect().ask("MGET", "before", "after") == [b"1", b"1"]

@@ -141,7 +141,12 @@ class AppendLog(AppendLogHook):
         self.files.peak.measure()
         if self.rewriter.running is not None:
             self.rewriter.running.file.advance(self.rewriter.running)
-        elif self._may_rewrite(now_ms) and self._is_rewrite_due(now_ms):
+        else:
+            self.start_due_rewrite(now_ms)
+
+    def start_due_rewrite(self, now_ms: int) -> None:
+        """Start a rewrite if one is due and nothing prevents it. No rewrite may be running."""
+        if self._may_rewrite(now_ms) and self._is_rewrite_due(now_ms):
             self._begin_rewrite(now_ms)
 
     def _is_rewrite_due(self, now_ms: int) -> bool:

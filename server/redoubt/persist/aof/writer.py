@@ -62,6 +62,8 @@ class AofWriter:
         self.is_suspended = False
         # A file whose buffer was dropped. Later writes would follow a gap.
         self._ended: ManifestEntry | None = None
+        # The size of the buffer when the current file began.
+        self._header_bytes = 0
 
     def append(self, data: bytes) -> None:
         """Buffer stream bytes that the replication offset already includes."""
@@ -188,6 +190,7 @@ class AofWriter:
         self._put(encode_command([b"SELECT", b"%d" % replication.stream_database()]))
         if replication.out_of_sync:
             self.append(b"")  # no command follows that would write the annotation with the mark
+        self._header_bytes = self.pending_bytes
 
     def created(self, before: ManifestEntry | None, error: str, now_ms: int) -> None:
         """Handle the outcome of creating an incremental file."""
@@ -230,8 +233,9 @@ class AofWriter:
         self.rewriter.is_scheduled = True
         if self.current in self.files.manifest.increments:
             self.files.manifest.increments.remove(self.current)
-        # Only the new file's header is pending, because this iteration has not been flushed yet.
-        self.drop_pending()
+        # This iteration has not been flushed yet. Any writes behind the new file's header go to the old file.
+        if self.pending_bytes <= self._header_bytes:
+            self.drop_pending()
         self._position = ("", False)
         self.current = entry
         self.current_bytes = at
