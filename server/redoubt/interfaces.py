@@ -305,7 +305,8 @@ class RunInThread(Effect):
 
 
 class Exit(Effect):
-    """Exit the process after all dirty links are flushed."""
+    """Exit the process after all dirty links are flushed. `damage` says why no server can load the files."""
 
-    def __init__(self, code: int) -> None:
+    def __init__(self, code: int, damage: str = "") -> None:
         self.code = code
+        self.damage = damage

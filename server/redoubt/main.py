@@ -73,10 +73,11 @@ INTERPRETED_WARNING: Final = (
 )
 
 
-def main(is_scratch: bool = False) -> int:
+def main(damage_path: str = "") -> int:
     """Run the server with the arguments of the process.
 
-    The scratch server of `redoubt-backup` serves no users, so it does not warn that it is interpreted.
+    The scratch server of `redoubt-backup` has a `damage_path`, which receives the cause if the data files are
+    damaged. That server serves no users, so it does not warn that it is interpreted.
     """
     arguments = sys.argv[1:]
     if arguments and arguments[0] in ("-v", "--version"):
@@ -93,7 +94,7 @@ def main(is_scratch: bool = False) -> int:
         return 1
     if config.command_names:
         rename(config.command_names)
-    return serve(config, is_scratch)
+    return serve(config, damage_path)
 
 
 def version_line() -> str:
@@ -101,7 +102,7 @@ def version_line() -> str:
     return f"Redoubt server v={REDOUBT_VERSION} sha={source_revision()} build={BUILD}"
 
 
-def serve(config: Config, is_scratch: bool) -> int:
+def serve(config: Config, damage_path: str) -> int:
     """Create the node and the runtime, and return the exit status when the node exits."""
     # `dir` becomes absolute so that derived paths stay valid, and current so that relative paths start there.
     config.dir = os.path.abspath(config.dir)
@@ -126,7 +127,7 @@ def serve(config: Config, is_scratch: bool) -> int:
         with closing(Cgroup()) as cgroup:
             config.maxmemory = cgroup.limit_bytes() * config.maxmemory_container_percent // 100
     log.write("Redoubt is starting: version=%s, build=%s, pid=%d", REDOUBT_VERSION, BUILD, os.getpid())
-    if BUILD == "interpreted" and not is_scratch:
+    if BUILD == "interpreted" and not damage_path:
         log.warn("%s", INTERPRETED_WARNING)
     if too_few := limits.fit_open_files(config):
         log.warn("%s Exiting.", too_few)
@@ -165,7 +166,16 @@ def serve(config: Config, is_scratch: bool) -> int:
     if not start(runtime, config, log):
         return 1
     runtime.attach_service(Service(node.state, supervisor, runtime.own_files), is_daemon)
-    return runtime.run()
+    return run(runtime, damage_path)
+
+
+def run(runtime: Runtime, damage_path: str) -> int:
+    """Serve until the node exits, and return the exit status."""
+    code = runtime.run()
+    if damage_path and runtime.damage:
+        with open(damage_path, "w", encoding="utf-8", errors="replace") as file:
+            file.write(runtime.damage)
+    return code
 
 
 def start(runtime: Runtime, config: Config, log: logfile.Log) -> bool:

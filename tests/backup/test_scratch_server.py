@@ -16,6 +16,7 @@ from redoubt.client.transfer.connections import info_fields
 from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.client.transfer.progress import Progress
 from redoubt.client.transfer.targets import Master
+from redoubt.resp.replies import encode_command
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, address, ask, outcome
 from testbed.processes import environment, until
@@ -25,11 +26,21 @@ pytestmark = pytest.mark.process
 
 
 def test_a_file_that_cannot_be_loaded_is_damage(tmp_path: Path) -> None:
-    (tmp_path / "dump.rdb").write_bytes(b"REDIS0011\xe0")
+    (tmp_path / "MemoryError-dump.rdb").write_bytes(b"REDIS0011\xe0")  # No word in the log may matter.
     damage = pytest.raises(TransferError, match=r"cannot load the data: .*dump\.rdb")
-    with damage as raised, scratch_server("--dir", str(tmp_path)):
+    with damage as raised, scratch_server("--dir", str(tmp_path), "--dbfilename", "MemoryError-dump.rdb"):
         pass
     assert raised.value.reason is Reason.BACKUP_DAMAGED
+
+
+def test_a_missing_library_is_no_damage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "numpy.py").write_text("raise ImportError('broken')")
+    (tmp_path / "appendonly.aof").write_bytes(encode_command(b"VADD key VALUES 2 1 2 a".split()))
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
+    failure = pytest.raises(TransferError, match="cannot load the Python package numpy")
+    with failure as raised, scratch_server("--dir", str(tmp_path), "--appendonly", "yes"):
+        pass
+    assert raised.value.reason is Reason.TARGET_UNAVAILABLE
 
 
 def test_a_server_that_dies_is_reported_with_its_log() -> None:
@@ -42,7 +53,7 @@ def test_a_server_that_dies_is_reported_with_its_log() -> None:
 
 def test_a_connection_that_the_server_closes_for_memory_names_that_cause() -> None:
     eviction = pytest.raises(TransferError, match=r"closed the connection at its memory limit\. It needs")
-    with eviction, scratch_server("--maxmemory-clients", "1mb") as node:
+    with eviction, scratch_server("--maxmemory-clients", "1mb", "--loglevel", "nothing") as node:
         Master(node).query(0, [[b"SET", b"a", bytes(50_000_000)]])
 
 

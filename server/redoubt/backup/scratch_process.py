@@ -12,15 +12,20 @@ import os
 import shutil
 import sys
 import threading
+from typing import Final
+
+DAMAGE_FILE: Final = "damage"
+"""The server creates this file in DIRECTORY if it exits because its data is damaged."""
 
 
 def main() -> int:
     """Run the server until shutdown, or until standard input is closed."""
-    threading.Thread(target=_exit_with_parent, args=(sys.argv.pop(1),), daemon=True).start()
+    directory = sys.argv.pop(1)
+    threading.Thread(target=_exit_with_parent, args=(directory,), daemon=True).start()
     # The import is slow, and the tool can die in the meantime.
     from redoubt.main import main as serve
 
-    return serve(is_scratch=True)
+    return serve(os.path.join(directory, DAMAGE_FILE))
 
 
 def _exit_with_parent(directory: str) -> None:

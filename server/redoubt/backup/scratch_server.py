@@ -16,6 +16,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
+from redoubt.backup.scratch_process import DAMAGE_FILE
 from redoubt.client import sync
 from redoubt.client.connection import LinkError
 from redoubt.client.nodes import ClusterError, Node
@@ -34,8 +35,6 @@ POLL_S: Final = 0.05
 LOG_CHARACTERS: Final = 600
 """The end of the log must fit in a Pod's termination message."""
 NEEDS_MEMORY: Final = "It needs enough memory for the largest shard"
-_LOAD_FAILED: Final = "Fatal error loading the DB"
-_EVICTED: Final = "Evicting client"
 _DIRECTIVES: Final = (
     *("--port", "0", "--save", "", "--appendonly", "no", "--databases", str(DATABASES)),
     *("--maxmemory", "0", "--maxmemory-container-percent", "0", "--maxmemory-policy", "noeviction"),
@@ -51,7 +50,7 @@ _DIRECTIVES: Final = (
 def scratch_server(*directives: str, load_hint: str = "") -> Iterator[Node]:
     """Start a server and wait until any files that `directives` name are loaded.
 
-    Raises TransferError: BackupDamaged if the server cannot load the files, otherwise TargetUnavailable.
+    Raises TransferError: BackupDamaged if no server could load the files, otherwise TargetUnavailable.
     `load_hint` ends the message of BackupDamaged.
     """
     with ExitStack() as stack:
@@ -128,18 +127,19 @@ def _failure(
     # The socket of a dying process closes before its exit status is available, by seconds on a busy machine.
     with suppress(subprocess.TimeoutExpired):
         process.wait(5.0)
-    logged = " ".join(log.read_text(errors="replace").split())
-    if _LOAD_FAILED in logged and "MemoryError" not in logged:
-        cause = logged[logged.index(_LOAD_FAILED) :].partition("Exiting. ")[2][:LOG_CHARACTERS]
+    if (damage := log.with_name(DAMAGE_FILE)).exists():
+        cause = " ".join(damage.read_text(encoding="utf-8").split())[:LOG_CHARACTERS]
         cause = f"{cause.rstrip('. ')}. {load_hint}" if load_hint else cause
         return TransferError(Reason.BACKUP_DAMAGED, f"the temporary server cannot load the data: {cause}")
-    if process.returncode is None and _EVICTED in logged:
+    state = server_state(node.client) if process.returncode is None else {}
+    if int(state.get("evicted_clients", "0")):
         what = f"closed the connection at its memory limit. {NEEDS_MEMORY}"
     elif process.returncode is None:
-        what = f"failed: {' '.join(str(error).split())}. {describe_change({}, server_state(node.client))}"
+        what = f"failed: {' '.join(str(error).split())}. {describe_change({}, state)}"
     elif process.returncode < 0:
         what = f"was killed by signal {-process.returncode}. {NEEDS_MEMORY}"
     else:
         what = f"exited with code {process.returncode}"
+    logged = " ".join(log.read_text(errors="replace").split())
     text = f"the temporary server {what}. Its log ends with: {logged[-LOG_CHARACTERS:]}"
     return TransferError(Reason.TARGET_UNAVAILABLE, text)

@@ -81,6 +81,7 @@ class Runtime(Reactor):
     def __init__(self, node: Node, loop: asyncio.AbstractEventLoop, clock: Clock) -> None:
         super().__init__(node, loop, clock)
         self.exit_code = -1
+        self.damage = ""  # See `Exit`.
         self.is_serving = False
         self.ticker = Ticker(loop, self.tick, lambda: self.statistics.commands_processed)
         self.tick_due_ms = 0
@@ -299,7 +300,7 @@ class Runtime(Reactor):
             self.listeners.close(effect.kind)
         else:
             assert isinstance(effect, Exit), effect
-            self.exit_code = effect.code
+            self.exit_code, self.damage = effect.code, effect.damage
 
     def close(self, link: Link) -> None:
         """Close a link immediately. A link that is still connecting closes when the attempt ends."""

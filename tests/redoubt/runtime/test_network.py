@@ -272,15 +272,26 @@ def test_files_are_replaced_whole_and_read_in_slices(process: Process, tmp_path:
     assert (read.data == content, read.errors) == (True, [""])
 
 
-def test_a_fault_in_a_reader_ends_the_read_with_an_error(process: Process) -> None:
+@pytest.mark.parametrize(
+    ("fault", "error"),
+    [
+        (IndexError(), "internal error (IndexError)"),
+        (MemoryError(), "OOM the server cannot allocate the memory to load this file"),
+        # A missing file would stand for an empty dataset.
+        (FileNotFoundError(2, "No such file or directory"), "internal error (FileNotFoundError)"),
+    ],
+)
+def test_a_fault_in_a_reader_ends_the_read_with_an_error(
+    process: Process, fault: Exception, error: str
+) -> None:
     class Faulty(Outcome):
         def chunk(self, data: bytes, now_ms: int) -> None:
-            raise IndexError
+            raise fault
 
     read = Faulty()
     process.wish(ReadFile(read, __file__))
     process.turn_until(lambda: read.errors)
-    assert read.errors == ["internal error (IndexError)"]
+    assert read.errors == [error]
 
 
 def test_a_file_written_in_pieces_takes_its_name_at_the_end(process: Process, tmp_path: object) -> None:

@@ -18,6 +18,8 @@ from redoubt_operator.plan.core.conditions import Condition, age_s, previous_con
 from redoubt_operator.plan.core.draft import WAITING_S, Draft
 from redoubt_operator.plan.core.jobs import (
     EXIT_TEMPFAIL,
+    POD_REQUESTED,
+    POD_RUNS,
     UNLIMITED_ATTEMPTS,
     JobStatus,
     Phase,
@@ -108,7 +110,7 @@ def _track_pod(spec: ClusterSpec, view: ClusterView, draft: Draft, before: JobSt
     after, pod_action = advance_job(before, work, _obstacle(view, before), now_s, UNLIMITED_ATTEMPTS)
     if work is not None and work.exit_code is None:
         after = _summarize_progress(after, work.progress, archive, now_s)
-    if after.reason == "Running" and before.reason in LASTING_FAILURES:
+    if after.reason in (POD_REQUESTED, POD_RUNS) and before.reason in LASTING_FAILURES:
         after = replace(after, reason=before.reason, message=before.message)
     if after.retry_at_s and _was_healthy(before, view, now_s):
         after = replace(after, retry_at_s=now_s + RESTART_S)
@@ -123,7 +125,8 @@ def _track_pod(spec: ClusterSpec, view: ClusterView, draft: Draft, before: JobSt
 def _was_healthy(before: JobStatus, view: ClusterView, now_s: float) -> bool:
     """Return whether the Pod was archiving until recently. A dying Pod may first just stop answering."""
     until_s = seconds(view.seen.status.get("archivedUntil")) or 0.0
-    return before.reason == ARCHIVING or (before.reason == "Running" and now_s - until_s < BEHIND_S)
+    is_silent = before.reason in (POD_REQUESTED, POD_RUNS)
+    return before.reason == ARCHIVING or (is_silent and now_s - until_s < BEHIND_S)
 
 
 def _obstacle(view: ClusterView, journal: JobStatus) -> str:
@@ -156,7 +159,7 @@ def _summarize_progress(
     """Summarize the Pod's progress in a message that rarely changes."""
     until_s = seconds(str(progress.get("archivedUntil") or ""))
     if not progress:
-        return replace(journal, message=NO_PROGRESS) if journal.reason == "Running" else journal
+        return replace(journal, message=NO_PROGRESS) if journal.reason == POD_RUNS else journal
     if progress.get("reason"):
         return replace(journal, reason=str(progress["reason"]), message=str(progress.get("trouble")))
     if until_s is None:

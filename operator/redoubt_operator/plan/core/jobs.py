@@ -25,7 +25,10 @@ BACKOFF_FIRST_S: Final = 5.0  # Doubles with each attempt, to outlast a store ou
 BACKOFF_MAX_S: Final = 60.0
 EXIT_TEMPFAIL: Final = 75  # EX_TEMPFAIL: redoubt-backup reports a retryable failure.
 POD_REFUSED: Final = "PodRefused"
-STARTING: Final = "The Pod is starting."
+POD_REQUESTED: Final = "PodRequested"
+POD_RUNS: Final = "Running"
+# Operators up to commit 9e8ae098 stored the reason Running for a requested Pod, with this message.
+_OLDER_REQUESTED_TEXT: Final = "The Pod is starting."
 NEEDS_MEMORY: Final = (
     "The Pod was OOMKilled. Raise the memory limit in the cluster's spec.jobPodTemplate.resources."
 )
@@ -68,7 +71,8 @@ class JobStatus:
     @property
     def is_pod_unseen(self) -> bool:
         """Whether the Pod of the current attempt was requested but never observed."""
-        return self.reason == POD_REFUSED or self.message == STARTING
+        is_older_request = self.reason == POD_RUNS and self.message == _OLDER_REQUESTED_TEXT
+        return self.reason in (POD_REFUSED, POD_REQUESTED) or is_older_request
 
 
 def advance_job(
@@ -89,7 +93,7 @@ def advance_job(
         started_at_s=journal.started_at_s or now_s,
     )
     if work.exit_code is None:
-        reason = "PodWaits" if work.problem else "Running"
+        reason = "PodWaits" if work.problem else POD_RUNS
         return replace(
             running, reason=reason, message=work.problem or "The Pod is running."
         ), PodAction.NOTHING
@@ -132,8 +136,8 @@ def _start_attempt(
         phase=Phase.RUNNING,
         attempts=journal.attempts + 1,
         retry_at_s=0.0,
-        reason="Running",
-        message=STARTING,
+        reason=POD_REQUESTED,
+        message="The Pod is starting.",
         started_at_s=journal.started_at_s or now_s,
     )
     return begun, PodAction.CREATE
@@ -142,7 +146,8 @@ def _start_attempt(
 def _failed(running: JobStatus, work: JobPod, now_s: float, attempts_max: int) -> tuple[JobStatus, PodAction]:
     reason = str(work.report.get("reason") or "PodFailed")
     message = str(work.report.get("message") or work.problem or f"The Pod exited with code {work.exit_code}.")
-    ended = replace(running, reason=reason, message=NEEDS_MEMORY if message == OUT_OF_MEMORY else message)
+    needs_memory = work.problem == OUT_OF_MEMORY and not work.report.get("message")
+    ended = replace(running, reason=reason, message=NEEDS_MEMORY if needs_memory else message)
     # A Pod without a report was killed by its node or ran out of memory.
     is_transient = work.exit_code == EXIT_TEMPFAIL or not work.report
     if is_transient and work.attempt < attempts_max:

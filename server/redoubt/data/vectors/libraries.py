@@ -18,6 +18,8 @@ from redoubt.resp.replies import CommandError
 LIBRARIES: Final = ("numpy", "pyroaring", "sortedcontainers", "faiss")
 # The private memory that the libraries and the search modules take.
 LOADED_BYTES: Final = 17 << 20
+# This code stays in the text when another error quotes the error. See `redoubt.persist.replay.errors`.
+NO_LIBRARY: Final = b"[NOLIBRARY]"
 
 
 def limit_threads() -> None:
@@ -41,9 +43,14 @@ def load() -> None:
             raise missing(name) from None
         except (ImportError, MemoryError) as error:
             reason = str(error).strip().rpartition("\n")[2] or "out of memory"
-            raise CommandError(f"ERR cannot load the Python package {name}: {reason}".encode()) from None
+            raise library_error(f"cannot load the Python package {name}: {reason}") from None
 
 
 def missing(name: str) -> CommandError:
     """Return the error for a library that is not installed."""
-    return CommandError(os.fsencode(f"ERR the Python package {name} is missing. {install_advice('search')}"))
+    return library_error(f"the Python package {name} is missing. {install_advice('search')}")
+
+
+def library_error(text: str) -> CommandError:
+    """Return the error of a valid command that this installation cannot run."""
+    return CommandError(b"ERR %b %b" % (NO_LIBRARY, os.fsencode(text)))

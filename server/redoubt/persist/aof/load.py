@@ -20,14 +20,20 @@ from typing import TYPE_CHECKING, Final
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.command_table.renaming import with_original_name
 from redoubt.hooks.memory import request_bytes
-from redoubt.interfaces import NO_SUCH_FILE, Exit, FileJob, ReadFile
+from redoubt.interfaces import NO_SUCH_FILE, FileJob, ReadFile
 from redoubt.persist.aof.manifest import Manifest, ManifestEntry, read_manifest
 from redoubt.persist.aof.position import MARK, read_position
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.rdb.loader import DatasetLoader
 from redoubt.persist.rdb.reader import RdbReader
 from redoubt.persist.replay.databases import NONE_MISSING, Databases
-from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD, describe_failure, is_harmless, is_local_fault
+from redoubt.persist.replay.errors import (
+    OUT_OF_SYNC_FIELD,
+    describe_failure,
+    exit_after_load,
+    is_harmless,
+    is_local_fault,
+)
 from redoubt.persist.replay.markers import (
     SPECIAL,
     TIMESTAMPS_FIELD,
@@ -142,7 +148,7 @@ class AofLoader(FileJob):
     def _manifest_read(self, error: str, now_ms: int) -> None:
         self._is_reading_manifest = False
         if error:
-            if NO_SUCH_FILE in error:
+            if error == NO_SUCH_FILE:
                 self._without_manifest()
             else:
                 self.fail(f"The AOF manifest {self.files.manifest_path()} cannot be read: {error}")
@@ -298,8 +304,7 @@ class AofLoader(FileJob):
     def fail(self, reason: str) -> None:
         """Exit, so that a partial dataset cannot overwrite the files."""
         self.has_failed = True
-        log.critical("Fatal error loading the DB, check server logs. Exiting. %s", reason)
-        self.state.effects.append(Exit(1))
+        self.state.effects.append(exit_after_load(reason))
 
     # The legacy format.
 
@@ -334,7 +339,7 @@ class LegacyFile(FileJob):
         """Load the file. If it does not exist, report that there is no AOF."""
         if not error:
             self.load.load_legacy_file(self.pieces, now_ms)
-        elif NO_SUCH_FILE in error:
+        elif error == NO_SUCH_FILE:
             self.load.on_missing(now_ms)
         else:
             self.load.fail(f"The AOF file {self.load.legacy_path()} cannot be read: {error}")

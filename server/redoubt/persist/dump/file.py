@@ -16,11 +16,12 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.gates import GATE_DISK, GATE_LOADING
 from redoubt.hooks.persistence import PersistenceHook
-from redoubt.interfaces import NO_SUCH_FILE, Exit, FileJob, ReadFile, SaveFile
+from redoubt.interfaces import NO_SUCH_FILE, FileJob, ReadFile, SaveFile
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.dump.background import CANCELLED, BackgroundSave, ForkedSave, SlicedSave
 from redoubt.persist.rdb.loader import DatasetLoader
 from redoubt.persist.rdb.reader import RdbReader
+from redoubt.persist.replay.errors import exit_after_load
 from redoubt.persist.snapshot.forkless import begin_snapshot, drained
 
 if TYPE_CHECKING:
@@ -287,7 +288,7 @@ class Load(FileJob):
         """Finish the load. A missing file is an empty dataset, and any other error exits the process."""
         if self.has_failed:
             return
-        if error and NO_SUCH_FILE not in error:
+        if error and error != NO_SUCH_FILE:
             self.fail(f"{self.dump.path()}: {error}")
             return
         if not error:
@@ -308,8 +309,7 @@ class Load(FileJob):
     def fail(self, reason: str) -> None:
         """Exit, so that a partial dataset cannot overwrite the file."""
         self.has_failed = True
-        log.critical("Fatal error loading the DB, check server logs. Exiting. %s", reason)
-        self.dump.state.effects.append(Exit(1))
+        self.dump.state.effects.append(exit_after_load(reason))
 
 
 def latest(state: ServerState) -> Iterator[bytes]:

@@ -7,11 +7,16 @@ that change no key.
 
 from __future__ import annotations
 
+import logging
 from typing import Final
 
 from redoubt.command_table.declare import TABLE, find
 from redoubt.command_table.renaming import with_original_name
+from redoubt.data.vectors.libraries import NO_LIBRARY
+from redoubt.interfaces import Exit
 from redoubt.resp.replies import ErrorReply
+
+log = logging.getLogger("redoubt")
 
 # The RDB auxiliary field that marks the dataset of an out-of-sync replica.
 OUT_OF_SYNC_FIELD: Final = b"redoubt-out-of-sync"
@@ -34,8 +39,17 @@ def is_harmless(argv: list[bytes]) -> bool:
 
 
 def is_local_fault(error: bytes) -> bool:
-    """Return whether a valid command failed only because this process lacks memory or a library."""
-    return error.startswith(b"OOM ") or b"the Python package " in error
+    """Return whether a valid command failed only because this process lacks memory or a library.
+
+    Only error codes decide. The error of a file or a slot import quotes its cause after a colon.
+    """
+    return error.startswith(b"OOM ") or b": OOM " in error or NO_LIBRARY in error
+
+
+def exit_after_load(reason: str) -> Exit:
+    """Log why the files cannot be loaded, and return the effect that ends the process."""
+    log.critical("Fatal error loading the DB, check server logs. Exiting. %s", reason)
+    return Exit(1, "" if is_local_fault(reason.encode(errors="replace")) else reason)
 
 
 def is_index_change(name: bytes) -> bool:

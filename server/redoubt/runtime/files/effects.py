@@ -12,6 +12,7 @@ import os
 from collections.abc import Callable
 
 from redoubt.interfaces import (
+    NO_SUCH_FILE,
     AppendFile,
     CloseFile,
     FileJob,
@@ -121,17 +122,28 @@ class FileEffects:
 
     async def read_file(self, job: FileJob, path: str) -> None:
         """Pass a file to its job, one chunk per event-loop iteration."""
+        is_open = False
         try:
             with open(path, "rb") as file:
+                is_open = True
                 job.began(os.fstat(file.fileno()).st_size)
                 while data := file.read(disk.READ_BYTES):
                     job.chunk(data, self.reactor.begin_iteration())
                     await asyncio.sleep(0)
-        except OSError as error:
-            job.done(disk.error_text(error), self.reactor.begin_iteration())
-            return
         except Exception as fault:  # Otherwise the server would answer LOADING forever.
-            log.exception("Unexpected error while loading %s", path)
-            job.done(f"internal error ({type(fault).__name__})", self.reactor.begin_iteration())
+            job.done(_read_error(fault, path, is_open), self.reactor.begin_iteration())
             return
         job.done("", self.reactor.begin_iteration())
+
+
+def _read_error(fault: Exception, path: str, is_open: bool) -> str:
+    """Return the result of a failed read. Only the file's own absence may give NO_SUCH_FILE."""
+    if isinstance(fault, FileNotFoundError):
+        if not is_open:
+            return NO_SUCH_FILE
+    elif isinstance(fault, OSError):
+        return disk.error_text(fault)
+    log.error("Unexpected error while loading %s", path, exc_info=fault)
+    if isinstance(fault, MemoryError):
+        return "OOM the server cannot allocate the memory to load this file"
+    return f"internal error ({type(fault).__name__})"

@@ -5,13 +5,11 @@ GEOSHAPE needs shapely and PHONETIC needs DoubleMetaphone. Other indexes do not 
 
 from __future__ import annotations
 
-import os
 import sys
 from importlib import import_module
 from typing import Any
 
-from redoubt.data.vectors.libraries import limit_threads
-from redoubt.resp.replies import CommandError
+from redoubt.data.vectors.libraries import library_error, limit_threads
 from redoubt.search.schema import Definition, FieldType
 
 
@@ -23,7 +21,7 @@ def library(name: str) -> Any:
     except ImportError:
         # The advice names the package, because the search extra omits DoubleMetaphone on Python 3.14.
         advice = f"Install it with: {sys.executable} -m pip install {name}"
-        raise CommandError(os.fsencode(f"ERR the Python package {name} is missing. {advice}")) from None
+        raise library_error(f"the Python package {name} is missing. {advice}") from None
 
 
 def require_field_libraries(definition: Definition) -> None:

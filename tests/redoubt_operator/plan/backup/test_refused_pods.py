@@ -1,5 +1,7 @@
 """A job whose Pod is refused reports the API server's reason, backs off and never fails."""
 
+from dataclasses import replace
+
 import pytest
 
 from redoubt_operator.kube.resources import PODS
@@ -62,6 +64,13 @@ def test_pods_that_ran_and_disappeared_still_fail_the_job() -> None:
         status, _ = advance_job(status, None, "", NOW_S)
         status, _ = advance_job(status, JobPod("p", "u", "1", "owner", status.attempts), "", NOW_S)
     assert advance_job(status, None, "", NOW_S)[0].reason == "PodsVanish"
+
+
+def test_a_pod_that_was_never_seen_uses_up_no_attempt_whatever_the_message_says() -> None:
+    requested, _ = advance_job(JobStatus(), None, "", NOW_S)
+    reworded = replace(requested, message="Another text.")
+    of_9e8ae098 = replace(requested, reason="Running", message="The Pod is starting.")
+    assert [advance_job(one, None, "", NOW_S)[0].attempts for one in (reworded, of_9e8ae098)] == [1, 1]
 
 
 def test_a_missing_credentials_secret_is_named() -> None:
