@@ -101,6 +101,15 @@ def test_the_tools_write_the_form_of_their_target(tmp_path: Path) -> None:
         assert entries(redis) == ENTRIES
 
 
+def test_redoubt_follow_converts_a_payload_that_a_client_restores() -> None:
+    with beside("redis-8.8") as (ours, redis), following(address(ours), redis) as follow:
+        follow.wait_until_following()
+        add_entry(ours)
+        assert ask(ours, "RESTORE", "copy", 0, ask(ours, "DUMP", "events")) == OK
+        follow.wait_for(lambda: ask(redis, "EXISTS", "copy"), "the restored stream")
+        assert entries(redis, "copy") == ENTRIES
+
+
 def test_a_file_for_valkey_names_the_stream_that_valkey_9_1_misreads() -> None:
     with server_process(*AT_ONCE) as ours:
         add_entry(ours)

@@ -29,6 +29,7 @@ from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import Arguments, integer
 from redoubt.commands.hash_replicas import admit_field_ttls
 from redoubt.commands.lookup import read
+from redoubt.data.encodings.back_lengths import LONG_FORM, SHORT_FORM
 from redoubt.data.encodings.integers import INTEGER_MAX
 from redoubt.data.keyspace.access_hints import apply_access_hints
 from redoubt.data.keyspace.field_expiry_index import index_field_expiry
@@ -38,7 +39,7 @@ from redoubt.data.types.hash import Hash
 from redoubt.data.types.stream import Stream
 from redoubt.data.types.value import Value
 from redoubt.persist.codec.constants import TYPE_MODULE, VERSION_ARRAYS, VERSION_WRITTEN
-from redoubt.persist.codec.formats import FORMATS, NEEDS_LONG_BACK_LENGTHS
+from redoubt.persist.codec.formats import FORMATS, NEEDS_LONG_BACK_LENGTHS, NEEDS_SHORT_BACK_LENGTHS
 from redoubt.persist.rdb.loader import log_rounded
 from redoubt.persist.rdb.payload import (
     BadPayload,
@@ -151,7 +152,7 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
     if payload[:1] == MODULE_TYPE_BYTE:  # Its libraries must not run under the guard of the allocator.
         ctx.begin_writing()
         ctx.require_growth(MODULE_GROWTH * len(payload))
-    value, has_disputed_entry = _value_of(ctx, key, payload)
+    value, disputed_forms = _value_of(ctx, key, payload)
     ctx.begin_writing()
     if due_ms and not options.is_absolute:
         due_ms = min(due_ms + ctx.origin_ms(), INTEGER_MAX)
@@ -160,7 +161,9 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
             ctx.notify(EVENT_GENERIC, b"del", key)
             ctx.rewrite([b"DEL", key])
         return OK
-    _require_replica_support(ctx, value, has_disputed_entry)
+    _require_replica_support(ctx, value)
+    if disputed_forms:
+        _require_readers_of_forms(ctx, value, disputed_forms)
     replaced: Value | None = None
     if ctx.state.event_classes and not 0 < ctx.db.expire_at(key) < ctx.now_ms:
         replaced = ctx.db.get(key)  # an expired key is replaced without the event `expired`, as in Redis
@@ -171,7 +174,7 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
     apply_access_hints(ctx.db, key, options.idle_s, options.frequency)
     if ctx.state.replication.is_feeding:
         words = options.words(due_ms > 0)
-        is_portable = stated_version(payload) <= VERSION_WRITTEN and not has_disputed_entry
+        is_portable = stated_version(payload) <= VERSION_WRITTEN and not disputed_forms
         if is_portable or isinstance(value, SparseArray):
             ctx.rewrite([b"RESTORE", key, b"%d" % due_ms, payload, *words])
         else:
@@ -200,7 +203,7 @@ def restore_asking(ctx: Session, argv: list[bytes]) -> Reply:
     return restore_(ctx, argv)
 
 
-def _require_replica_support(ctx: Session, value: Value, has_disputed_entry: bool) -> None:
+def _require_replica_support(ctx: Session, value: Value) -> None:
     replication = ctx.state.replication
     if isinstance(type_of(value), ModuleType):
         replication.admit_newer("RESTORE of this type", NEEDS_MODULES, ctx.is_master_link)
@@ -208,13 +211,22 @@ def _require_replica_support(ctx: Session, value: Value, has_disputed_entry: boo
         replication.admit_newer("RESTORE of an array", VERSION_ARRAYS, ctx.is_master_link)
     elif isinstance(value, Hash) and value.next_due_ms():
         admit_field_ttls(ctx, "RESTORE of a hash with field TTLs")
-    elif isinstance(value, Stream) and has_disputed_entry:
+
+
+def _require_readers_of_forms(ctx: Session, value: Value, disputed_forms: int) -> None:
+    replication = ctx.state.replication
+    if ctx.is_master_link and replication.is_replica:  # A replica relays its master's payload unchanged.
+        if disputed_forms & LONG_FORM:
+            replication.admit_newer("RESTORE of this value", NEEDS_LONG_BACK_LENGTHS, True)
+        if disputed_forms & SHORT_FORM:
+            replication.admit_newer("RESTORE of this value", NEEDS_SHORT_BACK_LENGTHS, True)
+    elif isinstance(value, Stream):
         # All replicas receive the same payload, and no form of such a stream suits all servers.
         replication.admit_newer("RESTORE of this stream", NEEDS_LONG_BACK_LENGTHS, ctx.is_master_link)
 
 
-def _value_of(ctx: Session, key: bytes, payload: bytes) -> tuple[Value, bool]:
-    """Return the value of a payload, and whether some servers would misread the payload's listpacks."""
+def _value_of(ctx: Session, key: bytes, payload: bytes) -> tuple[Value, int]:
+    """Return the value of a payload, and the forms of the listpack entries that some servers misread."""
     is_checked = _needs_sanitizing(ctx)
     ctx.state.statistics.payloads_checked += is_checked
     try:
@@ -222,7 +234,7 @@ def _value_of(ctx: Session, key: bytes, payload: bytes) -> tuple[Value, bool]:
         value = read_value(source)
         if source.has_rounded_number:
             log_rounded(key)
-        return value, source.has_disputed_entry
+        return value, source.disputed_forms
     except UntrustedPayload:
         raise CommandError(UNTRUSTED) from None
     except BadPayload as error:

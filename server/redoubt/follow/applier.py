@@ -34,6 +34,7 @@ from redoubt.follow.target_shards import (
     results,
 )
 from redoubt.follow.transactions import Result, refusal
+from redoubt.follow.values import may_be_misread
 from redoubt.persist.replay.errors import is_index_change
 
 # The spool keeps this much of the applied stream, because a target that fails over may lose recent writes.
@@ -195,8 +196,11 @@ class Applier:
         return end > shard.positions[stream.name].offset and self._can_replay(call)
 
     def _can_replay(self, call: Call) -> bool:
-        """Redoubt rounds the numbers of JSON.SET with FPHA to other digits than Redis stores."""
+        """Return whether the command has the same effect on the target. Otherwise its keys are copied."""
         name = call[0].upper()
+        if name == b"RESTORE" and not self.target.is_redoubt and may_be_misread(call[3]):
+            return False
+        # Redoubt rounds the numbers of JSON.SET with FPHA to other digits than Redis stores.
         has_fpha = name == b"JSON.SET" and any(word.upper() == b"FPHA" for word in call[4:])
         return name not in self._refusals.unsupported and not has_fpha
 

@@ -116,11 +116,19 @@ def portable(dumped: Dumped | None, serialize: Callable[[Value], bytes]) -> Dump
         return dumped  # the target may know the type
 
 
-def _has_disputed_entry(payload: bytes) -> bool:
+def may_be_misread(payload: bytes) -> bool:
+    """Return whether a client's RESTORE payload suits only some releases of Redis and Valkey."""
+    try:
+        return bool(payload) and _has_disputed_entry(payload, is_deep=True)
+    except (BadPayload, UntrustedPayload):
+        return False  # the target decides
+
+
+def _has_disputed_entry(payload: bytes, is_deep: bool = False) -> bool:
     """Return whether a payload has a listpack that some servers misread. See `back_lengths`."""
     if payload[0] not in LISTPACK_TYPES:
         return False
-    source = source_of(payload, is_deep=False)
+    source = source_of(payload, is_deep=is_deep)
     read_value(source)
     return source.has_disputed_entry
 

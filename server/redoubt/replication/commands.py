@@ -28,7 +28,12 @@ from redoubt.command_table.replica_guard import NEEDS_MODULES
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, integer
 from redoubt.commands.timeouts import deadline_of_ms
 from redoubt.persist.codec.constants import VERSION_ARRAYS
-from redoubt.persist.codec.formats import CAPABILITY, LEVEL_FIELD_TTLS, NEEDS_LONG_BACK_LENGTHS
+from redoubt.persist.codec.formats import (
+    BOTH_FORMS_CAPABILITY,
+    CAPABILITY,
+    LEVEL_FIELD_TTLS,
+    NEEDS_LONG_BACK_LENGTHS,
+)
 from redoubt.persist.replay.errors import out_of_sync_error
 from redoubt.persist.snapshot.forkless import has_field_ttls
 from redoubt.replication.coordinator import Replication
@@ -368,6 +373,7 @@ def _set_option(ctx: Session, replication: Replication, option: bytes, value: by
         peer.is_redis_8 = peer.is_redis_8 or value.lower() == b"rdb-channel-repl"
         peer.is_redoubt = peer.is_redoubt or value.lower() == b"redoubt"
         peer.reads_newest_format = peer.reads_newest_format or value.lower() == CAPABILITY
+        peer.reads_both_forms = peer.reads_both_forms or value.lower() == BOTH_FORMS_CAPABILITY
     elif option == b"version":
         peer.version = value.decode("latin-1")
     elif option == b"rdb-only":

@@ -25,7 +25,7 @@ from redoubt.command_table.renaming import with_original_name
 from redoubt.hooks.memory import request_bytes
 from redoubt.interfaces import LANE_REPLICA, Dial, Link, LinkOwner
 from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue
-from redoubt.persist.codec.formats import CAPABILITY, VALKEY_RELEASE_READ
+from redoubt.persist.codec.formats import BOTH_FORMS_CAPABILITY, CAPABILITY, VALKEY_RELEASE_READ
 from redoubt.persist.replay.databases import NONE_MISSING, Databases
 from redoubt.persist.replay.errors import describe_failure, is_harmless
 from redoubt.persist.replay.markers import SPECIAL, announced_epoch, catalog_records, is_timestamp
@@ -287,9 +287,8 @@ class MasterLink(LinkOwner):
             self._request(b"REPLCONF", b"ip-address", ip.encode())
             self._unanswered.append("REPLCONF ip-address")
         # Redis ignores the capabilities that it does not know.
-        self._request(
-            b"REPLCONF", b"capa", b"eof", b"capa", b"psync2", b"capa", b"redoubt", b"capa", CAPABILITY
-        )
+        capabilities = (b"eof", b"psync2", b"redoubt", CAPABILITY, BOTH_FORMS_CAPABILITY)
+        self._request(b"REPLCONF", *[word for one in capabilities for word in (b"capa", one)])
         self._unanswered.append("REPLCONF capa")
         self._request(b"REPLCONF", b"version", VALKEY_RELEASE_READ)
         self._unanswered.append("REPLCONF version")

@@ -26,6 +26,7 @@ from redoubt.persist.codec.formats import (
     LEVEL_FIELD_TTLS,
     LEVEL_HSETEX,
     NEEDS_LONG_BACK_LENGTHS,
+    NEEDS_SHORT_BACK_LENGTHS,
 )
 from redoubt.replication.peer import WAITING, Peer
 from redoubt.resp.replies import CommandError
@@ -105,8 +106,8 @@ class OlderReplicas:
 def _reason(peer: Peer, version: int, command: str) -> str:
     if version == LEVEL_FIELD_TTLS and peer.needs_probe():
         return "hash field TTLs need Redis 7.4. The replica gets a full sync that older releases refuse"
-    if version == NEEDS_LONG_BACK_LENGTHS:
-        return "it may misread the payload of a restored stream, and needs a full sync"
+    if version in (NEEDS_LONG_BACK_LENGTHS, NEEDS_SHORT_BACK_LENGTHS):
+        return "it may misread the payload of a restored value, and needs a full sync"
     return (
         f"it may not support {command}, and needs a full sync after each use. "
         f"Upgrade the replica{_advice(peer, version)}"

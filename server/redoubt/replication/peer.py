@@ -16,6 +16,7 @@ from redoubt.persist.codec.formats import (
     LEVEL_FIELD_TTLS,
     LEVEL_HSETEX,
     NEEDS_LONG_BACK_LENGTHS,
+    NEEDS_SHORT_BACK_LENGTHS,
     NEWEST,
     PROBE,
     REDIS_7_4,
@@ -87,6 +88,7 @@ class Peer:
         self.is_redis_8 = False  # Redis 8.0 added the capability rdb-channel-repl.
         self.is_redoubt = False
         self.reads_newest_format = False
+        self.reads_both_forms = False  # of a listpack's back length
         self.has_announced_port = False
         # An archiver or a follower. It reads the stream but can never take over, so nothing waits for it.
         self.is_observer = False
@@ -194,13 +196,16 @@ class Peer:
         requests no keys, such as `redis-cli --replica`, has no dataset that could lose a write. The same
         holds for a client that sends a bare SYNC or PSYNC, because every server announces itself first.
         """
-        if self.reads_newest_format or self.wants_snapshot_only or not self.wants_data or self._observes():
+        reads_all = self.reads_both_forms if version == NEEDS_SHORT_BACK_LENGTHS else self.reads_newest_format
+        if reads_all or self.wants_snapshot_only or not self.wants_data or self._observes():
             return True
         if not (self.has_announced_port or self.can_psync2 or self.can_eof or bool(self.version)):
             return True
         if version == NEEDS_MODULES:
             return self.session.state.config.replicas_have_modules and not self.is_redoubt
         rdb_format = self.rdb_format()
+        if version == NEEDS_SHORT_BACK_LENGTHS:
+            return rdb_format.has_short_back_lengths
         if version == NEEDS_LONG_BACK_LENGTHS:
             may_be_redis_8_8 = self.is_redis_8 and rdb_format.leaves_back_lengths_open()
             return not (rdb_format.has_short_back_lengths or may_be_redis_8_8)

@@ -88,7 +88,7 @@ def test_the_handshake_in_full():
             [b"AUTH", b"replicator", b"secret"],
             [b"REPLCONF", b"listening-port", b"7001"],
             [b"REPLCONF", b"ip-address", b"1.2.3.4"],
-            [b"REPLCONF", b"capa", b"eof", b"capa", b"psync2", b"capa", b"redoubt", b"capa", b"rdb-14"],
+            b"REPLCONF capa eof capa psync2 capa redoubt capa rdb-14 capa listpack-forms".split(),
             [b"REPLCONF", b"version", b"9.0.0"],
         )
     )

@@ -27,6 +27,10 @@ LONG_SIZES: Final = {TEXT_BYTES_MIN: 3, 2097151 - HEAD_BYTES: 4, 268435455 - HEA
 # Searching this many bytes for the heads takes about as long as skipping one entry.
 SEARCHED_BYTES_PER_ENTRY: Final = 256
 
+# The bits in the result of `forms_in`.
+LONG_FORM: Final = 1
+SHORT_FORM: Final = 2
+
 _HEADS: Final = [b"\xf0" + length.to_bytes(4, "little") for length in LONG_SIZES]
 _LONE_SIZES: Final = [FIRST + HEAD_BYTES + length + size + 1 for length, size in LONG_SIZES.items()]
 
@@ -39,6 +43,14 @@ def is_disputed(text: bytes) -> bool:
 def has_disputed_entry(pack: bytes) -> bool:
     """Return whether a listpack has a disputed entry in either form. O(1) below 16 KiB."""
     return len(pack) > TEXT_BYTES_MIN and len(_back_length_positions(pack)) > 0
+
+
+def forms_in(pack: bytes) -> int:
+    """Return the forms of the disputed entries of a listpack, as bits."""
+    forms = 0
+    for at in _back_length_positions(pack):
+        forms |= LONG_FORM if pack[at] == 0 else SHORT_FORM
+    return forms
 
 
 def is_size_of_lone_entry(size_bytes: int) -> bool:

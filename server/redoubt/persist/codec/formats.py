@@ -103,13 +103,16 @@ TYPE_VERSIONS: Final = {
     TYPE_ARRAY: VERSION_ARRAYS,
 }
 
-# Like NEEDS_MODULES of `redoubt.command_table.replica_guard`, this stands in for an RDB version. Only a
-# reader of long back lengths can load a stream with this need.
+# Like NEEDS_MODULES of `redoubt.command_table.replica_guard`, these stand in for an RDB version. Only a
+# reader of that form of a back length can load a value with such a need.
 NEEDS_LONG_BACK_LENGTHS: Final = -2
+NEEDS_SHORT_BACK_LENGTHS: Final = -3
 
 # A Redoubt replica or tool announces with `REPLCONF capa` that it reads NEWEST. Releases that do not announce
 # this capability read REDIS_7_4.
 CAPABILITY: Final = b"rdb-%d" % REDIS_VERSION_MAX
+# A Redoubt replica announces that it reads both forms of a back length. Commit 9e8ae098 reads the long form.
+BOTH_FORMS_CAPABILITY: Final = b"listpack-forms"
 # A Valkey master chooses its format by `REPLCONF version`, and sends field TTLs only from this version on.
 VALKEY_RELEASE_READ: Final = b"9.0.0"
 

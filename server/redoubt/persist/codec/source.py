@@ -18,7 +18,7 @@ from typing import Final
 
 import lzf
 
-from redoubt.data.encodings.back_lengths import has_disputed_entry, in_long_form
+from redoubt.data.encodings.back_lengths import forms_in, has_disputed_entry, in_long_form
 from redoubt.data.encodings.listpack import EMPTY
 from redoubt.data.native.string_loader import StringLoader
 from redoubt.data.storage.limits import Limits
@@ -71,6 +71,8 @@ class RdbSource:
         self.version = 0
         # Whether a listpack so far had an entry that some servers misread. See `back_lengths`.
         self.has_disputed_entry = False
+        # The forms of those entries in the input, as `forms_in` returns them. The caller may reset them.
+        self.disputed_forms = 0
         # Whether the latest value has a JSON number that was rounded. The caller resets this attribute.
         self.has_rounded_number = False
         self._crc = 0
@@ -205,6 +207,7 @@ class RdbSource:
         if not has_disputed_entry(packed):
             return packed
         self.has_disputed_entry = True
+        self.disputed_forms |= forms_in(packed)
         return in_long_form(packed)
 
     def byte(self) -> int:
