@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from typing import Any
 from urllib.request import ProxyHandler, build_opener
@@ -12,7 +12,9 @@ import pytest
 
 from redoubt.client.options import ConnectionOptions
 from redoubt.client.transfer.source import SourceTopology
+from redoubt.data.key_slot import key_slot
 from redoubt.follow.follower import Follower, Settings
+from redoubt.follow.target_shards import Target, connect
 from testbed.follow import everything, following, set_keys
 from testbed.ports import free_port
 from testbed.preloaded import server_process
@@ -100,6 +102,43 @@ def test_a_follower_that_dies_in_a_second_full_sync_leaves_every_key() -> None:
             assert follow.cut_over("--source-lost")["cutover"]["mixedCopy"]
         found = everything([target])
         assert (len(found), set(found.values())) == (KEYS, {b"x", b"xx"})
+
+
+def test_a_resharded_target_stays_a_complete_copy() -> None:
+    with redis_process(*AT_ONCE) as source, cluster(3) as target:
+
+        def inspect(step: Callable[[Target], object]) -> object:
+            with closing(connect(ConnectionOptions(), [address(target[0])])) as connected:
+                return step(connected)
+
+        def move_slot_of(key: bytes) -> None:
+            giver, slot = owner(target, key), key_slot(key)
+            taker = next(one for one in target if one is not giver)
+            node_id = ask(taker, "CLUSTER", "MYID")
+            ask(giver, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", node_id)
+            until(lambda: all(owner([one, *target], key) is taker for one in target), "the slot migration")
+
+        set_keys(source, 20)
+        with following(address(source), target[0]) as follow:
+            follow.wait_until_following()
+        move_slot_of(b"redoubt:follow:{0}")
+        source.kill()
+        source.start()  # The source returns empty.
+        with following(address(source), target[0]) as follow:
+            follow.wait_for(lambda: "without its data" in follow.status().get("trouble", ""), "the refusal")
+        assert inspect(Target.has_all_keys) and not inspect(Target.has_copy)
+
+        inspect(Target.begin_refresh)  # The follower dies at the start of a full sync.
+        move_slot_of(b"redoubt:follow:{0}")
+        with following(address(source), target[0]) as follow:
+            follow.wait_for(lambda: "without its data" in follow.status().get("trouble", ""), "the refusal")
+            holder = owner(target, b"redoubt:follow:{1}")
+            progress_key = ask(holder, "DUMP", "redoubt:follow:{1}")
+            follow.cut_over("--source-lost")
+        assert len(everything(target)) == 20
+        assert [key for one in target for key in ask(one, "KEYS", "redoubt:follow:*")] == []
+        ask(holder, "RESTORE", "redoubt:follow:{1}", 0, progress_key)
+        assert not inspect(Target.has_all_keys)  # The other shards have no mark of a copy.
 
 
 def test_the_old_keys_make_room_if_both_copies_do_not_fit() -> None:

@@ -250,8 +250,7 @@ def open_target(target: Target) -> None:
         for shard in target.shards:
             if int(info_fields(shard.node, "replication").get("connected_slaves", "0")):
                 shard.node.execute_checked("WAIT", 1, REPLICA_MS_MAX)
-        for shard in target.shards:
-            shard.node.execute_checked("DEL", shard.progress_key)
+        target.delete_keys({*target.marked_keys(), *(shard.progress_key for shard in target.shards)})
         target.release_members()
     except ClusterError as error:
         raise unavailable(error) from None

@@ -197,7 +197,7 @@ class Follower:
     def _replicate(self, target: Target, control_key: ControlKey) -> dict[str, Any]:
         if self._has_begun:
             self._evictions.check(target)
-        if target.has_copy() and self._wait_for_source(target, control_key):
+        if target.has_all_keys() and self._wait_for_source(target, control_key):
             return self._end(control_key)
         self._source_shards = source_shards = self.settings.sources.source_shards()
         if self._has_binary_json:
@@ -345,7 +345,7 @@ class Follower:
     def _protect_copy(self, target: Target, source_shards: list[SourceShard]) -> None:
         """Raise TransferError rather than replace the possibly only copy of the data."""
         is_requested = self.settings.replaces and not self._has_begun
-        if is_requested or not target.has_copy():
+        if is_requested or not target.has_all_keys():
             self._source_loss = ""
         elif loss := self._source_loss or source_data_loss(source_shards, target):
             self._source_loss, self._has_begun = loss, True
@@ -392,8 +392,7 @@ class Follower:
             if is_scanned or self._keeps_copy(target):
                 self._prepare(target)
                 self._has_begun = True  # A scan updates the earlier copy, which stays usable meanwhile.
-                for shard in target.shards:
-                    shard.begin_refresh()
+                target.begin_refresh()
             else:
                 self._claim(target)
             self.board.update("Copying")

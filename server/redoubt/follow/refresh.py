@@ -60,8 +60,8 @@ class Refresh:
 
     def run(self, progress: Progress) -> dict[str, StreamPosition]:
         """Make the target equal to the snapshots. Return the position of each source shard."""
+        self._target.begin_refresh()
         for shard in self._target.shards:
-            shard.begin_refresh()
             # A function may have moved to another library, which cannot load while the old one exists.
             for name, code in (shard.reader.libraries() or {}).items():
                 if code not in self._libraries:

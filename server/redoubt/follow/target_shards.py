@@ -11,6 +11,9 @@ from the source. No write is skipped or applied twice, whenever the process is k
 
 During a full sync over an earlier copy (`refresh.py`), the field `refreshing` replaces both positions.
 
+The field `slots` marks a complete copy of these slots. Resharding the target moves the progress keys like any
+other key. Their positions are then useless, but their marks still prove that the target has all keys.
+
 The key `redoubt:follow` holds the status and cutover requests (`control.py`). The cutover deletes the
 progress keys.
 
@@ -39,7 +42,7 @@ from redoubt.client.transfer.connections import (
 )
 from redoubt.client.transfer.errors import Reason, TargetIsReplica, TransferError
 from redoubt.client.transfer.replication_link import StreamPosition
-from redoubt.data.key_slot import key_slot
+from redoubt.data.key_slot import SLOTS, key_slot
 from redoubt.follow import transactions
 from redoubt.follow.calls import Call, KeyRef
 from redoubt.follow.reader import Reader
@@ -51,6 +54,7 @@ from redoubt.resp.replies import ErrorReply
 CONTROL: Final = b"redoubt:follow"
 OWN_KEY: Final = re.compile(rb"redoubt:follow(:\{\d+\}(:probe:\w+)?)?")
 SLOTS_FIELD: Final = b"slots"
+NEW_SLOTS_FIELD: Final = b"new-slots"
 POSITION_FIELD: Final = b"place "
 CONFIRMED_FIELD: Final = b"confirmed "
 KEY_FIELD: Final = b"key "
@@ -87,6 +91,8 @@ class TargetShard(targets.Master):
         """Keys that were copied from the source, with the replication offset of the copy."""
         self.earlier_replids: set[str] | None = None
         """The replication IDs of the copy that an unfinished full sync is overwriting."""
+        self.has_new_mark = False
+        """Whether `add_new_mark` has vouched for the current slots."""
         self._queued: list[Queued] = []
         self._sent: list[Queued] = []
 
@@ -106,15 +112,22 @@ class TargetShard(targets.Master):
             if name.startswith(KEY_FIELD):
                 database, _, key = name.removeprefix(KEY_FIELD).partition(b" ")
                 self.ahead[int(database), key] = int(value)
+        self.has_new_mark = fields.get(NEW_SLOTS_FIELD) == self._slots_text()
         return fields.get(SLOTS_FIELD) == self._slots_text()
 
     def followed_replids(self) -> set[str]:
         """Return the replication IDs of the source that the shard's data came from."""
         return {position.replid for position in self.positions.values()} | (self.earlier_replids or set())
 
+    def add_new_mark(self) -> None:
+        """Mark the current slots as complete, and keep the mark from before a resharding."""
+        self.apply(0, [b"HSET", self.progress_key, NEW_SLOTS_FIELD, self._slots_text()])
+        self._send_queued()
+        self.result()
+
     def begin_refresh(self) -> None:
         """Drop the positions, and keep the mark of a complete copy. Raises TransferError and ClusterError."""
-        is_complete = self.read_progress()
+        is_complete = self.read_progress() or self.has_new_mark
         self.earlier_replids = self.followed_replids()
         self.positions, self.confirmed, self.ahead = {}, {}, {}
         self.apply(0, [b"DEL", self.progress_key])
@@ -126,7 +139,7 @@ class TargetShard(targets.Master):
 
     def invalidate(self) -> None:
         """Make the next start copy everything again. Raises ClusterError."""
-        self.node.execute("HDEL", self.progress_key, SLOTS_FIELD)
+        self.node.execute("HDEL", self.progress_key, SLOTS_FIELD, NEW_SLOTS_FIELD)
 
     def _slots_text(self) -> bytes:
         return ",".join(f"{first}-{last}" for first, last in self.slots).encode()
@@ -236,6 +249,11 @@ def _parse_positions(fields: dict[bytes, bytes], prefix: bytes) -> dict[str, Str
     return found
 
 
+def _parse_slots(text: bytes) -> set[int]:
+    bounds = [one.split(b"-") for one in text.split(b",") if one]
+    return {slot for first, last in bounds for slot in range(int(first), int(last) + 1)}
+
+
 def _key_field(ref: KeyRef) -> bytes:
     return KEY_FIELD + b"%d " % ref[0] + ref[1]
 
@@ -279,6 +297,48 @@ class Target(targets.Target):
     def has_copy(self) -> bool:
         """Load the progress keys. Return whether every shard has a complete copy. Raises ClusterError."""
         return all([shard.read_progress() for shard in self.shards])  # noqa: C419 - loads every shard
+
+    def has_all_keys(self) -> bool:
+        """Like `has_copy`, but also true if the target was resharded afterwards. Raises ClusterError."""
+        marks = [shard.read_progress() or shard.has_new_mark for shard in self.shards]
+        return all(marks) or bool(self.marked_keys())
+
+    def marked_keys(self) -> list[bytes]:
+        """Return the progress keys of a cluster's last complete copy, or nothing if one of them is missing.
+
+        Each former shard used the first name in its slots, so the first name in the slots that are not
+        accounted for is the progress key of another former shard. Raises ClusterError.
+        """
+        keys: list[bytes] = []
+        open_slots = set(range(SLOTS)) if self.is_cluster else set()
+
+        def is_open(name: bytes) -> bool:
+            return key_slot(name) in open_slots
+
+        while open_slots:
+            key = own_key(is_open)
+            open_slots -= _parse_slots(self.shard(key).node.execute_checked("HGET", key, SLOTS_FIELD) or b"")
+            if is_open(key):
+                return []
+            keys.append(key)
+        return keys
+
+    def begin_refresh(self) -> None:
+        """Drop all positions. Raises TransferError and ClusterError.
+
+        All new marks exist before an old one goes, so `has_all_keys` stays true if the process dies.
+        """
+        former_keys = [] if self.has_copy() else self.marked_keys()
+        for shard in self.shards if former_keys else ():
+            shard.add_new_mark()
+        for shard in self.shards:
+            shard.begin_refresh()
+        self.delete_keys(set(former_keys) - {shard.progress_key for shard in self.shards})
+
+    def delete_keys(self, keys: set[bytes]) -> None:
+        """Delete progress keys outside a transaction. Raises ClusterError."""
+        for key in sorted(keys):
+            self.shard(key).node.execute_checked("DEL", key)
 
     def has_progress(self) -> bool:
         """Return whether redoubt-follow has written to this target. Raises ClusterError."""
