@@ -4,5 +4,5 @@ The tool runs outside the server and connects as a replica and as a client. It n
 libraries are not in the server image.
 
 Start with `program.py`. From the bottom up, the packages are `stores/`, `format/`, `create/` and `restore/`,
-and `archive/`.
+and `archive/`. `export.py` writes a shard's RDB file for another server.
 """

@@ -14,6 +14,7 @@ from redoubt.client.transfer.errors import EXIT_CODES
 from redoubt.client.transfer.login_options import add_login
 from redoubt.client.transfer.monitoring import add_monitoring
 from redoubt.client.transfer.option_aliases import add_renamed
+from redoubt.persist.codec.formats import FORMATS, NEWEST
 from redoubt.version import REDOUBT_VERSION
 
 UNITS: Final = {"K": 1 << 10, "M": 1 << 20, "G": 1 << 30}
@@ -42,6 +43,11 @@ def parser() -> argparse.ArgumentParser:
         about = "write the RDB file of one shard to standard output"
         export = _named(_verb(verbs, name, about, is_listed=name == "export"))
         export.add_argument("--shard", type=int, default=0, metavar="N", help="shard number (default: 0)")
+        export.add_argument(
+            "--rdb-format",
+            choices=[one for one in FORMATS if one != NEWEST.name],
+            help="convert the file for this server (default: write the file as stored)",
+        )
     _named(_verb(verbs, "delete", "delete a backup or an archive timeline from the store"))
     about = "generate an encryption key and print it"
     verbs.add_parser("key", help=about, description=_sentence(about)).set_defaults(json=False, report="")

@@ -15,6 +15,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, Final
 
 from redoubt.backup.archive import selection
@@ -24,6 +25,7 @@ from redoubt.backup.archive.replay import LegacyPoint, point_of
 from redoubt.backup.archive.settings import Settings
 from redoubt.backup.arguments import parser
 from redoubt.backup.create import create
+from redoubt.backup.export import export
 from redoubt.backup.format import catalogue
 from redoubt.backup.format.manifest import Manifest
 from redoubt.backup.format.packing import new_key, read_identity, read_recipient, unpack
@@ -44,6 +46,7 @@ from redoubt.client.transfer.formatting import size_text, time_text
 from redoubt.client.transfer.login_options import login_of
 from redoubt.client.transfer.monitoring import report, report_error, serve_progress
 from redoubt.client.transfer.progress import Progress
+from redoubt.persist.codec.formats import FORMATS
 
 Outcome = tuple[dict[str, Any], str]  # The JSON result and the text result.
 
@@ -239,7 +242,9 @@ def _open(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
             Reason.INVALID_OPTIONS,
             f"backup {args.name} has no shard {args.shard}. Choose a shard from 0 to {last}",
         )
-    unpack(store, manifest.name, manifest.shards[args.shard], identity, sys.stdout.buffer)
+    stored = partial(unpack, store, manifest.name, manifest.shards[args.shard], identity)
+    where = f"{store.url}/{manifest.name}, shard {args.shard}"
+    export(stored, where, sys.stdout.buffer, FORMATS.get(args.rdb_format))
     sys.stdout.buffer.flush()
     return {}, ""
 

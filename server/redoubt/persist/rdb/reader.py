@@ -166,6 +166,11 @@ class RdbReader:
         """Return the key whose value is being read, if any."""
         return None if self._value_reader is None else self._key
 
+    def take_disputed_forms(self) -> int:
+        """Return the forms of the disputed listpack entries since the last call. See `back_lengths`."""
+        forms, self._source.disputed_forms = self._source.disputed_forms, 0
+        return forms
+
     def rest(self) -> bytes:
         """Remove and return the bytes after the RDB data."""
         return self._source.rest()

@@ -57,6 +57,11 @@ LONG_BACK_LENGTH: Final = (
 )
 
 
+def warn_of_exported_key(key: bytes, problem: str) -> None:
+    """Log a key that another server may be unable to load. `problem` is a predicate."""
+    log.warning("The exported key %s %s", repr(key[:LOGGED_KEY_BYTES_MAX])[1:], problem)
+
+
 class Entry:
     """A key and its metadata, with the same meaning as the parameters of `RdbWriter.entry`."""
 
@@ -175,7 +180,7 @@ class RdbWriter:
     def _warn(self, key: bytes, problem: str) -> None:
         self._warning_count += 1
         if self._warning_count <= WARNINGS_MAX:
-            log.warning("The exported key %s %s", repr(key[:LOGGED_KEY_BYTES_MAX])[1:], problem)
+            warn_of_exported_key(key, problem)
 
     def _meet(self, type_byte: int) -> int:
         """Record and return the version that a type byte needs."""
