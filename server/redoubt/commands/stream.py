@@ -263,7 +263,7 @@ def xsetid(ctx: Session, argv: list[bytes]) -> Reply:
         raise CommandError(NO_SUCH_KEY)
     _check_counters(stream, last_id, entries_added)
     size_before = ctx.db.begin_change(argv[1], stream)
-    stream.last_id = last_id
+    stream.set_last_id(last_id)
     if entries_added >= 0:
         stream.entries_added = entries_added
     # A client's 0-0 means "unchanged". From a master, 0-0 undoes the XDEL that stands for an ACKED trim.

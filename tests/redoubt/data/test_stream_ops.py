@@ -116,3 +116,12 @@ def test_a_corrupt_node_is_readable_or_raises_index_error() -> None:
             read(stream_ops, pack, 1, (0, ID_MAX, 0), False)
             readable += 1
     assert 0 < readable < len(packs)
+
+
+def test_an_entry_below_an_earlier_deleted_entry_can_be_deleted() -> None:
+    """XSETID can lower a stream's last ID below a deleted entry."""
+    pack = stream_ops.with_entry(stream_ops.new_node([b"a", b"1"]), 1, 5, [b"a", b"2"], 4096, 0)
+    pack = stream_ops.without_entries(pack, 1, 5, 5, 1)
+    pack = stream_ops.with_entry(pack, 1, 3, [b"a", b"3"], 4096, 0)
+    changed = stream_ops.without_entries(pack, 1, 3, 3, 1)
+    assert pack != changed == twin_of(stream_ops).without_entries(pack, 1, 3, 3, 1)

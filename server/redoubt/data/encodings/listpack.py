@@ -196,7 +196,27 @@ def _valid_entry_end(pack: bytes, at: int, past: int) -> int:
     if end > past:
         return -1
     is_right = pack[end - 1] == size if size < 128 else pack[at + size : end] == _length_behind(size)
-    return end if is_right else -1
+    return end if is_right and _is_shortest(pack, at, size) else -1
+
+
+def _is_shortest(pack: bytes, at: int, size: int) -> bool:
+    """Return whether an entry has the encoding that `encode` chooses, as all entries from Redis do.
+
+    Lookups compare encoded entries, so they would miss any other encoding of the same text.
+    """
+    head = pack[at]
+    if head < 0x80:
+        return True
+    if head < 0xC0:
+        may_be_integer = 1 < size <= 1 + INTEGER_LENGTH_MAX and pack[at + 1] <= 57
+        return not may_be_integer or parse_integer(pack[at + 1 : at + size]) is None
+    if head < 0xE0:
+        return head != 0xC0 or pack[at + 1] >= 128
+    if head <= 0xF0:
+        return size >= (5 + 4096 if head == 0xF0 else 2 + 64)
+    # The shortest integer does not fit the next smaller encoding, which has 13, 16, 24 or 32 bits.
+    limit = 1 << (12 if head == 0xF1 else 15 + 8 * (head - 0xF2))
+    return not -limit <= _integer_at(pack, at) < limit
 
 
 def _head_size(head: int) -> int:

@@ -215,7 +215,8 @@ def is_valid_node(pack: bytes, node_id: int, is_deep: bool = True) -> bool:
         return live >= 0 and deleted >= 0 and field_count >= 0 and not walk.is_broken
     if not walk.skip(field_count) or walk.integer() != 0 or live < 0 or deleted < 0:
         return False
-    before = -1
+    before = node_id - 1
+    is_empty = not walk.has_more()
     while walk.has_more():
         flags = walk.integer()
         milliseconds = walk.integer()
@@ -228,12 +229,13 @@ def is_valid_node(pack: bytes, node_id: int, is_deep: bool = True) -> bool:
             return False
         if not 0 <= flags <= 3 or entry_id <= before or walk.is_broken:
             return False
-        before = entry_id
+        # XSETID can lower the last ID below a deleted entry, so only live entries bound the next ID.
         if flags & FLAG_DELETED:
             deleted -= 1
         else:
+            before = entry_id
             live -= 1
-    return live == 0 and deleted == 0 and before >= 0 and not walk.is_broken
+    return live == 0 and deleted == 0 and not is_empty and not walk.is_broken
 
 
 class _Walk:

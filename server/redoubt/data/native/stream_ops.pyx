@@ -429,7 +429,7 @@ def without_entries(bytes pack not None, node_id, first, last, int64_t count):
     cdef const uint8_t *at = node.entries
     while at < node.past and (count == 0 or found < count):
         _read_head(&node, at, &entry)
-        if _is_below(&high, &entry.id):
+        if not entry.flags & FLAG_DELETED and _is_below(&high, &entry.id):
             break
         if not entry.flags & FLAG_DELETED and not _is_below(&entry.id, &low):
             if start == NULL:

@@ -172,6 +172,13 @@ class Stream(Structure):
         if self.length == 1:
             self.first_id = entry_id
 
+    def set_last_id(self, last_id: int) -> None:
+        """Set the last ID, which must not be below a live entry."""
+        self.last_id = last_id
+        # Nodes above that ID have only deleted entries. A new entry must not be below the ID of its node.
+        while self.node_count() and self.node_ids[-1] > last_id:
+            self.remove_nodes(len(self.packs) - 1, len(self.packs))
+
     def has(self, entry_id: int) -> bool:
         """Return whether a live entry has this ID."""
         return len(self.ids(entry_id, entry_id, 1)) > 0

@@ -10,7 +10,7 @@ from typing import Final
 
 from redoubt.data.encodings.integers import INTEGER_MAX
 from redoubt.data.encodings.stream_id import ID_BYTES, make_id
-from redoubt.data.encodings.stream_node import is_valid_node, live_count
+from redoubt.data.encodings.stream_node import NodeReader, is_valid_node, live_count
 from redoubt.data.types.stream import Stream
 from redoubt.data.types.stream_group import READ_UNKNOWN, Consumer, Group
 from redoubt.data.types.stream_producers import (
@@ -107,7 +107,7 @@ class StreamReader(ValueReader):
             key = source.text()
             pack = source.listpack_or_empty()
             node_id = int.from_bytes(key, "big")
-            is_behind = not stream.node_ids or node_id > stream.node_ids[-1]
+            is_behind = not stream.node_ids or node_id > self._highest_id(source.checks_packs)
             if len(key) != ID_BYTES or not is_behind or not is_valid_node(pack, node_id, source.checks_packs):
                 raise source.corrupt("a node of a stream", f"{len(pack)} invalid bytes")
             stream.take_node(node_id, pack)
@@ -115,6 +115,14 @@ class StreamReader(ValueReader):
             self._left -= 1
             source.commit()
         self._advance(_COUNTERS, source)
+
+    def _highest_id(self, is_deep: bool) -> int:
+        """Return the ID of the latest node, or with `is_deep` the ID of that node's last live entry."""
+        node_id = self._stream.node_ids[-1]
+        if not is_deep:
+            return node_id
+        reader = NodeReader(self._stream.packs[-1], node_id, True)
+        return reader.entry_id if reader.previous() else node_id
 
     def _read_counters(self, source: RdbSource) -> None:
         stream = self._stream
@@ -134,7 +142,7 @@ class StreamReader(ValueReader):
         stream.find_first()
         if stream.last_valid_id() > last_id:
             raise source.corrupt("counters of a stream", "values that contradict its entries")
-        stream.last_id = last_id
+        stream.set_last_id(last_id)
         stream.max_deleted_id = max_deleted_id
         stream.entries_added = min(entries_added, INTEGER_MAX)
         self._groups_left = groups
