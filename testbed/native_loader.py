@@ -16,6 +16,8 @@ from typing import Final
 
 # Passes the libraries to child processes, as MODULE=PATH lines.
 VARIABLE: Final = "REDOUBT_NATIVE_MODULES"
+# The value of LD_PRELOAD for a process that loads the libraries. Only a run with the sanitizers sets it.
+SANITIZER_VARIABLE: Final = "REDOUBT_SANITIZER"
 
 
 class Finder:
@@ -33,7 +35,12 @@ def activate(libraries: dict[str, Path]) -> None:
     too_late = sorted(libraries.keys() & sys.modules.keys())
     assert not too_late, f"the Python twins of {too_late} are already imported"
     sys.meta_path.insert(0, Finder(libraries))
-    os.environ[VARIABLE] = "\n".join(f"{name}={path}" for name, path in libraries.items())
+    os.environ[VARIABLE] = encoded(libraries)
+
+
+def encoded(libraries: dict[str, Path]) -> str:
+    """Return the value of VARIABLE for these libraries."""
+    return "\n".join(f"{name}={path}" for name, path in libraries.items())
 
 
 def active() -> dict[str, Path]:
@@ -42,6 +49,21 @@ def active() -> dict[str, Path]:
     return {name: Path(path) for name, path in pairs}
 
 
+def is_sanitized() -> bool:
+    """Return whether the libraries are built with ASan and UBSan."""
+    return bool(os.environ.get(SANITIZER_VARIABLE))
+
+
+def command() -> list[str]:
+    """Return the command that starts a server with the active libraries."""
+    words = [sys.executable, "-m", "testbed.native_loader"]
+    if not is_sanitized():
+        return words
+    return ["/usr/bin/env", f"LD_PRELOAD={os.environ[SANITIZER_VARIABLE]}", *words]
+
+
 if __name__ == "__main__":
     activate(active())
+    if is_sanitized():  # Any memory limit would enable the slab heap, in which ASan sees no overflow.
+        vars(import_module("redoubt.data.native.heap"))["enable"] = lambda _: False
     sys.exit(import_module("redoubt.main").main())

@@ -191,9 +191,9 @@ def until(condition: Callable[[], object], what: str = "what the test waits for"
 
 def server_command() -> list[str]:
     """Return the command that starts Redoubt. REDOUBT_SERVER selects another build."""
-    build = os.environ.get("REDOUBT_SERVER")
-    module = "testbed.native_loader" if native_loader.active() else "redoubt.main"
-    return [build] if build else [sys.executable, "-m", module]
+    if build := os.environ.get("REDOUBT_SERVER"):
+        return [build]
+    return native_loader.command() if native_loader.active() else [sys.executable, "-m", "redoubt.main"]
 
 
 def environment() -> dict[str, str]:

@@ -6,6 +6,8 @@
 The rest of the server stays interpreted. Server processes that `testbed.processes` starts load the same
 modules. The libraries are stored in the cache ($REDOUBT_CACHE, default ~/.cache/redoubt) under a digest of
 their sources. They are never stored beside the sources, where they would hide every later edit.
+
+`tests.sanitizers` uses this module to build the same libraries with ASan and UBSan.
 """
 
 from __future__ import annotations
@@ -28,6 +30,11 @@ from testbed import native_loader
 SERVER: Final = Path(__file__).resolve().parent.parent / "server"
 # -O0 compiles fastest, and the interpreted code around these modules takes most of the run time.
 FLAGS: Final = ("-O0", "-w", "-shared", "-fPIC", "-fwrapv", "-pipe")
+# The release build has -fwrapv too, so signed overflow is defined and UBSan does not report it.
+SANITIZER_FLAGS: Final = (
+    "-g1", "-fsanitize=address,undefined,float-cast-overflow", "-fsanitize-coverage=trace-pc",
+)  # fmt: skip
+COVERAGE_CALLBACK: Final = Path(__file__).resolve().parent / "fuzz" / "edges.c"
 CIMPORT: Final = re.compile(r"^\s*(?:from ([\w.]+) cimport|cimport ([\w.]+))", re.MULTILINE)
 INCLUDE: Final = re.compile(r'(?:include|extern from) "([^"]+)"')
 LUA_KERNEL: Final = SERVER / "redoubt" / "scripting" / "interpreter.pyx"
@@ -65,7 +72,7 @@ def build(source_root: Path = SERVER) -> dict[str, Path]:
 
 def inputs(source: Path, source_root: Path) -> bytes:
     """Return everything that determines a library: the tools, the .pyx file and the files that it uses."""
-    tools = [sys.version, sysconfig.get_platform(), version("cython"), *compiler(), *FLAGS]
+    tools = [sys.version, sysconfig.get_platform(), version("cython"), *compiler(), *flags()]
     files = [source]
     for path in files:
         text = path.read_text(encoding="utf-8")
@@ -75,6 +82,7 @@ def inputs(source: Path, source_root: Path) -> bytes:
         files += [one for one in dict.fromkeys(map(Path.resolve, used)) if one.is_file() and one not in files]
     if source == LUA_KERNEL:
         files += sorted((SERVER / "redoubt_build").glob("lua_*.py"))
+    files += extra_sources()
     return b"\0".join([*map(str.encode, tools), *map(Path.read_bytes, files)])
 
 
@@ -91,6 +99,16 @@ def compiler() -> list[str]:
     return shlex.split(os.environ.get("CC") or sysconfig.get_config_var("CC") or "cc")
 
 
+def flags() -> tuple[str, ...]:
+    """Return the flags of the C compiler."""
+    return (*FLAGS, *SANITIZER_FLAGS) if native_loader.is_sanitized() else FLAGS
+
+
+def extra_sources() -> list[Path]:
+    """Return the C files that every library contains."""
+    return [COVERAGE_CALLBACK] if native_loader.is_sanitized() else []
+
+
 def translate(source: Path, source_root: Path, c_file: Path) -> None:
     """Translate a Cython module to C."""
     # Cython is slow to import, and most runs have nothing to translate.
@@ -105,13 +123,19 @@ def compile_library(c_file: Path, directories: list[Path], library: Path) -> Non
     """Compile a C file. The library appears atomically, so concurrent builds are safe."""
     draft = c_file.with_suffix(".so")
     includes = [f"-I{directory}" for directory in (sysconfig.get_path("include"), *directories)]
-    subprocess.run([*compiler(), *FLAGS, *includes, str(c_file), "-o", str(draft)], check=True)
+    subprocess.run([*compiler(), *flags(), *includes, c_file, *extra_sources(), "-o", draft], check=True)
     draft.replace(library)
 
 
 def pytest_addoption() -> None:
     """Activate the modules. pytest calls this hook before it imports any conftest.py or test."""
     native_loader.activate(build())
+
+
+def pytest_collection_finish() -> None:
+    """Keep ASan out of the programs that tests start. With xdist, only the workers call this hook."""
+    if native_loader.is_sanitized():
+        os.environ.pop("LD_PRELOAD", None)
 
 
 def pytest_report_header() -> str:
