@@ -38,6 +38,13 @@ def test_a_field_that_a_lookup_would_miss_is_refused(name: str) -> None:
     assert restore(bytes([constants.TYPE_HASH_LISTPACK]) + string(shortest)) == OK
 
 
+def test_a_field_expiry_time_above_64_bits_is_refused() -> None:
+    """The time is the sum of two stored numbers. The next snapshot could not copy it."""
+    head = bytes([constants.TYPE_HASH_TIMES]) + (2**63 - 1).to_bytes(8, "little") + length(1)
+    assert restore(head + length(1) + string(b"field") + string(b"value")) == OK
+    assert restore(head + length(2) + string(b"field") + string(b"value")) == BAD_DATA
+
+
 def stream(*nodes: tuple[int, int]) -> bytes:
     """Return a stream with one entry per node. A node is the milliseconds of its ID and of its entry."""
     body = bytes([constants.TYPE_STREAM, len(nodes)])

@@ -21,7 +21,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from redoubt.data.encodings import listpack
-from redoubt.data.encodings.integers import parse_integer
+from redoubt.data.encodings.integers import INTEGER_MAX, parse_integer
 from redoubt.data.native import listpack_ops
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.string import string_bytes
@@ -138,7 +138,10 @@ class TimedHashReader(ValueReader):
             text = source.text()
             put_loaded(source, self._hash, field, text)
             if time:
-                self._hash.set_due(field, self.earliest_ms + time - 1)
+                due_ms = self.earliest_ms + time - 1
+                if due_ms > INTEGER_MAX:
+                    raise source.corrupt("an expiry time", str(due_ms))
+                self._hash.set_due(field, due_ms)
             self._left -= 1
             source.commit()
         return self._hash
