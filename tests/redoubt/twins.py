@@ -20,6 +20,9 @@ needs_kernels = pytest.mark.skipif(
     not IS_PACKED and not native_loader.active(),
     reason="the kernels are not compiled in this run: use `pytest -p tests.native`, as `make check` does",
 )
+needs_system_allocator = pytest.mark.skipif(
+    native_loader.is_sanitized(), reason="the test measures glibc's allocator, which ASan replaces"
+)
 
 
 def is_compiled(module: ModuleType) -> bool:

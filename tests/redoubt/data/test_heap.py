@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from redoubt.data.native import heap
 from redoubt.hooks import memory
-from tests.redoubt.twins import is_compiled, needs_kernels, twin_of
+from tests.redoubt.twins import is_compiled, needs_kernels, needs_system_allocator, twin_of
 
 ALL = 1 << 40
 MB = 1 << 20
@@ -141,6 +141,7 @@ def test_the_garbage_collector_follows_a_moved_container():
 
 
 @needs_kernels
+@needs_system_allocator
 def test_the_guard_refuses_only_guarded_work_of_its_own_thread():
     assert (heap.UNGUARDED, heap.GUARDED, heap.REFUSED) == (memory.UNGUARDED, memory.GUARDED, memory.REFUSED)
     owner, kept = Owner(heap.UNGUARDED), []

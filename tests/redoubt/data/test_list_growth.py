@@ -14,7 +14,7 @@ from redoubt.data.storage.hash_table import Table
 from redoubt.data.storage.sizes import PACKED
 from tests.redoubt.harness import Harness
 from tests.redoubt.large_values import run
-from tests.redoubt.twins import needs_kernels, twin_of
+from tests.redoubt.twins import needs_kernels, needs_system_allocator, twin_of
 
 LONG = 1 << 15
 packed_only = pytest.mark.skipif(
@@ -47,6 +47,7 @@ def test_a_list_keeps_its_items_through_growing_and_shrinking():
 
 
 @packed_only
+@needs_system_allocator
 def test_the_lists_of_long_values_are_mappings():
     harness = Harness("--list-max-listpack-size", "1", "--stream-node-max-entries", "1")
     run(harness.connect(), [["RPUSH", "list", *range(LONG)], *[["XADD", "stream", "*", 1, 2]] * LONG])
@@ -64,6 +65,7 @@ def test_a_directory_stays_a_mapping_as_it_grows():
 
 
 @packed_only
+@needs_system_allocator
 def test_the_rows_of_a_long_order_are_a_mapping_and_keep_their_entries():
     order = ScoreIndex()
     for number in range(LONG):  # Fewer rows would fit into Python's allocator for small blocks.
