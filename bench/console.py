@@ -33,7 +33,8 @@ from redoubt_operator.console.server import ConsoleServer
 from redoubt_operator.console.state import ConsoleState
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.model.names import Key
-from redoubt_operator.model.observation import ClusterMeta, HostNode, Observation, Sample
+from redoubt_operator.model.observation import ClusterMeta, HostNode, Observation
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.telemetry.metrics import PodSample
 
 SHARDS: Final = 100

@@ -3131,6 +3131,9 @@ spec:
                 description: Likely mistakes in the spec, each with its fix.
                 items:
                   type: string
+              lastValidSpec:
+                type: string
+                description: The last valid spec as JSON, which stays in effect while `spec` is invalid.
               maintenance:
                 type: object
                 description: State of `spec.maintenanceWindow`.
@@ -6323,6 +6326,9 @@ spec:
                 description: Likely mistakes in the spec, each with its fix.
                 items:
                   type: string
+              lastValidSpec:
+                type: string
+                description: The last valid spec as JSON, which stays in effect while `spec` is invalid.
               maintenance:
                 type: object
                 description: State of `spec.maintenanceWindow`.

@@ -1,6 +1,6 @@
 """The `redoubt-operator` process: wait for the leader Lease, then run the controllers.
 
-A standby only serves HTTP and polls the Lease once a second. The order of startup and shutdown matters:
+A standby only serves HTTP and polls the Lease. The order of startup and shutdown matters:
 
 - The leader starts its tasks before kopf, because on exit kopf cancels every task created after its start.
 - kopf installs its own SIGTERM handler. The operator restores its handler as soon as kopf is ready.
@@ -98,7 +98,7 @@ async def run(settings: Settings, on_boundary: Boundary | None = None) -> int:
     _on_signals(stop.set)
     metrics = Metrics()
     kube = await connect(settings.kubeconfig, metrics.observe_request)
-    election = Election(kube, settings.namespace, settings.identity)
+    election = Election(kube, settings.namespace, settings.identity, settings.lease)
     server = await health_server.start(
         metrics, lambda: election.can_lead, settings.http_address, settings.http_port
     )

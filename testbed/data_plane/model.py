@@ -28,11 +28,11 @@ from redoubt_operator.model.observation import (
     Pod,
     PodPhase,
     Role,
-    Sample,
     SlotMigration,
     Termination,
 )
 from redoubt_operator.model.password_record import AclUser
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.model.slots import SLOTS, SlotRange
 
 Slots = int

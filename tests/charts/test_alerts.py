@@ -51,7 +51,34 @@ NEAR_LIMIT = {
 }
 REACHED = f"redoubt_pod_memory_limit_reached{{{POD}}}"
 THROTTLED = f"redoubt_pod_writes_throttled_share{{{POD}}}"
+CLIENTS = f"redoubt_pod_connected_clients{{{POD}}}"
+CLIENTS_MAX = {f"redoubt_pod_max_clients{{{POD}}}": "1000x9"}
+
+
+def condition(type_, reason):
+    return f'redoubt_operator_condition{{{CLUSTER},type="{type_}",reason="{reason}"}}'
+
+
+UNSYNCED = condition("ReplicationHealthy", "ReplicasNotInSync")
+ASLEEP = {condition("Ready", "Hibernated"): "0x20", UNSYNCED: "0x20"}
 CASES = {
+    "a cluster stays unready for changing reasons": Case(
+        "RedoubtNotReady",
+        {condition("Ready", "SlotsNotServed"): "0x5 stale", condition("Ready", "NotSeen"): "_x6 0x9"},
+        11,
+        True,
+    ),
+    "a hibernated cluster is not unready": Case("RedoubtNotReady", ASLEEP, 15, False),
+    "a migration waits for its cutover": Case(
+        "RedoubtNotReady", {condition("Ready", "Following"): "0x20"}, 15, False
+    ),
+    "the spec stays invalid": Case("RedoubtStalled", {condition("Stalled", "InvalidSpec"): "1x9"}, 6, True),
+    "nothing is stalled": Case("RedoubtStalled", {condition("Stalled", "NotBlocked"): "0x9"}, 6, False),
+    "a replica stays away": Case("RedoubtReplicaMissing", {UNSYNCED: "0x9"}, 6, True),
+    "a replica restarts": Case("RedoubtReplicaMissing", {UNSYNCED: "0x2 stale"}, 6, False),
+    "a hibernated cluster lacks no replica": Case("RedoubtReplicaMissing", ASLEEP, 15, False),
+    "connections pile up": Case("RedoubtConnectionsNearLimit", {CLIENTS: "950x9"} | CLIENTS_MAX, 3, True),
+    "half of maxclients": Case("RedoubtConnectionsNearLimit", {CLIENTS: "500x9"} | CLIENTS_MAX, 3, False),
     "a shard stays blocked": Case("RedoubtWritesBlocked", {BLOCKED: "1x9"}, 3, True),
     "a shard was blocked during a failover": Case("RedoubtWritesBlocked", {BLOCKED: "1 stale"}, 2, False),
     "a shard stays degraded": Case("RedoubtDurabilityDegraded", {DEGRADED: "1x9"}, 3, True),

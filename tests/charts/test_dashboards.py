@@ -22,7 +22,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from redoubt.reports import metrics
 from redoubt_operator.model.names import Key
-from redoubt_operator.model.observation import Sample
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.telemetry.metrics import BackupHealth, Metrics, PodSample
 from testbed.utilities import program
 from tests.charts.installation import OPERATOR_CHART, Json

@@ -24,7 +24,8 @@ from redoubt_operator.model.actions import (
     StorePasswords,
 )
 from redoubt_operator.model.names import OPERATOR_USER
-from redoubt_operator.model.observation import Member, PodPhase, Sample, Unknown
+from redoubt_operator.model.observation import Member, PodPhase, Unknown
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.status.cluster_conditions import CONVERGING
 from testbed.data_plane.model import Host
 from tests.redoubt_operator.certificate_model import (

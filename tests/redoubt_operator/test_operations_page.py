@@ -13,7 +13,8 @@ import pytest
 import redoubt_operator
 from redoubt_operator.act import execute
 from redoubt_operator.model.names import Key
-from redoubt_operator.model.observation import MemberStatus, Sample
+from redoubt_operator.model.observation import MemberStatus
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.status import events
 from redoubt_operator.runtime.settings import read_settings
 from redoubt_operator.telemetry.metrics import Metrics, PodSample

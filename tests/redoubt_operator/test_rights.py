@@ -61,12 +61,13 @@ from redoubt_operator.plan.network.services import services
 from redoubt_operator.plan.tls.cert_manager import certificate
 from redoubt_operator.resource.archive import Archive
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
-from redoubt_operator.runtime import leader_election, watches
+from redoubt_operator.runtime import watches
 from redoubt_operator.runtime.backup_controller import BackupController
 from redoubt_operator.runtime.leader_election import Election
 from redoubt_operator.runtime.namespaces import Namespaces
 from redoubt_operator.runtime.reconciler import Reconciler
 from redoubt_operator.runtime.scale_target import prepare_scale_target
+from redoubt_operator.runtime.settings import LeaseTimes
 from redoubt_operator.runtime.user_controller import UserController
 from redoubt_operator.runtime.workqueue import Workqueue
 from redoubt_operator.servers.connections import ConnectionPool
@@ -144,7 +145,6 @@ def watched(kube: Kube) -> set[Right]:
 
 def test_the_roles_grant_exactly_what_the_operator_asks_for(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(events, "WRITTEN_EVERY_S", 0.0)
-    monkeypatch.setattr(leader_election, "LEASE_RETRY_S", 0.01)
     asked: set[Right] = set()
     done: set[type[Any]] = set()
 
@@ -220,7 +220,7 @@ def applied(spec: ClusterSpec, meta: ClusterMeta, service: Any) -> list[dict[str
 async def use_everything(api: FakeApi, kube: Kube, done: set[type[Any]]) -> None:
     """Lead, look, and carry out each kind of action on an object, the second time on what exists."""
     await kube.request("GET", NODES, query=[("limit", "1")])  # as main.py asks whether it may
-    election = Election(kube, "ns", "me")
+    election = Election(kube, "ns", "me", LeaseTimes(retry_s=0.01))
     await election.acquire()
     await election.release()
 

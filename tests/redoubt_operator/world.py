@@ -40,7 +40,8 @@ from redoubt_operator.observe import projection
 from redoubt_operator.observe.observer import queries_for
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource import directives
-from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec, read_spec
+from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.spec_in_effect import spec_in_effect
 from testbed.data_plane.model import (
     DataPlane,
     Disk,
@@ -70,7 +71,7 @@ class World:
 
     def __init__(self, spec: Mapping[str, Any], *, nodes: int = 3, elects: bool = True) -> None:
         self.raw = dict(spec)
-        self.spec: ClusterSpec | InvalidSpec = read_spec(self.raw)
+        self.spec, self.origin = spec_in_effect({"spec": self.raw})
         self.meta = ClusterMeta("default", "demo", "uid-demo", 1)
         self.now_s = START_S
         self.elects = elects
@@ -117,7 +118,7 @@ class World:
 
     def edit(self, **fields: Any) -> None:
         self.raw = {**self.raw, **fields}
-        self.spec = read_spec(self.raw)
+        self.spec, self.origin = spec_in_effect({"spec": self.raw, "status": self.status})
         self.meta = replace(self.meta, generation=self.meta.generation + 1)
 
     def annotate(self, **annotations: str) -> None:
@@ -182,7 +183,7 @@ class World:
 
     def reconcile(self, prefix: int | None = None, *, loses_status: bool = False) -> Plan:
         """Observe, plan and act. With `prefix`, the operator crashes after that many actions."""
-        wanted = plan(self.spec, self.observe(), self.now_s)
+        wanted = plan(self.spec, self.observe(), self.now_s, self.origin)
         self.apply(wanted.actions if prefix is None else wanted.actions[:prefix])
         if wanted.status is not None and not loses_status:
             self.status = wanted.status
@@ -236,7 +237,7 @@ class World:
         for _ in range(20):
             self.converge(rounds=120)
             self.now_s += 61.0
-            if not plan(self.spec, self.observe(), self.now_s).actions:
+            if not plan(self.spec, self.observe(), self.now_s, self.origin).actions:
                 return
         raise AssertionError("masters go back and forth")
 

@@ -24,6 +24,35 @@
   annotations:
     summary: Shard {{ $labels.shard }} of {{ $labels.namespace }}/{{ $labels.cluster }} has no master
     description: Commands on the shard's keys fail. Check status.blockers of the RedoubtCluster.
+- alert: RedoubtNotReady
+  expr: >-
+    max by (namespace, cluster) (
+    redoubt_operator_condition{type="Ready", reason!~"Hibernating|Hibernated|Restoring|Following"}
+    ) == 0
+  for: 10m
+  labels:
+    severity: warning
+  annotations:
+    summary: Cluster {{ $labels.namespace }}/{{ $labels.cluster }} is not ready
+    description: The Ready condition and status.blockers of the RedoubtCluster have the reason.
+- alert: RedoubtStalled
+  expr: max by (namespace, cluster, reason) (redoubt_operator_condition{type="Stalled"}) > 0
+  for: 5m
+  labels:
+    severity: warning
+  annotations:
+    summary: Cluster {{ $labels.namespace }}/{{ $labels.cluster }} needs manual action ({{ $labels.reason }})
+    description: The operator cannot resolve this by itself. The Stalled condition of the RedoubtCluster has the remedy.
+- alert: RedoubtReplicaMissing
+  expr: >-
+    max by (namespace, cluster) (redoubt_operator_condition{type="ReplicationHealthy"}) == 0
+    unless on (namespace, cluster) redoubt_operator_condition{type="Ready", reason=~"Hibernating|Hibernated"}
+  for: 5m
+  labels:
+    severity: warning
+  annotations:
+    summary: Cluster {{ $labels.namespace }}/{{ $labels.cluster }} lacks a replica that is in sync
+    description: The loss of a master could now lose data. The ReplicationHealthy condition names the shard.
 - alert: RedoubtLongOutage
   expr: >-
     redoubt_operator_last_outage_seconds > 5
@@ -122,6 +151,14 @@
   annotations:
     summary: '{{ $labels.namespace }}/{{ $labels.pod }} is evicting {{ $value | humanize }} keys per second'
     description: Eviction is normal for a cache. Otherwise, raise resources.limits.memory, or add shards.
+- alert: RedoubtConnectionsNearLimit
+  expr: redoubt_pod_connected_clients / redoubt_pod_max_clients > 0.9
+  for: 2m
+  labels:
+    severity: warning
+  annotations:
+    summary: '{{ $labels.namespace }}/{{ $labels.pod }} uses {{ $value | humanizePercentage }} of maxclients'
+    description: The server rejects new connections at 100%. Look for a connection leak, or raise maxclients.
 - alert: RedoubtReplicaLags
   expr: redoubt_pod_replica_lag_bytes > 33554432
   for: 2m

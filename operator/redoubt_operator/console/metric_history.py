@@ -11,7 +11,7 @@ from array import array
 from collections.abc import Mapping
 from typing import Any, Final
 
-from redoubt_operator.model.observation import Sample
+from redoubt_operator.model.sample import Sample
 
 STEP_S: Final = 30.0
 POINTS: Final = 120

@@ -21,7 +21,8 @@ from redoubt_operator.console.metric_history import MetricHistory, series_of
 from redoubt_operator.console.timeline import Timeline
 from redoubt_operator.kube.events import ClusterEvent
 from redoubt_operator.model.names import Key
-from redoubt_operator.model.observation import HostNode, Observation, Sample, Unknown
+from redoubt_operator.model.observation import HostNode, Observation, Unknown
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.manifests.pods import TEMPLATE
 from redoubt_operator.telemetry.listener import EntryKind
 from redoubt_operator.telemetry.metrics import PodSample

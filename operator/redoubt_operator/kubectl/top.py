@@ -28,7 +28,8 @@ from redoubt_operator.kubectl.cluster_snapshot import ClusterSnapshot, scrape_me
 from redoubt_operator.kubectl.live_screen import live_screen, measure, redraw
 from redoubt_operator.kubectl.table import Column, Row, hidden_columns_line, lay_out
 from redoubt_operator.kubectl.terminal import print_lines, width_of
-from redoubt_operator.model.observation import Role, Sample
+from redoubt_operator.model.observation import Role
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.observe.samples import OFFSET, History
 
 clock: Final = time.monotonic

@@ -47,12 +47,12 @@ from redoubt_operator.model.observation import (
     MemberStatus,
     Observation,
     Pod,
-    Sample,
     Seen,
     Unknown,
     UserSecret,
 )
 from redoubt_operator.model.password_record import InternalUserStage, RecordSecret
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.model.slot_migrations import is_migrating, is_planning
 from redoubt_operator.observe import members, projection
 from redoubt_operator.observe.certificates import CertificateReader, version_of

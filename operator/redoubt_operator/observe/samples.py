@@ -11,7 +11,7 @@ from collections import deque
 from operator import lt, sub
 from typing import Final
 
-from redoubt_operator.model.observation import Sample
+from redoubt_operator.model.sample import Sample
 
 # With a scrape every 5 s, rates cover the last minute.
 SCRAPES_KEPT: Final = 13
@@ -29,6 +29,7 @@ MISSES: Final = "redis_keyspace_misses_total"
 ERRORS: Final = "redis_errors_total"  # Only the series with OOM_LABEL is read.
 OOM_LABEL: Final = 'err="OOM"'
 CLIENTS: Final = "redis_connected_clients"
+CLIENTS_MAX: Final = "redis_max_clients"
 OFFSET: Final = "redis_master_repl_offset"
 SLOTS: Final = "redoubt_cluster_slots"
 SYNCED: Final = "redoubt_replica_synced"
@@ -48,7 +49,7 @@ LIMIT_WAITED: Final = "redoubt_memory_limit_wait_seconds_total"
 THROTTLED: Final = "redoubt_replication_write_throttle_seconds_total"
 SERIES: Final = (
     *(USED, LIMIT, KEYS, EVICTED, EXPIRED, COMMANDS, HITS, MISSES, CLIENTS, OFFSET, SLOTS, SYNCED),
-    *(SAVED, LOGGED, REWRITTEN, ERRORS, DEGRADED, BLOCKED),
+    *(SAVED, LOGGED, REWRITTEN, ERRORS, DEGRADED, BLOCKED, CLIENTS_MAX),
     *(HARD_LIMIT, UNRECLAIMABLE, PRESSURE, LIMIT_EVICTED, LIMIT_REFUSED, LIMIT_WAITED, THROTTLED),
 )
 _COUNTERS: Final = (
@@ -129,6 +130,7 @@ class History:
             oom_errors_per_s=rate(ERRORS),
             hit_ratio=hits / lookups if lookups > 0 else None,
             connected_clients=int(last.get(CLIENTS, 0.0)),
+            max_clients=int(last.get(CLIENTS_MAX, 0.0)),
             is_save_failed=last.get(SAVED) == 0.0,
             is_aof_failed=0.0 in (last.get(LOGGED), last.get(REWRITTEN)),
             memory_limit_bytes=int(last.get(HARD_LIMIT, 0.0)),

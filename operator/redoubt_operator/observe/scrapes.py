@@ -24,7 +24,8 @@ from typing import Final
 import aiohttp
 
 from redoubt_operator.model.names import PORT_METRICS, Key
-from redoubt_operator.model.observation import NOT_SCRAPED, Sample, Seen, Unknown
+from redoubt_operator.model.observation import NOT_SCRAPED, Seen, Unknown
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.observe.samples import (
     BLOCKED,
     DEGRADED,

@@ -69,17 +69,24 @@ from redoubt_operator.plan.scaling.open_slots import close_open_slots
 from redoubt_operator.plan.scaling.resharding import reshard
 from redoubt_operator.plan.scaling.shard_removal import remove_empty_shards
 from redoubt_operator.plan.status.cluster_conditions import not_ready_requeue_s
-from redoubt_operator.plan.status.cluster_status import build_invalid_status, build_status
+from redoubt_operator.plan.status.cluster_status import (
+    build_invalid_status,
+    build_status,
+    report_invalid_spec,
+)
 from redoubt_operator.plan.tls.certificates import reconcile_certificate
 from redoubt_operator.plan.tls.phases import reconcile_tls_phase, with_tls_phase
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
+from redoubt_operator.resource.spec_in_effect import STATUS_FIELD, UNRECORDED, SpecOrigin
 
 __all__ = ["plan"]
 
 IDLE_S: Final = 60.0  # With nothing pending, watch events, scrapes and the resync trigger reconciles.
 
 
-def plan(spec: ClusterSpec | InvalidSpec, seen: Observation, now_s: float) -> Plan:
+def plan(
+    spec: ClusterSpec | InvalidSpec, seen: Observation, now_s: float, origin: SpecOrigin = UNRECORDED
+) -> Plan:
     """Return the next safe actions and the status of one cluster. `now_s` is Unix time in seconds."""
     if seen.meta.is_deleting:
         return Plan((), None, IDLE_S)  # The garbage collector follows the owner references.
@@ -109,7 +116,10 @@ def plan(spec: ClusterSpec | InvalidSpec, seen: Observation, now_s: float) -> Pl
         reconcile_certificate(effective, view, draft, now_s)
         differences = _run_rules(effective, view, draft, now_s)
         autoscale(user_spec, view, draft, now_s)
+    report_invalid_spec(origin, draft)
     status, events = build_status(spec, view, draft, differences, is_paused, now_s)
+    if origin.text:
+        status[STATUS_FIELD] = origin.text
     draft.actions.extend(events)
     return _with_status(draft, seen, status, not_ready_requeue_s(status["conditions"], view, now_s) or IDLE_S)
 

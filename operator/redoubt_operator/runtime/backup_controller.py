@@ -33,7 +33,8 @@ from redoubt_operator.plan.core.jobs import Phase, read_job_status
 from redoubt_operator.plan.manifests.job_resources import with_observed_size
 from redoubt_operator.resource.backup import BackupSpec, ScheduleSpec, check_schedule
 from redoubt_operator.resource.parsing import read_object
-from redoubt_operator.resource.spec import InvalidSpec, read_spec
+from redoubt_operator.resource.spec import InvalidSpec
+from redoubt_operator.resource.spec_in_effect import spec_in_effect
 from redoubt_operator.resource.stores import check_store
 from redoubt_operator.telemetry.metrics import BackupHealth, Metrics
 
@@ -200,7 +201,7 @@ class BackupController:
         manifest = await self._kube.get(CLUSTERS, namespace, cluster)
         if manifest is None:
             return Source(missing=f"RedoubtCluster {cluster} does not exist in this namespace.")
-        spec = read_spec(manifest.get("spec") or {})
+        spec, _ = spec_in_effect(manifest)
         if isinstance(spec, InvalidSpec):
             return Source(missing=f"The spec of RedoubtCluster {cluster} is invalid.")
         pods = await self._kube.list_objects(PODS, namespace, names.cluster_selector(cluster))

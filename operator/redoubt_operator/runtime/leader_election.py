@@ -1,9 +1,9 @@
 """Leader election with a coordination.k8s.io/v1 Lease, by the rules of the Kubernetes client libraries.
 
-The leader renews the Lease every second. A standby may take the Lease after it has observed the same record
+The leader renews the Lease periodically. A standby may take the Lease after it has observed the same record
 for the whole lease duration, on its own monotonic clock. The timestamps in the record are never compared, so
-clock jumps have no effect. A leader steps down `LEASE_RENEW_DEADLINE_S` after it sent its last successful
-renewal, which is three seconds before a standby may take over.
+clock jumps have no effect. A leader steps down at the renew deadline after it sent its last successful
+renewal, which is before a standby may take over.
 
 Every new leader increments `leaseTransitions`. Role assignments carry that number, and a server that has seen
 a higher number refuses them. A leader that was frozen and resumes late therefore cannot do harm.
@@ -26,13 +26,11 @@ from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import LEASES, Json
 from redoubt_operator.model.names import LEASE_NAME
 from redoubt_operator.model.timestamps import rfc3339_micro
-from redoubt_operator.runtime.settings import LEASE_DURATION_S, LEASE_RENEW_DEADLINE_S, LEASE_RETRY_S
+from redoubt_operator.runtime.settings import LeaseTimes
 
 log = logging.getLogger(__name__)
 
-DURATION_S: Final = int(LEASE_DURATION_S)
-# A request that hangs must leave time for another attempt before the renew deadline.
-REQUEST_TIMEOUT_S: Final = 2.0
+DEFAULT_TIMES: Final = LeaseTimes()
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +38,7 @@ class Record:
     """The content of a Lease. `version` is its resourceVersion, or empty if the Lease does not exist."""
 
     holder: str = ""
-    duration_s: int = DURATION_S
+    duration_s: int = DEFAULT_TIMES.duration_s
     transitions: int = 0
     acquired_at: str = ""
     renewed_at: str = ""
@@ -58,8 +56,9 @@ class Step(Enum):
 class Candidate:
     """Decides whether to acquire, renew or wait for the Lease. `now_s` is a monotonic clock."""
 
-    def __init__(self, identity: str) -> None:
+    def __init__(self, identity: str, duration_s: int = DEFAULT_TIMES.duration_s) -> None:
         self.identity = identity
+        self._duration_s = duration_s
         self._seen = Record()
         self._seen_at_s = float("-inf")
         # The lower bound for the transitions. Servers may have seen a higher number than a recreated Lease
@@ -86,7 +85,7 @@ class Candidate:
         return replace(
             record,
             holder=self.identity,
-            duration_s=DURATION_S,
+            duration_s=self._duration_s,
             transitions=max(record.transitions + 1, self._transitions_min),
             acquired_at=now,
             renewed_at=now,
@@ -95,7 +94,7 @@ class Candidate:
     def renewed(self, record: Record, now: str) -> Record:
         """Return the record that renews the Lease."""
         transitions = max(record.transitions, self._transitions_min)
-        return replace(record, renewed_at=now, transitions=transitions, duration_s=DURATION_S)
+        return replace(record, renewed_at=now, transitions=transitions, duration_s=self._duration_s)
 
     def released(self, record: Record, now: str) -> Record:
         """Return the record that releases the Lease, so that a standby can acquire it immediately."""
@@ -109,10 +108,11 @@ class Candidate:
 class Election:
     """Acquires, renews and releases one Lease."""
 
-    def __init__(self, kube: Kube, namespace: str, identity: str) -> None:
+    def __init__(self, kube: Kube, namespace: str, identity: str, times: LeaseTimes = DEFAULT_TIMES) -> None:
         self._kube = kube
         self._namespace = namespace
-        self._candidate = Candidate(identity)
+        self._candidate = Candidate(identity, times.duration_s)
+        self._times = times
         self._record = Record()
         self._renewed_at_s = float("-inf")
         self._answered_at_s = float("-inf")
@@ -123,7 +123,7 @@ class Election:
     @property
     def is_leader(self) -> bool:
         """Whether this process holds the Lease and has renewed it within the deadline."""
-        return self._is_held and time.monotonic() < self._renewed_at_s + LEASE_RENEW_DEADLINE_S
+        return self._is_held and time.monotonic() < self._renewed_at_s + self._times.renew_deadline_s
 
     @property
     def holder(self) -> str:
@@ -133,7 +133,7 @@ class Election:
     @property
     def can_lead(self) -> bool:
         """Whether a read or write of the Lease has succeeded within the deadline."""
-        return time.monotonic() < self._answered_at_s + LEASE_RENEW_DEADLINE_S
+        return time.monotonic() < self._answered_at_s + self._times.renew_deadline_s
 
     @property
     def transitions(self) -> int:
@@ -151,7 +151,7 @@ class Election:
     async def acquire(self) -> None:
         """Wait until this process holds the Lease."""
         while not await self._try_once():
-            await asyncio.sleep(LEASE_RETRY_S)
+            await asyncio.sleep(self._times.retry_s)
         log.info("Acquired the leader Lease", extra={"lease_transitions": self.transitions})
 
     async def keep(self, lost: Callable[[str], None]) -> None:
@@ -159,7 +159,7 @@ class Election:
         begun_s = time.monotonic()
         while True:
             # The interval counts from the start of an attempt, so that a timeout leaves time for a retry.
-            await asyncio.sleep(max(0.0, begun_s + LEASE_RETRY_S - time.monotonic()))
+            await asyncio.sleep(max(0.0, begun_s + self._times.retry_s - time.monotonic()))
             begun_s = time.monotonic()
             if not self._is_held:
                 return
@@ -168,7 +168,7 @@ class Election:
                 lost(f"the Lease is held by {self._record.holder or 'no operator'}")
                 return
             if self._is_held and not self.is_leader:
-                lost(f"the Lease could not be renewed for {LEASE_RENEW_DEADLINE_S:g} s")
+                lost(f"the Lease could not be renewed for {self._times.renew_deadline_s:g} s")
                 return
 
     async def release(self) -> None:
@@ -227,7 +227,12 @@ class Election:
     async def _read(self) -> Record:
         try:
             lease = await self._kube.request(
-                "GET", LEASES, self._namespace, LEASE_NAME, attempts=1, timeout_s=REQUEST_TIMEOUT_S
+                "GET",
+                LEASES,
+                self._namespace,
+                LEASE_NAME,
+                attempts=1,
+                timeout_s=self._times.request_timeout_s,
             )
         except ApiError as error:
             if error.is_not_found:
@@ -238,9 +243,11 @@ class Election:
     async def _write(self, record: Record) -> None:
         lease = lease_of(record, self._namespace)
         if record.version:
-            answer = await self._kube.replace(LEASES, lease, timeout_s=REQUEST_TIMEOUT_S)
+            answer = await self._kube.replace(LEASES, lease, timeout_s=self._times.request_timeout_s)
         else:
-            answer = await self._kube.create_raw(LEASES, lease, attempts=1, timeout_s=REQUEST_TIMEOUT_S)
+            answer = await self._kube.create_raw(
+                LEASES, lease, attempts=1, timeout_s=self._times.request_timeout_s
+            )
         self._record = record_of(answer)
 
 
@@ -249,7 +256,7 @@ def record_of(lease: Json) -> Record:
     spec = lease.get("spec") or {}
     return Record(
         holder=spec.get("holderIdentity") or "",
-        duration_s=spec.get("leaseDurationSeconds") or DURATION_S,
+        duration_s=spec.get("leaseDurationSeconds") or DEFAULT_TIMES.duration_s,
         transitions=spec.get("leaseTransitions") or 0,
         acquired_at=spec.get("acquireTime") or "",
         renewed_at=spec.get("renewTime") or "",

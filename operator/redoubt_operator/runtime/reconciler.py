@@ -34,7 +34,8 @@ from redoubt_operator.plan.backup.archive import archive_lag
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.plan.scaling.hibernation import HIBERNATED, HIBERNATING
 from redoubt_operator.plan.status.shard_table import conditions_held, shards_served
-from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec, read_spec
+from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
+from redoubt_operator.resource.spec_in_effect import spec_in_effect
 from redoubt_operator.runtime.scale_target import prepare_scale_target
 from redoubt_operator.runtime.user_controller import UserController
 from redoubt_operator.servers.connections import ConnectionPool
@@ -152,7 +153,7 @@ class Reconciler:
             self.forget(key)
             return None
         cluster = self._clusters.setdefault(key, _Cluster())
-        spec = read_spec(manifest.get("spec") or {})
+        spec, origin = spec_in_effect(manifest)
         if not isinstance(spec, InvalidSpec):
             self._kube.generated_secrets.configure(key, spec.object_metadata.secrets.custom)
         begun_s = time.perf_counter()
@@ -174,7 +175,7 @@ class Reconciler:
             ),
         )
         seen_s = time.perf_counter()
-        wanted = plan(spec, observed.seen, now_s)
+        wanted = plan(spec, observed.seen, now_s, origin)
         planned_s = time.perf_counter()
         if self._users is not None:
             self._users.report(key, wanted.users)
@@ -185,6 +186,7 @@ class Reconciler:
             cluster.outages = Outages()  # A hibernating cluster has no outages.
         self._metrics.set_shards_serving(key, shards_served(status))
         self._metrics.set_conditions(key, conditions_held(status))
+        self._metrics.conditions.set(key, status)
         self._metrics.durability.set(key, durability_by_shard(status))
         self._metrics.set_archive_lag(key, archive_lag(spec, observed.seen, status, now_s))
         self._listener.on_observed(key, observed.seen, status)
@@ -288,6 +290,7 @@ class Reconciler:
                     self._metrics.forget_outage(key, outage.shard)
             self._metrics.set_shards_serving(key, {})
             self._metrics.set_conditions(key, {})
+            self._metrics.conditions.set(key, {})
             self._metrics.durability.set(key, {})
             self._metrics.set_archive_lag(key, None)
         if self._users is not None:

@@ -6,6 +6,7 @@ The desired state of a cluster is in `resource/spec.py`, not here.
 import argparse
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from importlib.metadata import version
 from typing import Any, Final
 
@@ -14,10 +15,25 @@ from redoubt_operator.resource.spec import DEFAULT_IMAGE
 
 RESYNC_S: Final = 60.0  # Every cluster is reconciled at least this often.
 RESYNC_JITTER: Final = 0.2  # Keeps clusters from resyncing at the same time.
-LEASE_DURATION_S: Final = 8.0
-LEASE_RENEW_DEADLINE_S: Final = 5.0
-LEASE_RETRY_S: Final = 1.0
 WORKERS: Final = 8  # Concurrent reconciles. Each mostly waits for the network.
+
+
+@dataclass(frozen=True, slots=True)
+class LeaseTimes:
+    """The timing of the leader election.
+
+    The duration and the deadline are those of the Kubernetes controllers, which outlast the slow writes of a
+    control plane upgrade. The retry period is half of theirs, because it bounds the handover at a shutdown.
+    """
+
+    duration_s: int = 15
+    renew_deadline_s: float = 10.0
+    retry_s: float = 1.0
+
+    @property
+    def request_timeout_s(self) -> float:
+        """A request that hangs must leave time for another attempt before the renew deadline."""
+        return self.renew_deadline_s / 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +53,7 @@ class Settings:
     server_image: str = DEFAULT_IMAGE  # For clusters without spec.image.
     backup_image: str = ""  # Empty means the operator's own image.
     kubeconfig: str | None = None  # None means the Pod's service account.
+    lease: LeaseTimes = LeaseTimes()
 
 
 def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> Settings:
@@ -44,7 +61,14 @@ def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> S
 
     POD_NAMESPACE and POD_NAME come from the downward API. An invalid argument exits with a usage error.
     """
-    options = _parser(environment).parse_args(list(arguments))
+    parser = _parser(environment)
+    options = parser.parse_args(list(arguments))
+    lease = LeaseTimes(options.lease_duration, options.lease_renew_deadline, options.lease_retry_period)
+    if not 0 < 2 * lease.retry_s <= lease.renew_deadline_s < lease.duration_s:
+        parser.error(
+            "--lease-retry-period must be positive and at most half of --lease-renew-deadline, "
+            "which must be less than --lease-duration"
+        )
     watched = (name.strip() for name in options.watch_namespaces.split(","))
     return Settings(
         namespace=options.namespace,
@@ -59,6 +83,7 @@ def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> S
         server_image=options.server_image or DEFAULT_IMAGE,
         backup_image=options.backup_image,
         kubeconfig=environment.get("KUBECONFIG", "~/.kube/config") if options.dev else None,
+        lease=lease,
     )
 
 
@@ -95,6 +120,13 @@ def _parser(environment: Mapping[str, str]) -> argparse.ArgumentParser:
     option("--console-port", "REDOUBT_CONSOLE_PORT", defaults.console_port, text, type=int, metavar="PORT")
     levels = ("debug", "info", "warning", "error")
     option("--log-level", "REDOUBT_LOG_LEVEL", defaults.log_level, "Minimum level to log.", choices=levels)
+    lease, seconds = defaults.lease, partial(option, type=float, metavar="SECONDS")
+    text = "Time after the leader's last renewal at which a standby takes over."
+    seconds("--lease-duration", "REDOUBT_LEASE_DURATION", lease.duration_s, text, type=int)
+    text = "Time after its last renewal at which the leader exits."
+    seconds("--lease-renew-deadline", "REDOUBT_LEASE_RENEW_DEADLINE", lease.renew_deadline_s, text)
+    text = "Interval at which the leader renews the Lease and a standby reads it."
+    seconds("--lease-retry-period", "REDOUBT_LEASE_RETRY_PERIOD", lease.retry_s, text)
     text = "Maximum number of concurrent reconciles. Default: %(default)s."
     parser.add_argument("--workers", type=int, default=defaults.workers, metavar="N", help=text)
     text = "Run outside Kubernetes, with $KUBECONFIG or ~/.kube/config."

@@ -16,7 +16,8 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from redoubt_operator.model.names import Key
-from redoubt_operator.model.observation import Sample
+from redoubt_operator.model.sample import Sample
+from redoubt_operator.telemetry.conditions import ConditionGauge
 from redoubt_operator.telemetry.durability import DurabilityGauge
 
 RECONCILE_BUCKETS: Final = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0)
@@ -101,6 +102,7 @@ class Metrics:
         serving = "1 if a master serves the shard's slots, otherwise 0."
         self.shard_serving = self._gauge("shard_serving", serving, SHARD_LABELS)
         self.durability = DurabilityGauge(self.registry)
+        self.conditions = ConditionGauge(self.registry)
         noted = "1 if the cluster has an unacknowledged data loss, otherwise 0."
         self.data_lost = self._gauge("data_lost", noted, SHARD_LABELS[:2])
         self.archived, self.archive_lag, self.archive_interval = (
@@ -297,6 +299,7 @@ _POD_GAUGES: Final[tuple[tuple[str, str, Callable[[Sample], float | None]], ...]
     ("hit_ratio", "Keyspace hits as a fraction of lookups.", lambda sample: sample.hit_ratio),
     ("replica_lag_bytes", "Replication lag of the replica.", lambda sample: sample.replica_lag_bytes),
     ("connected_clients", "Number of client connections.", lambda sample: sample.connected_clients),
+    ("max_clients", "Value of maxclients.", lambda sample: sample.max_clients or None),
     (
         "persistence_failing",
         "1 if the last RDB save or AOF write failed, otherwise 0.",

@@ -22,7 +22,8 @@ from redoubt_operator.console.state import ConsoleState
 from redoubt_operator.console.timeline import KEPT_MAX, Timeline
 from redoubt_operator.kube.events import ClusterEvent
 from redoubt_operator.model.names import Key
-from redoubt_operator.model.observation import ClusterMeta, HostNode, Observation, Sample
+from redoubt_operator.model.observation import ClusterMeta, HostNode, Observation
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.telemetry.metrics import PodSample
 from tests.redoubt.harness import Harness
 from tests.redoubt_operator.fake_api import FakeApi, run, serve

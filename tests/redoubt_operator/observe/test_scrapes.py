@@ -9,7 +9,8 @@ from aiohttp import web
 from prometheus_client.openmetrics.exposition import generate_latest as open_metrics
 
 from redoubt_operator.model.names import Key
-from redoubt_operator.model.observation import Sample, Unknown
+from redoubt_operator.model.observation import Unknown
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.observe.projection import has_new_topology
 from redoubt_operator.observe.samples import (
     COMMANDS,

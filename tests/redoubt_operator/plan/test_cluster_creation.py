@@ -222,7 +222,7 @@ def test_what_is_known_of_a_cluster_stays_while_its_spec_is_invalid():
 def test_an_invalid_spec_stalls_with_every_fault_named():
     world = running()
     world.edit(config={"port": "1"}, shards="three")
-    assert world.reconcile().actions == ()
+    assert [type(action).__name__ for action in world.reconcile().actions] == ["RecordEvent"]
     assert world.condition("Stalled") == "True"
     assert world.status["message"].startswith(
         "spec.shards: expected a whole number from 1 to 100, found 'three'"

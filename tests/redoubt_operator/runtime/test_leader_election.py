@@ -10,12 +10,15 @@ import pytest
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.runtime import health_server, leader_election
 from redoubt_operator.runtime.leader_election import Candidate, Election, Record, Step, lease_of, record_of
+from redoubt_operator.runtime.settings import LeaseTimes, read_settings
 from redoubt_operator.telemetry.metrics import Metrics
 from tests.redoubt_operator.event_loops import LOOP_CLOCK
 from tests.redoubt_operator.fake_api import FakeApi, run, serve
 
 LEASE_PATH = "/apis/coordination.k8s.io/v1/namespaces/ns/leases/redoubt-operator"
-OTHER = Record(holder="other", transitions=4, renewed_at="then", version="7")
+QUICK = LeaseTimes(retry_s=0.01)
+SHORT = LeaseTimes(retry_s=0.01, renew_deadline_s=0.2)
+OTHER = Record(holder="other", duration_s=8, transitions=4, renewed_at="then", version="7")
 
 
 @pytest.fixture(autouse=True)
@@ -73,15 +76,11 @@ def test_lease_object_says_what_the_record_says() -> None:
     assert record_of(lease_of(record, "ns")) == record
 
 
-def test_second_operator_waits_and_takes_over_at_once_after_a_release(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(leader_election, "LEASE_RETRY_S", 0.01)
-
+def test_second_operator_waits_and_takes_over_at_once_after_a_release() -> None:
     async def scenario() -> None:
         api = FakeApi()
         async with serve(api) as kube:
-            first, second = Election(kube, "ns", "first"), Election(kube, "ns", "second")
+            first, second = Election(kube, "ns", "first", QUICK), Election(kube, "ns", "second", QUICK)
             await first.acquire()
             assert first.is_leader and first.transitions == 1
             waiting = asyncio.create_task(second.acquire())
@@ -97,16 +96,12 @@ def test_second_operator_waits_and_takes_over_at_once_after_a_release(
     run(scenario())
 
 
-def test_leader_that_finds_its_lease_with_another_is_told_that_it_lost(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(leader_election, "LEASE_RETRY_S", 0.01)
-
+def test_leader_that_finds_its_lease_with_another_is_told_that_it_lost() -> None:
     async def scenario() -> None:
         api = FakeApi()
         reasons: list[str] = []
         async with serve(api) as kube:
-            election = Election(kube, "ns", "first")
+            election = Election(kube, "ns", "first", QUICK)
             await election.acquire()
             api.put(LEASE_PATH, lease_of(Record("second", 8, 2, "", "", ""), "ns"))
             await election.keep(reasons.append)
@@ -115,17 +110,12 @@ def test_leader_that_finds_its_lease_with_another_is_told_that_it_lost(
     run(scenario())
 
 
-def test_leader_that_cannot_renew_stops_leading_before_its_lease_runs_out(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(leader_election, "LEASE_RETRY_S", 0.01)
-    monkeypatch.setattr(leader_election, "LEASE_RENEW_DEADLINE_S", 0.2)
-
+def test_leader_that_cannot_renew_stops_leading_before_its_lease_runs_out() -> None:
     async def scenario() -> None:
         api = FakeApi()
         reasons: list[str] = []
         async with serve(api) as kube:
-            election = Election(kube, "ns", "first")
+            election = Election(kube, "ns", "first", SHORT)
             await election.acquire()
             api.answers = [(500, {})] * 10_000
             await election.keep(reasons.append)
@@ -135,15 +125,12 @@ def test_leader_that_cannot_renew_stops_leading_before_its_lease_runs_out(
     run(scenario())
 
 
-def test_standby_is_ready_only_while_the_api_server_answers(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(leader_election, "LEASE_RETRY_S", 0.01)
-    monkeypatch.setattr(leader_election, "LEASE_RENEW_DEADLINE_S", 0.2)
-
+def test_standby_is_ready_only_while_the_api_server_answers() -> None:
     async def scenario() -> None:
         api = FakeApi()
         api.put(LEASE_PATH, lease_of(Record("first", 8, 2, "", "", ""), "ns"))
         async with serve(api) as kube, aiohttp.ClientSession() as session:
-            standby = Election(kube, "ns", "second")
+            standby = Election(kube, "ns", "second", SHORT)
             server = await health_server.start(Metrics(), lambda: standby.can_lead, "127.0.0.1", 0)
             port = server.addresses[0][1]
 
@@ -169,15 +156,14 @@ def test_standby_is_ready_only_while_the_api_server_answers(monkeypatch: pytest.
     run(scenario())
 
 
-def test_answer_that_got_lost_does_not_lose_the_lease(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_answer_that_got_lost_does_not_lose_the_lease() -> None:
     """A renewal that reached the server unanswered makes the next one conflict with ourselves."""
-    monkeypatch.setattr(leader_election, "LEASE_RETRY_S", 0.01)
 
     async def scenario() -> None:
         api = FakeApi()
         reasons: list[str] = []
         async with serve(api) as kube:
-            election = Election(kube, "ns", "first")
+            election = Election(kube, "ns", "first", QUICK)
             await election.acquire()
             api.put(LEASE_PATH, api.objects[LEASE_PATH])
             version = api.version
@@ -208,13 +194,58 @@ def test_one_timeout_of_a_slow_api_server_does_not_lose_the_lease(monkeypatch: p
 
             monkeypatch.setattr(kube, "replace", slow_replace)
             keeping = asyncio.create_task(election.keep(reasons.append))
-            for _ in range(70):
+            for _ in range(120):
                 await asyncio.sleep(0.1)
                 assert election.is_leader
             assert (reasons, timeouts) == ([], [])
             keeping.cancel()
 
     run(scenario())
+
+
+def test_an_operator_leads_while_every_write_takes_seconds(monkeypatch):
+    write_s = 4.5
+
+    def slow(write):
+        async def slowly(*arguments, timeout_s, **options):
+            await asyncio.sleep(min(write_s, timeout_s))
+            if write_s > timeout_s:
+                raise ApiError(0, "TimeoutError", "timed out")
+            return await write(*arguments, timeout_s=timeout_s, **options)
+
+        return slowly
+
+    async def scenario():
+        reasons = []
+        async with serve(FakeApi()) as kube:
+            monkeypatch.setattr(kube, "replace", slow(kube.replace))
+            monkeypatch.setattr(kube, "create_raw", slow(kube.create_raw))
+            election = Election(kube, "ns", "first")
+            await asyncio.wait_for(election.acquire(), 30)
+            keeping = asyncio.create_task(election.keep(reasons.append))
+            for _ in range(48):
+                await asyncio.sleep(0.25)
+                assert election.is_leader and not reasons
+            keeping.cancel()
+
+    run(scenario())
+
+
+def test_the_lease_times_are_options():
+    environment = {"REDOUBT_LEASE_RENEW_DEADLINE": "40", "REDOUBT_LEASE_RETRY_PERIOD": "2.5"}
+    times = read_settings(["--lease-duration", "60"], environment).lease
+    assert times == LeaseTimes(60, 40, 2.5)
+    assert Candidate("me", times.duration_s).acquired(Record(), "now").duration_s == 60
+
+
+@pytest.mark.parametrize(
+    "option",
+    ["--lease-duration=10", "--lease-renew-deadline=15", "--lease-retry-period=6", "--lease-retry-period=0"],
+)
+def test_lease_times_under_which_two_operators_or_none_could_lead_are_refused(option, capsys):
+    with pytest.raises(SystemExit, match="2"):
+        read_settings([option], {})
+    assert "must be less than --lease-duration" in capsys.readouterr().err
 
 
 def test_release_of_a_lease_that_is_not_ours_writes_nothing() -> None:

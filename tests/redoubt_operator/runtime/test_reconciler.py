@@ -313,3 +313,24 @@ def test_metrics_say_that_data_were_lost_until_the_cluster_is_gone() -> None:
             assert lost not in w.reconciler._metrics.render().decode()
 
     run(scenario())
+
+
+def test_a_pod_is_recreated_and_the_metrics_say_why_a_person_is_needed_while_the_spec_is_invalid():
+    def series(w, type_):
+        lines = w.reconciler._metrics.render().decode().splitlines()
+        return [one for one in lines if one.startswith("redoubt_operator_condition{") and f'"{type_}"' in one]
+
+    async def scenario():
+        async with world({"shards": 1, "replicasPerShard": 0}) as w:
+            await w.reconciler.reconcile(KEY)
+            assert ['"NotBlocked"' in one and one.endswith(" 0.0") for one in series(w, "Stalled")] == [True]
+            w.api.objects[CLUSTER]["spec"]["shards"] = "many"
+            del w.api.objects[f"{PODS}/cache-0-0"]
+            await w.reconciler.reconcile(KEY)
+            assert len(w.pods()) == 1
+            assert ['"InvalidSpec"' in one and one.endswith(" 1.0") for one in series(w, "Stalled")] == [True]
+            del w.api.objects[CLUSTER]
+            await w.reconciler.reconcile(KEY)
+            assert series(w, "Stalled") == series(w, "Ready") == []
+
+    run(scenario())

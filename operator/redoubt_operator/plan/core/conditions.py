@@ -30,6 +30,7 @@ ANNOTATION_ACKNOWLEDGE_LOSS: Final = "redoubt.dev/acknowledge-data-loss"
 
 
 FOLLOWING: Final = "Following"  # In sync with the source server and ready for the cutover.
+INVALID_SPEC: Final = "InvalidSpec"
 ADOPTED: Final = "VolumesAdopted"
 VOLUMES_INCOMPLETE: Final = "VolumesIncomplete"
 MARKER_FOUND: Final = "BootstrapMarkerFound"

@@ -21,12 +21,12 @@ from redoubt_operator.model.observation import (
     Phase,
     Pod,
     Role,
-    Sample,
     Seen,
     SlotMigration,
     SlotStats,
     Unknown,
 )
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.model.slot_migrations import MigrationJournal
 from redoubt_operator.model.slots import SlotRange
 from redoubt_operator.resource.spec import ClusterSpec

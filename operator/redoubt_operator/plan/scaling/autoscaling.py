@@ -15,7 +15,8 @@ from math import ceil
 from typing import Any, Final
 
 from redoubt_operator.model.actions import RecordEvent
-from redoubt_operator.model.observation import Observation, Sample, Unknown
+from redoubt_operator.model.observation import Observation, Unknown
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, previous_condition
 from redoubt_operator.plan.core.draft import SOON_S, Draft

@@ -14,6 +14,7 @@ from redoubt_operator.plan.core.conditions import (
     ADOPTED,
     ANNOTATION_ACKNOWLEDGE_LOSS,
     FOLLOWING,
+    INVALID_SPEC,
     MARKER_FOUND,
     RESTORING_S,
     VOLUMES_INCOMPLETE,
@@ -89,7 +90,8 @@ def not_ready_requeue_s(
         return RESTORING_S
     if held["Ready"]["reason"] in CONVERGING:
         return CONVERGING_S
-    return STALLED_S if held["Stalled"]["status"] == "True" else TRANSIENT_S
+    needs_person = held["Stalled"]["status"] == "True" and held["Stalled"]["reason"] != INVALID_SPEC
+    return STALLED_S if needs_person else TRANSIENT_S
 
 
 def _paused(is_paused: bool) -> Condition:
@@ -138,6 +140,8 @@ def _reconciling(
         return Condition("Reconciling", "True", "MembersChange", message)
     if any(one.found is not None or one.directive not in spec.config for one in differences):
         return Condition("Reconciling", "True", "ConfigChanges", "Applying configuration changes.")
+    if any(one.reason == INVALID_SPEC for one in draft.blockers):
+        return Condition("Reconciling", "False", INVALID_SPEC, "The cluster runs its last valid spec.")
     if deferred := deferred_work(view, draft):
         return Condition("Reconciling", "False", "MaintenancePending", deferred)
     if differences or spec.config_mistakes:

@@ -19,6 +19,7 @@ from redoubt_operator.plan.backup.archive import archive_conditions, describe_ar
 from redoubt_operator.plan.config.live_config import Difference, refused_directives, unknown_directives
 from redoubt_operator.plan.config.original_values import original_values
 from redoubt_operator.plan.core.conditions import (
+    INVALID_SPEC,
     Condition,
     previous_condition,
     render_conditions,
@@ -49,6 +50,7 @@ from redoubt_operator.plan.status.user_status import describe_users, users_appli
 from redoubt_operator.plan.tls.certificates import tls_conditions
 from redoubt_operator.resource.resource_mistakes import resource_warnings
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
+from redoubt_operator.resource.spec_in_effect import SpecOrigin
 
 TRANSIENT_S: Final = 5.0  # A transient blocker appears after the cluster has been unready this long.
 BLOCKERS_MAX: Final = 20
@@ -171,22 +173,29 @@ def shards_present(view: ClusterView) -> int:
     return max(present, default=len(view.shards))
 
 
+def report_invalid_spec(origin: SpecOrigin, draft: Draft) -> None:
+    """Add the blocker of a cluster that runs its last valid spec."""
+    if origin.faults:
+        hint = "Correct the spec. Until then, the operator keeps running status.lastValidSpec."
+        draft.block(Blocker(INVALID_SPEC, "; ".join(origin.faults), hint, is_stalling=True))
+
+
 def build_invalid_status(spec: InvalidSpec, seen: Observation, now_s: float) -> dict[str, Any]:
-    """Return the previous status, marked as Stalled with the validation errors."""
+    """Return the status of a cluster without any valid spec: the previous one, marked as Stalled."""
     message = "; ".join(spec.messages)
     before = previous_condition(seen, "Ready")
     ready = Condition(
         "Ready",
         str(before.get("status", "Unknown")),
-        str(before.get("reason", "InvalidSpec")),
+        str(before.get("reason", INVALID_SPEC)),
         str(before.get("message", message)),
     )
     mine = (
         ready,
         Condition(
-            "Reconciling", "False", "InvalidSpec", "The operator changes nothing while the spec is invalid."
+            "Reconciling", "False", INVALID_SPEC, "The operator changes nothing while the spec is invalid."
         ),
-        Condition("Stalled", "True", "InvalidSpec", message),
+        Condition("Stalled", "True", INVALID_SPEC, message),
     )
     kept = [
         dict(one)
@@ -228,6 +237,8 @@ def _phase(conditions: tuple[Condition, ...], view: ClusterView, is_paused: bool
     if is_paused:
         return "Paused"
     if by_type["Ready"].status == "True":
+        if by_type["Stalled"].reason == INVALID_SPEC:
+            return "Invalid"
         return "Updating" if by_type["Reconciling"].status == "True" else "Running"
     if by_type["Ready"].reason in (HIBERNATING, HIBERNATED):
         return by_type["Ready"].reason
@@ -245,6 +256,8 @@ def _summary(conditions: tuple[Condition, ...], blockers: list[Blocker], is_paus
     ready = by_type["Ready"]
     if is_paused:
         return f"Reconciliation is paused. {ready.message}"
+    if blockers and blockers[0].reason == INVALID_SPEC:
+        return blockers[0].evidence
     if blockers:
         return f"{blockers[0].reason}: {blockers[0].evidence}"
     if by_type["DataLost"].status == "True":

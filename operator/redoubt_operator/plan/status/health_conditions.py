@@ -5,7 +5,8 @@ MemoryHealthy and Evicting use hysteresis, so that a value near the threshold do
 
 from typing import Final
 
-from redoubt_operator.model.observation import NOT_SCRAPED, Sample, Unknown
+from redoubt_operator.model.observation import NOT_SCRAPED, Unknown
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, Condition, age_s, previous_condition
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server

@@ -90,6 +90,9 @@ def status_schema() -> Schema:
                 "description": "Likely mistakes in the spec, each with its fix.",
                 "items": {"type": "string"},
             },
+            "lastValidSpec": text(
+                "The last valid spec as JSON, which stays in effect while `spec` is invalid."
+            ),
             "maintenance": _maintenance_schema(),
             "lastFailover": _last_failover_schema(),
             "lastSwitchover": _last_switchover_schema(),

@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from redoubt_operator.model.actions import ApplyObject, CreatePod, ForceFailover, Handover, SetConfig
-from redoubt_operator.model.observation import ConfigRefusal, Sample
+from redoubt_operator.model.observation import ConfigRefusal
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.rollout.topology_change import next_topology_step
 from redoubt_operator.resource.spec import InvalidSpec, read_spec
 from redoubt_operator.resource.topology import ONE_SHARD

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from redoubt_operator.model.observation import Sample
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.scaling.autoscaling import autoscaled_fields
 from redoubt_operator.resource.spec import InvalidSpec, read_spec
 from tests.marks import SLOW_MODULE

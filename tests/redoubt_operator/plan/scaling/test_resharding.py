@@ -18,7 +18,7 @@ from redoubt_operator.model.actions import (
     PatchClaim,
     SetConfigEpoch,
 )
-from redoubt_operator.model.observation import Sample
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.planner import plan
 from testbed.data_plane.model import count
 from testbed.data_plane.replies import figures_of

@@ -7,7 +7,8 @@ from dataclasses import replace
 import pytest
 
 from redoubt_operator.model.actions import RecordEvent
-from redoubt_operator.model.observation import Outage, Sample
+from redoubt_operator.model.observation import Outage
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.core.conditions import age_s, previous_condition
 from redoubt_operator.plan.planner import plan
 from tests.redoubt_operator.views import kinds

@@ -6,7 +6,7 @@ import pytest
 
 from redoubt_operator.act.events import NOTE_LENGTH_MAX
 from redoubt_operator.model.actions import SetConfig
-from redoubt_operator.model.observation import Sample
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.observe.samples import History, read_series
 from redoubt_operator.observe.scrapes import summarize
 from redoubt_operator.plan.core.messages import SUMMARY_LENGTH_MAX, abridged, counted, named, sentences
