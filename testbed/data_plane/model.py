@@ -123,6 +123,9 @@ class Server:
     bootstrap_marker: str = "none"
     cluster_ok: bool = True
     write_error: str = ""
+    disk_refuses_writes: bool = False
+    is_busy: bool = False
+    linked_replicas: int = -1
     indexes_building: int = 0
     voters_version: int = 0
     voters: tuple[str, ...] = ()

@@ -5,6 +5,7 @@ The tests share one cluster. Those that lose its data come last.
 
 from __future__ import annotations
 
+import json
 import statistics
 import time
 from collections.abc import Callable
@@ -193,6 +194,43 @@ def test_the_second_operator_takes_over_when_the_first_is_killed(
         lambda: serving.operator_leader() not in {leader, ""}, TIMEOUT_S, "another operator leads"
     )
     kill_master_under_load(serving, 0)
+
+
+def test_a_deleted_master_is_replaced_while_the_spec_has_a_typo(serving: Deployment) -> None:
+    def patch(schedule):
+        change = json.dumps({"spec": {"hibernationSchedule": schedule}})
+        serving.platform.kubectl(
+            "patch", "rdc", serving.name, "-n", serving.namespace, "--type=merge", "-p", change
+        )
+
+    canaries = write_canaries(serving, "typo")
+    patch({"sleep": "0 20 * * *", "wake": "0 7 * * *", "timeZone": "CEST"})
+    try:
+        serving.wait_until(lambda: serving.condition("Stalled") == "True", TIMEOUT_S, "the typo is reported")
+        master = serving.master_of(0)["metadata"]
+        serving.platform.kubectl("delete", "pod", master["name"], "-n", serving.namespace)
+        serving.wait_synced()
+        assert serving.master_of(0)["metadata"]["uid"] != master["uid"] and lost(serving, canaries) == 0
+    finally:
+        patch(None)
+
+
+@pytest.mark.proof
+def test_a_replica_in_an_endless_script_is_not_in_sync(serving: Deployment) -> None:
+    serving.wait_ready()
+    pod = next(
+        one for one in serving.pods() if one["metadata"]["labels"].get("redoubt.dev/role") == "replica"
+    )
+    with serving.client(pod["status"]["podIP"]) as looping, serving.client(pod["status"]["podIP"]) as other:
+        other.ping()
+        connection = looping.connection_pool.get_connection()
+        connection.send_command("EVAL_RO", "while true do end", 0)
+        try:
+            serving.wait_until(lambda: serving.condition("Ready") == "False", TIMEOUT_S, "the status says so")
+            assert "ScriptBlocksServer" in str(serving.resource()["status"]["blockers"])
+        finally:
+            other.script_kill()
+    serving.wait_ready()
 
 
 def test_both_members_of_a_shard_killed_without_volumes_say_that_data_is_lost(

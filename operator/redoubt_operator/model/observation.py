@@ -317,6 +317,9 @@ class MemberStatus:
     needs: str = ""
     diverged: str = ""
     write_error: str = ""  # Why the last AOF write or snapshot failed.
+    disk_refuses_writes: int = -1  # 1 if writes fail with MISCONF. -1 for an older server.
+    busy: bool = False  # Commands fail with BUSY.
+    linked_replicas: int = -1  # -1 for an older server.
     voters_version: int = -1  # -1 for an older server, which has no voter list.
     voters: str = ""  # Comma-separated node IDs. If empty, the masters with slots vote.
     # The key of an unfinished restore or migration, "none", or empty if not reported.

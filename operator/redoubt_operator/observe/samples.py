@@ -33,12 +33,14 @@ CLIENTS_MAX: Final = "redis_max_clients"
 OFFSET: Final = "redis_master_repl_offset"
 SLOTS: Final = "redoubt_cluster_slots"
 SYNCED: Final = "redoubt_replica_synced"
+REPLICAS: Final = "redis_connected_slaves"
 SAVED: Final = "redis_rdb_last_bgsave_status"
 LOGGED: Final = "redis_aof_last_write_status"
 REWRITTEN: Final = "redis_aof_last_bgrewrite_status"
 DEGRADED: Final = "redoubt_synchronous_degraded"
 BLOCKED: Final = "redoubt_synchronous_blocked"
 # Older servers lack these series.
+BUSY: Final = "redoubt_script_busy"
 HARD_LIMIT: Final = "redoubt_memory_limit_bytes"
 UNRECLAIMABLE: Final = "redoubt_memory_unreclaimable_bytes"
 PRESSURE: Final = "redoubt_memory_pressure"
@@ -49,7 +51,7 @@ LIMIT_WAITED: Final = "redoubt_memory_limit_wait_seconds_total"
 THROTTLED: Final = "redoubt_replication_write_throttle_seconds_total"
 SERIES: Final = (
     *(USED, LIMIT, KEYS, EVICTED, EXPIRED, COMMANDS, HITS, MISSES, CLIENTS, OFFSET, SLOTS, SYNCED),
-    *(SAVED, LOGGED, REWRITTEN, ERRORS, DEGRADED, BLOCKED, CLIENTS_MAX),
+    *(SAVED, LOGGED, REWRITTEN, ERRORS, DEGRADED, BLOCKED, CLIENTS_MAX, REPLICAS, BUSY),
     *(HARD_LIMIT, UNRECLAIMABLE, PRESSURE, LIMIT_EVICTED, LIMIT_REFUSED, LIMIT_WAITED, THROTTLED),
 )
 _COUNTERS: Final = (

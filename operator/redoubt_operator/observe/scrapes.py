@@ -28,9 +28,11 @@ from redoubt_operator.model.observation import NOT_SCRAPED, Seen, Unknown
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.observe.samples import (
     BLOCKED,
+    BUSY,
     DEGRADED,
     OFFSET,
     QUERY,
+    REPLICAS,
     SCRAPES_KEPT,
     SLOTS,
     SYNCED,
@@ -87,6 +89,8 @@ class SampleSummary:
     is_persistence_failing: bool = False
     serves_slots: bool = False
     is_synced: bool = False
+    replicas: int = 0
+    is_busy: bool = False
     lacks_synchronous_replicas: bool = False
     has_keys_outside_db0: bool = False
 
@@ -104,6 +108,8 @@ def summarize(sample: Seen[Sample], history: History | None) -> SampleSummary:
         is_persistence_failing=sample.is_save_failed or sample.is_aof_failed,
         serves_slots=history.newest(SLOTS) not in (None, 0.0),
         is_synced=history.newest(SYNCED) not in (None, 0.0),
+        replicas=int(history.newest(REPLICAS) or 0),
+        is_busy=bool(history.newest(BUSY)),
         lacks_synchronous_replicas=bool(history.newest(DEGRADED) or history.newest(BLOCKED)),
         has_keys_outside_db0=sample.keys_outside_db0 > 0,
     )

@@ -38,6 +38,7 @@ from redoubt_operator.plan.failover.fencing import fence_old_leaders
 from redoubt_operator.plan.failover.first_master import assign_first_master
 from redoubt_operator.plan.failover.promotion import fail_over, record_data_loss
 from redoubt_operator.plan.failover.switchover import handle_switchover_request
+from redoubt_operator.plan.failover.unwritable_master import leave_failed_disk, report_busy_members
 from redoubt_operator.plan.failover.voters import reconcile_voters
 from redoubt_operator.plan.members.member_count import create_missing_pods, remove_surplus_member
 from redoubt_operator.plan.members.membership import (
@@ -193,6 +194,7 @@ def _repair_shard(
         record_data_loss(shard, draft)
         assign_replicas(view, shard, shard.master, draft)
         reconcile_voters(spec, view, shard, draft)
+        leave_failed_disk(view, shard, draft)
     elif shard.is_synchronous and (exporter := proven_exporter(shard)):
         draft.requeue(WAITING_S)
         assign_replicas(view, shard, exporter, draft)
@@ -204,6 +206,7 @@ def _repair_shard(
     else:
         assign_first_master(view, shard, draft)
     report_unjoined(view, shard, draft, now_s)
+    report_busy_members(shard, draft)
     label_roles(spec, shard, draft)
 
 

@@ -181,6 +181,10 @@ class ReplicationHook:
         """Return the number of online replicas."""
         return 0
 
+    def successor_count(self) -> int:
+        """Return the number of online replicas that could take over, which excludes observers."""
+        return 0
+
     def is_throttling(self) -> bool:
         """Return whether writes are waiting for a replica. Other producers of the stream must wait too."""
         return False

@@ -170,6 +170,9 @@ class Replication(ReplicationHook):
     def replica_count(self) -> int:
         return self.master.online_count()
 
+    def successor_count(self) -> int:
+        return self.master.counted_replicas()
+
     def follow_memory(self) -> None:
         if self.link is not None:
             self.link.follow_memory()

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import DURATION_BITS_MAX, READONLY, WRITE, Row, all_rows
+from redoubt.command_table.gates import GATE_BUSY
 from redoubt.reports import metrics
 from redoubt.reports.memory_report import MemoryReport
 from redoubt.reports.metrics import Family, Sample, counter, gauge, histogram, labels
@@ -91,6 +92,7 @@ CLIENTS: Final = gauge(
 )
 CLIENTS_BLOCKED: Final = gauge("redis_blocked_clients", "Number of clients that are blocked in a command.")
 CLIENTS_MAX: Final = gauge("redis_max_clients", "Value of maxclients.")
+SCRIPT_BUSY: Final = gauge("redoubt_script_busy", "1 while a long script makes commands fail with BUSY.")
 ACCEPTED: Final = counter("redis_connections_received_total", "Number of connections accepted.")
 REJECTED: Final = counter(
     "redis_rejected_connections_total", "Number of connections rejected because of maxclients."
@@ -237,6 +239,7 @@ def traffic(state: ServerState) -> list[Sample]:
         CLIENTS.sample(len(state.sessions) - len(state.replica_sessions)),
         CLIENTS_BLOCKED.sample(len(state.blocking.waiting) + len(state.blocking.postponed)),
         CLIENTS_MAX.sample(state.config.maxclients),
+        SCRIPT_BUSY.sample(int(state.gates & GATE_BUSY != 0)),
         ACCEPTED.sample(counters.connections_received),
         REJECTED.sample(counters.connections_rejected),
         INPUT.sample(counters.net_input_bytes),

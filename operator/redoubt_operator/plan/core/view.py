@@ -126,6 +126,20 @@ class Server:
         return tuple(one for one in self.migrations if one.is_export and one.is_active)
 
     @property
+    def is_busy(self) -> bool:
+        """Whether a script blocks the server. An older server shows this only by its error code."""
+        is_refused = isinstance(self.nodes, Unknown) and self.nodes.reason.partition(" ")[0] == "BUSY"
+        return is_refused or (self.status is not None and self.status.busy)
+
+    @property
+    def refuses_writes_for_disk(self) -> bool:
+        """Whether writes fail with MISCONF. For an older server, only an AOF error is certain."""
+        status = self.status
+        if status is None or status.disk_refuses_writes >= 0:
+            return status is not None and status.disk_refuses_writes == 1
+        return bool(status.write_error) and not isinstance(self.sample, Unknown) and self.sample.is_aof_failed
+
+    @property
     def is_synced_replica(self) -> bool:
         """Whether the server is a replica that has completed a full sync and is not in another."""
         status = self.status
@@ -263,12 +277,28 @@ class Shard:
 
         A synchronous master must also count the replicas' confirmations.
         """
-        linked = tuple(one for one in self.replicas if one.status is not None and one.status.link_up)
+        linked = self._linked_replicas()
         master = self.master if self.is_synchronous else None
         if master is None or master.status is None or not master.status.synchronous_replicas:
             return linked
         counted = master.status.roster_ids if self.has_proven_master else ()
         return tuple(one for one in linked if one.node_id in counted)
+
+    def _linked_replicas(self) -> tuple[Server, ...]:
+        """Return the replicas whose link is up according to both ends.
+
+        A blocked or cut-off replica notices the end of its link only after a timeout. The master reports just
+        a count, so the replicas that are furthest behind are taken to be the missing ones.
+        """
+        offsets = {
+            one.pod.uid: one.status.repl_offset
+            for one in self.replicas
+            if one.status is not None and one.status.link_up and not one.is_busy
+        }
+        master = self.master
+        count = -1 if master is None or master.status is None else master.status.linked_replicas
+        linked = sorted(offsets, key=lambda uid: -offsets[uid])[: count if count >= 0 else None]
+        return tuple(one for one in self.replicas if one.pod.uid in linked)
 
     @property
     def staying(self) -> tuple[Server, ...]:

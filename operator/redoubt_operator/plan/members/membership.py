@@ -113,7 +113,7 @@ def label_roles(spec: ClusterSpec, shard: Shard, draft: Draft) -> None:
     """Update the role labels of the Pods, by which the replicas Service selects."""
     for server in shard.servers:
         role = _role_label(shard, server)
-        if role == Role.REPLICA.value and _is_lagging(spec, shard, server, draft):
+        if role == Role.REPLICA.value and (_is_lagging(spec, shard, server, draft) or server.is_busy):
             role = LAGGING_ROLE
         if role and role != server.pod.role_label and not server.pod.is_terminating:
             labels: Mapping[str, str] = {names.LABEL_ROLE: role}

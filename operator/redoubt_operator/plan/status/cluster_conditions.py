@@ -27,6 +27,7 @@ from redoubt_operator.plan.core.jobs import Phase
 from redoubt_operator.plan.core.messages import counted, named, sentences
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.durability.report import durability_healthy
+from redoubt_operator.plan.failover.unwritable_master import masters_writable
 from redoubt_operator.plan.members.member_count import is_outdated, members_wanted
 from redoubt_operator.plan.network.endpoints import endpoints_requeue_s, missing_endpoints
 from redoubt_operator.plan.rollout.maintenance import deferred_work
@@ -56,9 +57,8 @@ def cluster_conditions(
     replication = _replication_healthy(spec, view)
     restored = _restored(spec, draft)
     durability = durability_healthy(spec, view, draft)
-    ready = _ready(
-        covered, replication, *restored, *durability, _all_agree(view), _reachable(spec, view, draft)
-    )
+    others = (*restored, *durability, _all_agree(view), _reachable(spec, view, draft))
+    ready = _ready(covered, masters_writable(view), replication, *others)
     return (
         ready,
         # kstatus uses the first true condition of these two. Stalled must win, because waiting does not help.
@@ -102,8 +102,8 @@ def _paused(is_paused: bool) -> Condition:
     return Condition("Paused", "False", "NotPaused", "Reconciliation is active.")
 
 
-def _ready(covered: Condition, replication: Condition, *others: Condition) -> Condition:
-    for one in (covered, replication, *others):
+def _ready(covered: Condition, writable: Condition, replication: Condition, *others: Condition) -> Condition:
+    for one in (covered, writable, replication, *others):
         if one.status != "True":
             return Condition("Ready", "False", one.reason, one.message)
     return Condition("Ready", "True", "Serving", f"{covered.message} {replication.message}")

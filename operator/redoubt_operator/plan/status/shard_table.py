@@ -171,6 +171,8 @@ def _state(shard: Shard, server: Server) -> str:
         return "Serving"
     if server in shard.healthy_replicas:
         return "InSync"
+    if server.is_busy:
+        return "Busy"
     if shard.master is not None and status.master_id != shard.master.node_id:
         return "Astray"
     is_joining = shard.is_synchronous and status.link_up

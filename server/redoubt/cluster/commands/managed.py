@@ -31,6 +31,7 @@ from redoubt.command_table.declare import (
     command,
     container,
 )
+from redoubt.command_table.gates import GATE_BUSY, GATE_DISK
 from redoubt.commands.arguments import SYNTAX_ERROR, integer
 from redoubt.resp.replies import NO_REPLY, OK, CommandError, ErrorReply, MapReply, Reply
 
@@ -105,6 +106,9 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("imports", cluster.migrations.active_imports()),
         ("cluster-ok", int(cluster.availability.is_ok)),
         ("write-error", cluster.state.persistence.write_error()),
+        ("disk-refuses-writes", int(cluster.state.gates & GATE_DISK != 0)),
+        ("busy", int(cluster.state.gates & GATE_BUSY != 0)),
+        ("linked-replicas", replication.successor_count()),
         ("voters-version", topology.voters_version),
         ("voters", ",".join(topology.voter_ids)),
         ("databases", len(cluster.state.keyspaces)),

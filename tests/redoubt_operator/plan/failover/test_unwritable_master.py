@@ -1,0 +1,100 @@
+"""The status is not green while a reachable member is useless, and a failed disk causes one switchover."""
+
+from dataclasses import replace
+
+from redoubt_operator.model.actions import Handover
+from redoubt_operator.model.observation import Unknown
+from redoubt_operator.model.sample import Sample
+from redoubt_operator.plan.planner import plan
+from tests.redoubt_operator.world import running
+
+FULL = "No space left on device"
+
+
+def shard_of(replicas=1):
+    world = running({"shards": 1, "replicasPerShard": replicas, "storage": {"size": "1Gi"}})
+    master = world.master(0)
+    return world, master, *[one for one in world.shard(0) if one is not master]
+
+
+def fill_disk(host):
+    host.server.write_error, host.server.disk_refuses_writes = FULL, True
+
+
+def condition(status, type_):
+    return next((one["status"], one["reason"]) for one in status["conditions"] if one["type"] == type_)
+
+
+def states(status):
+    return {one["pod"]: one["state"] for one in status["shards"][0]["members"]}
+
+
+def as_older_server(world, host, **changes):
+    """Return the status that follows if one member lacks the newer fields of REDOUBT STATUS."""
+    seen = world.observe()
+    members = tuple(
+        replace(one, status=replace(one.status, disk_refuses_writes=-1, busy=False), **changes)
+        if one.pod_uid == host.pod.uid
+        else one
+        for one in seen.members
+    )
+    return plan(world.spec, replace(seen, members=members), world.now_s).status
+
+
+def test_a_master_with_a_full_disk_hands_over_once():
+    world, master, replica = shard_of()
+    fill_disk(master)
+    world.reconcile()
+    assert condition(world.status, "Ready") == ("False", "DiskRefusesWrites")
+    world.converge()
+    assert world.master(0) is replica
+    fill_disk(replica)
+    for _ in range(5):
+        world.reconcile()
+        world.step()
+    assert len([one for one in world.log if isinstance(one, Handover)]) == 1
+    assert condition(world.status, "Stalled") == ("True", "DiskRefusesWrites")
+    [blocker] = world.status["blockers"]
+    assert FULL in blocker["evidence"] and "spec.storage.size" in blocker["hint"]
+
+
+def test_a_failed_save_that_stops_no_write_leaves_the_cluster_ready():
+    world, master, _ = shard_of()
+    master.server.write_error = FULL
+    assert world.reconcile().actions == () and world.condition("Ready") == "True"
+
+
+def test_an_older_master_with_a_failing_aof_is_not_ready():
+    world, master, _ = shard_of()
+    fill_disk(master)
+    status = as_older_server(world, master, sample=Sample(world.now_s, 1, 100, is_aof_failed=True))
+    assert condition(status, "Ready") == ("False", "DiskRefusesWrites")
+
+
+def test_a_replica_that_a_script_blocks_is_not_in_sync_and_gets_no_reads():
+    world, _, replica = shard_of()
+    replica.server.is_busy = True
+    world.reconcile()
+    assert condition(world.status, "Ready") == ("False", "ReplicasNotInSync")
+    assert states(world.status)[replica.pod.name] == "Busy" and replica.pod.role_label == "late-replica"
+    assert "SCRIPT KILL" in world.status["blockers"][0]["hint"]
+    replica.server.is_busy = False
+    world.converge()
+    assert replica.pod.role_label == "replica"
+
+
+def test_a_master_that_a_script_blocks_is_not_ready_even_if_it_is_older():
+    world, master, _ = shard_of()
+    status = as_older_server(
+        world, master, nodes=Unknown("BUSY Redis is busy running a script.", world.now_s)
+    )
+    assert condition(status, "Ready") == ("False", "ScriptBlocksServer")
+
+
+def test_a_replica_that_its_master_has_lost_is_not_in_sync_whatever_it_believes():
+    world, master, current, cut_off = shard_of(replicas=2)
+    master.server.linked_replicas = 1
+    cut_off.server.offset -= 10
+    world.reconcile()
+    assert condition(world.status, "ReplicationHealthy") == ("False", "ReplicasNotInSync")
+    assert [states(world.status)[one.pod.name] for one in (current, cut_off)] == ["InSync", "LinkDown"]
