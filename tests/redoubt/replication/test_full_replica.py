@@ -1,5 +1,6 @@
 """A replica at its memory limit survives a full sync and a failed disk, and keeps its last copy on disk."""
 
+import weakref
 from random import Random
 
 import pytest
@@ -45,6 +46,22 @@ def test_the_passing_overhead_of_a_full_sync_does_not_lower_the_capacity_of_a_re
         replica.advance(1)
     assert int(replica.connect().info("memory")["used_memory_unreclaimable"]) > budget.levels.writes
     assert budget.capacity_bytes >= capacity
+
+
+@pytest.mark.parametrize("how", ["full sync", "SWAPDB"])
+def test_a_replaced_database_does_not_keep_the_value_that_it_changed_last(how):
+    network = Network()
+    _, replica = network.add(1), network.add(2)
+    client = replica.connect()
+    for number in range(3):
+        client.ask("VADD", "v", "VALUES", 2, 1, number, number)
+    vectors = weakref.ref(replica.node.state.keyspaces[0].get(b"v").members.store)
+    if how == "SWAPDB":
+        client.pipeline("SWAPDB 0 1", "SELECT 1", "FLUSHDB")
+    else:
+        follow(network, replica, 1)
+    network.run(500)
+    assert vectors() is None
 
 
 @pytest.mark.parametrize("words", FILES)

@@ -182,6 +182,7 @@ class KeyTables:
         self.tables, other.tables = other.tables, self.tables
         self._single, other._single = other._single, self._single
         self.buckets, other.buckets = other.buckets, self.buckets
+        self.changing, other.changing = other.changing, self.changing  # or it would keep the old data alive
         self.key_count, other.key_count = other.key_count, self.key_count
         self.expiring_count, other.expiring_count = other.expiring_count, self.expiring_count
         self.average_ttl_ms, other.average_ttl_ms = other.average_ttl_ms, self.average_ttl_ms
