@@ -134,28 +134,21 @@ def test_a_full_disk_and_a_slow_network_raise_alerts(
     deployment.wait_ready()
     deployment.wait_synced()
     faults = deployment.platform.faults
-    [master], [replica] = deployment.running_pods("master"), deployment.running_pods("replica")
-    client, saving = (
-        deployment.cluster_client(),
-        deployment.client(deployment.master_of(0)["status"]["podIP"]),
-    )
+    [replica] = deployment.running_pods("replica")
+    [address] = [one["status"]["podIP"] for one in deployment.pods() if one["metadata"]["name"] == replica]
+    client, saving = deployment.cluster_client(), deployment.client(address)
     try:
-        faults.fill_disk(master, deployment.namespace)
+        faults.fill_disk(replica, deployment.namespace)
         saving.bgsave()
         deployment.wait_until(lambda: "RedoubtPersistenceFails" in firing(), TIMEOUT_S, "writing fails")
-        deployment.wait_until(
-            lambda: deployment.running_pods("master") == [replica], TIMEOUT_S, "the healthy disk takes over"
-        )
-        assert client.set("written", "beside the full disk")
     finally:
         faults.free_disks()
     saving.bgsave()
     deployment.wait_until(
         lambda: "RedoubtPersistenceFails" not in firing(), TIMEOUT_S, "a save has succeeded"
     )
-    deployment.wait_ready()
     try:
-        faults.slow(master, 100_000, deployment.namespace)
+        faults.slow(replica, 100_000, deployment.namespace)
         for number in range(450):
             client.set(f"key:{number}", bytes(100_000))
         deployment.wait_until(lambda: "RedoubtReplicaLags" in firing(), TIMEOUT_S, "the replica lags")

@@ -9,8 +9,10 @@ import json
 import statistics
 import time
 from collections.abc import Callable
+from contextlib import suppress
 
 import pytest
+import redis
 
 from devcluster.deployment import OPERATOR_NAMESPACE, TIMEOUT_S, Deployment
 from devcluster.faults import Fault
@@ -231,6 +233,32 @@ def test_a_replica_in_an_endless_script_is_not_in_sync(serving: Deployment) -> N
         finally:
             other.script_kill()
     serving.wait_ready()
+
+
+@pytest.mark.proof
+def test_a_master_whose_volume_is_full_hands_over_with_all_data(
+    deployment: Deployment, needs: Callable[..., None]
+) -> None:
+    needs(Fault.FULL_DISK)
+    storage = VOLUME | {"className": "devcluster-sized"}
+    create(deployment, topology="Replicated", shards=1, storage=storage, persistence={"mode": "aof"})
+    master, faults = deployment.master_of(0), deployment.platform.faults
+    with deployment.client(master["status"]["podIP"]) as client:
+        client.set("before", 1)
+        try:
+            faults.fill_disk(master["metadata"]["name"], deployment.namespace)
+            with suppress(redis.RedisError):
+                client.set("large", bytes(1_000_000))
+            deployment.wait_until(
+                lambda: deployment.resource()["status"]["shards"][0]["master"] != master["metadata"]["name"],
+                TIMEOUT_S,
+                "the replica takes over",
+            )
+        finally:
+            faults.free_disks()
+    deployment.wait_synced()
+    with deployment.client(deployment.master_of(0)["status"]["podIP"]) as client:
+        assert client.incr("before") == 2
 
 
 def test_both_members_of_a_shard_killed_without_volumes_say_that_data_is_lost(

@@ -5,6 +5,7 @@ outside, for example after a failed probe. Only an Event explains that, so `obse
 Events of the few Pods for which `is_unexplained` is true.
 """
 
+import re
 from typing import Final
 
 from redoubt_operator.model.observation import Container, ContainerState, Observation, Pod, Termination
@@ -19,6 +20,11 @@ STARTING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 
 LOG_LINES_MAX: Final = 3  # A redis.conf error has three: the position, the line and the problem.
 LOG_CHARACTERS_MAX: Final = 300
+# The process, its role and the time, before the level of a log line.
+_STAMP: Final = r"^\d+:[A-Z] \d+ \w+ \d+ [\d:.]+ "
+# Notices and the advice at startup surround the fatal line, because the server logs until it has exited.
+_ROUTINE: Final = re.compile(_STAMP + r"([-.*] |# WARNING)")
+_PREFIX: Final = re.compile(_STAMP + r". ")
 
 
 def is_unexplained(pod: Pod) -> bool:
@@ -58,9 +64,12 @@ def log_tail(last: Termination | None) -> str:
     """Return the last log lines of a server that exited by itself, as a suffix for a message."""
     if last is None or not _log_explains(last):
         return ""
-    lines = [line.strip() for line in last.message.splitlines()]
-    tail = "; ".join([line for line in lines if line][-LOG_LINES_MAX:])
-    return f": {tail[-LOG_CHARACTERS_MAX:]}" if tail else ""
+    lines = [line.strip() for line in last.message.splitlines() if line.strip()]
+    notable = [line for line in lines if not _ROUTINE.match(line)] or lines
+    tail = [_PREFIX.sub("", line) for line in notable[-LOG_LINES_MAX:]]
+    while len(tail) > 1 and len("; ".join(tail)) > LOG_CHARACTERS_MAX:
+        del tail[0]
+    return f": {'; '.join(tail)[:LOG_CHARACTERS_MAX]}"
 
 
 def _log_explains(last: Termination) -> bool:

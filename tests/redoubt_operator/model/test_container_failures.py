@@ -140,3 +140,16 @@ def test_events_that_only_repeat_an_error_do_not_hide_its_cause() -> None:
             assert await latest_warning(kube, "ns", "a") == told[0][1]
 
     run(scenario())
+
+
+@pytest.mark.parametrize("detail", ["", " The file is large." * 30])
+def test_the_fatal_line_is_quoted_from_its_beginning_whatever_surrounds_it(detail):
+    fatal = "Cannot write the cluster configuration to /data/nodes.conf: No space left on device."
+    lines = [
+        "# WARNING: Memory overcommit must be enabled! " * 9,
+        f"# {fatal}{detail}",
+        "* Server initialized",
+    ]
+    log = "".join(f"1:M 30 Dec 2026 10:12:28.411 {line}\n" for line in lines)
+    tail = log_tail(Termination(1, "Error", 2.0, 1.0, message=log))
+    assert tail.startswith(f": {fatal}") and "initialized" not in tail and len(tail) <= 302
