@@ -1,7 +1,7 @@
 """Find likely mistakes in the requests and limits of a stored spec, for `status.warnings`.
 
 The API server rejects the common mistakes in new and changed values (codegen/resource_schema.py). A stored
-mistake must not make the spec invalid, because the operator repairs nothing while a spec is invalid.
+mistake must not make the spec invalid, because no change takes effect while a spec is invalid.
 """
 
 import re

@@ -48,6 +48,7 @@ from redoubt_operator.plan.status.password_status import describe_auth, password
 from redoubt_operator.plan.status.shard_table import METRICS_PERIOD_S, memory_column, shard_rows
 from redoubt_operator.plan.status.user_status import describe_users, users_applied
 from redoubt_operator.plan.tls.certificates import tls_conditions
+from redoubt_operator.resource.durability_mistakes import durability_warnings
 from redoubt_operator.resource.resource_mistakes import resource_warnings
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
 from redoubt_operator.resource.spec_in_effect import SpecOrigin
@@ -123,7 +124,7 @@ def build_status(
         "autoscaling": draft.autoscaling or (seen.status.get("autoscaling") if spec.autoscaling else None),
         "externalAddress": external_address(spec, view),
         "notes": _notes(spec, view),
-        "warnings": [*resource_warnings(spec), *maintenance_warnings(spec, view)],
+        "warnings": [*resource_warnings(spec), *durability_warnings(spec), *maintenance_warnings(spec, view)],
         "maintenance": describe_maintenance(spec, view, draft),
         "lastSwitchover": draft.switchover or seen.status.get("lastSwitchover"),
         "lastDataLossOverride": draft.override or seen.status.get("lastDataLossOverride"),
