@@ -29,6 +29,7 @@ from campaigns.memory.values import (
     Strings,
 )
 from redoubt.resp.replies import ErrorReply
+from redoubt.search.pipeline.meter import RESULT_BYTES_MAX
 
 MEGABYTE: Final = 1_000_000
 RANDOM_COUNT_MAX: Final = 1_000_000
@@ -36,6 +37,8 @@ READERS: Final = 4
 SLOW_CLIENTS: Final = 12
 # Writes go this far during a backfill. A new index rightly fails if they fill the server before it is built.
 BACKFILL_LEVEL: Final = 0.6
+# Under a large memory limit, a query reaches its own fixed limit first.
+QUERY_LIMIT: Final = b"results exceed %d bytes" % RESULT_BYTES_MAX
 INDEX: Final = "documents"
 SCHEMA: Final = ("group", "TAG", "rank", "NUMERIC", "SORTABLE", "title", "TEXT")
 QUERIES: Final = (
@@ -162,8 +165,9 @@ def read_at_once(member: Member, reads: Sequence[bytes]) -> None:
 
 
 def check_limit_error(member: Member, what: str, error: bytes) -> None:
-    """Raise a violation unless an error is an OOM error that names the limit."""
-    if b"OOM" not in error or not (b"limit" in error or b"maxmemory" in error):
+    """Raise a violation unless an error names the memory limit, maxmemory or the limit of one query."""
+    is_oom = b"OOM" in error and (b"limit" in error or b"maxmemory" in error)
+    if not is_oom and QUERY_LIMIT not in error:
         raise Violation(f"{what} failed on {member.name} without naming the memory limit: {error.decode()}")
 
 

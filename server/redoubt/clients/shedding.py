@@ -34,9 +34,9 @@ def shed_clients(state: ServerState, wanted_bytes: int, spares_waiting: bool, sp
     return freed_bytes
 
 
-def sheddable_bytes(state: ServerState, writer_id: int) -> int:
-    """Return what `shed_clients` could free for one writer, without closing any writer."""
-    return sum([size for size, _ in _large_clients(state, True, writer_id)])
+def sheddable_bytes(state: ServerState, spares_waiting: bool, spared_id: int = 0) -> int:
+    """Return the most that `shed_clients` could free."""
+    return sum([size for size, _ in _large_clients(state, spares_waiting, spared_id)])
 
 
 def _large_clients(state: ServerState, spares_waiting: bool, spared_id: int) -> list[tuple[int, int]]:

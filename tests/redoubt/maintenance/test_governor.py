@@ -117,6 +117,19 @@ def test_writers_wait_for_a_pass_without_an_error_while_reads_and_deletions_cont
     assert field(client, "memory_pressure") == "none" and int(field(client, "memory_limit_wait_ms")) >= 5
 
 
+@pytest.mark.parametrize(("writers", "is_closed"), [(1, False), (8, True)])
+def test_waiting_writers_are_disconnected_only_if_their_input_matters(writers, is_closed):
+    harness, process, _ = server()
+    process.gaps, process.is_stuck = LEVELS.writes + 1, True
+    harness.advance(100)
+    clients = [harness.connect() for _ in range(writers)]
+    for client in clients:
+        client.send(encode_command([b"SET", b"k", VALUE]) * 10)
+    process.gaps = LEVELS.overfull + 1
+    harness.advance(100)
+    assert any(client.is_closed for client in clients) is is_closed
+
+
 def test_holders_give_up_memory_in_their_order_before_any_key_is_evicted():
     harness, _, client = server("--maxmemory-policy", "allkeys-lru")
     write(harness.advance, client, range(1000))

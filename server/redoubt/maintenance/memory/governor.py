@@ -150,8 +150,10 @@ class Governor(Budget):
         self._set_overfull_gate()
         if self.is_overfull and self.state.now_ms != self._shed_clients_ms:
             self._shed_clients_ms = self.state.now_ms
-            # Making the writers wait does not stop the buffers of clients from growing.
-            self._note_shed(shed_clients(self.state, taken - levels.writes, spares_waiting=False))
+            # Making the writers wait does not stop the buffers of clients from growing. But a compaction can
+            # also cross this level for a moment, and a few small buffers are then not worth a disconnection.
+            if sheddable_bytes(self.state, spares_waiting=False) > levels.margin // 4:
+                self._note_shed(shed_clients(self.state, taken - levels.writes, spares_waiting=False))
         if taken > self._holding_level():
             self._hold_writes()
         elif self._has_overhead_grown(taken):
@@ -194,7 +196,7 @@ class Governor(Budget):
         state = self.state
         if state.now_ms >= self._shedding_until_ms:
             wanted_bytes = missing_bytes + self.levels.margin // 4
-            if wanted_bytes > sheddable_bytes(state, writer_id):
+            if wanted_bytes > sheddable_bytes(state, spares_waiting=True, spared_id=writer_id):
                 return False  # Nobody loses a connection for a write that cannot fit anyway.
             shed_clients(state, wanted_bytes, spares_waiting=True, spared_id=writer_id)
             self._shedding_until_ms = state.now_ms + SHEDDING_MS
