@@ -2975,7 +2975,8 @@ spec:
                       description: Index of the shard.
                     state:
                       type: string
-                      description: 'State: Serving, NoMaster, Forming, Joining, Draining, Leaving or Hibernated.'
+                      description: 'State: Serving, ClusterDown, NoMaster, Forming, Joining, Draining,
+                        Leaving or Hibernated.'
                     slots:
                       type: string
                       description: Slot ranges that the shard owns.
@@ -6170,7 +6171,8 @@ spec:
                       description: Index of the shard.
                     state:
                       type: string
-                      description: 'State: Serving, NoMaster, Forming, Joining, Draining, Leaving or Hibernated.'
+                      description: 'State: Serving, ClusterDown, NoMaster, Forming, Joining, Draining,
+                        Leaving or Hibernated.'
                     slots:
                       type: string
                       description: Slot ranges that the shard owns.

@@ -1,7 +1,7 @@
 """Separate the usable directives in `spec.config` from the mistakes.
 
 The values have several types, so the CRD does not check the form of a name. A mistake therefore reaches the
-operator, and must not make the spec invalid: the operator repairs nothing while a spec is invalid. spec.py
+operator, and must not make the spec invalid: no change takes effect while a spec is invalid. spec.py
 drops the directive, and plan/config/live_config.py reports the mistake.
 """
 

@@ -55,7 +55,7 @@ class MaintenanceWindow:
     def mistake(self) -> str:
         """Return why the window never opens, or an empty string.
 
-        A mistake does not make the spec invalid, because an invalid spec also stops repairs.
+        A mistake does not make the spec invalid, because an invalid spec also stops all other changes.
         """
         from cronsim import CronSimError
 

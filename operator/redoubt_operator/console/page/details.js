@@ -65,6 +65,7 @@ export function showDetails(name, now, before) {
     h("h3", {}, "Hot slots"),
     hot.length ? h("ol", {}, hot.map(({ pod, slot, keys, cpuUs }) => h("li", {}, `Slot ${slot} on ${pod}: ${duration(cpuUs / 1e6)} of CPU time, ${count(keys)} keys`)))
       : h("p", {}, "No per-slot statistics. To enable them, set ", h("code", {}, 'spec.config: {cluster-slot-stats-enabled: "yes"}'), "."),
-    h("p", {}, "The console never shows key names. To find hot keys, run ", h("code", {}, `kubectl redoubt connect ${name} -- --hotkeys`)),
+    h("p", {}, "The console never shows key names. To find hot keys, run ", h("code", {}, "HOTKEYS START METRICS 1 CPU DURATION 30"),
+      " and then ", h("code", {}, "HOTKEYS GET"), " in ", h("code", {}, `kubectl redoubt connect ${name}`), "."),
   ];
 }

@@ -86,7 +86,7 @@ export class Ring {
   }
 
   #shard(shard) {
-    const isServed = shard.state !== "NoMaster";
+    const isServed = !["NoMaster", "ClusterDown"].includes(shard.state);
     const [first, last] = widest(shard);
     const arcs = shard.ranges.map(([from, to]) =>
       s("path", { d: arc(RADIUS, from, to + 1), class: `arc ${colour(shard.shard)} ${isServed ? "" : "unserved"}` },

@@ -16,6 +16,7 @@ from redoubt_operator.model.observation import Claim
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 
 NAMED_MAX: Final = 3  # Commands per hint. Later reconciles name the remaining Pods.
+TAINT: Final = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
 
 
 def describe_copies(shard: Shard) -> str:
@@ -46,8 +47,8 @@ def deletion_hint(shard: Shard, unreachable: Iterable[Server], unmounted: Iterab
             )
         else:
             advice.append(
-                f"Recover Pod {pod.name}, its node or its network. Warning: {command} loses any data of "
-                f"shard {shard.index} that only this Pod has."
+                f"Recover Pod {pod.name}, its node or its network.{_taint_advice(shard, server)} Warning: "
+                f"{command} loses any data of shard {shard.index} that only this Pod has."
             )
     advice += [
         f"Find out why no Pod is running on volume {claim.name}. Warning: `kubectl delete pvc {claim.name}` "
@@ -68,6 +69,14 @@ def unreachable_members_hint(view: ClusterView) -> str:
             *(deletion_hint(shard, [one]) for shard, one in unreachable),
         ]
     )
+
+
+def _taint_advice(shard: Shard, server: Server) -> str:
+    """Suggest the taint that proves a node's failure, if a replica can then take over. Volumes are kept."""
+    if not shard.replicas or not server.pod.node:
+        return ""
+    node = server.pod.node
+    return f" If node {node} is shut down, run `kubectl taint node {node} {TAINT}`, and a replica takes over."
 
 
 def _member_with_all_data(shard: Shard) -> Server | None:

@@ -56,9 +56,9 @@ def shard_rows(
 
 
 def shards_served(status: Mapping[str, Any]) -> dict[int, bool]:
-    """Map each shard in a status to whether it has a master. Omit joining, leaving and hibernated shards."""
+    """Map each shard in a status to whether it is served. Omit joining, leaving and hibernated shards."""
     return {
-        int(row["shard"]): row.get("state") not in ("NoMaster", "Forming")
+        int(row["shard"]): row.get("state") not in ("NoMaster", "ClusterDown", "Forming")
         for row in status.get("shards") or ()
         if row.get("state") not in ("Joining", "Leaving", "Hibernated")
     }
@@ -124,7 +124,7 @@ def _shard_state(shard: Shard, draft: Draft) -> str:
     if shard.is_empty:
         return "Joining"
     if shard.master is not None:
-        return "Serving"
+        return "Serving" if shard.master.status is None or shard.master.status.cluster_ok else "ClusterDown"
     return "NoMaster" if shard.was_formed else "Forming"
 
 

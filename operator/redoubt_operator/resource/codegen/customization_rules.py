@@ -1,6 +1,6 @@
 """CEL rules that reject a Pod template, object metadata or network setting that would break the operator.
 
-The operator repairs nothing while a spec is invalid, so the API server must reject these values first.
+No change takes effect while a spec is invalid, so the API server must reject these values first.
 """
 
 from typing import Any, Final

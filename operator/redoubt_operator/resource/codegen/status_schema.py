@@ -397,7 +397,9 @@ def _shard_schema() -> Schema:
         "type": "object",
         "properties": {
             "shard": {"type": "integer", "format": "int32", "description": "Index of the shard."},
-            "state": text("State: Serving, NoMaster, Forming, Joining, Draining, Leaving or Hibernated."),
+            "state": text(
+                "State: Serving, ClusterDown, NoMaster, Forming, Joining, Draining, Leaving or Hibernated."
+            ),
             "slots": text("Slot ranges that the shard owns."),
             "master": text("Pod of the master, or of the last master if the shard has no master."),
             "durability": text(

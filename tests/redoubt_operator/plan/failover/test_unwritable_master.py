@@ -6,6 +6,7 @@ from redoubt_operator.model.actions import Handover
 from redoubt_operator.model.observation import Unknown
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.planner import plan
+from redoubt_operator.plan.status.shard_table import shards_served
 from tests.redoubt_operator.world import running
 
 FULL = "No space left on device"
@@ -98,3 +99,17 @@ def test_a_replica_that_its_master_has_lost_is_not_in_sync_whatever_it_believes(
     world.reconcile()
     assert condition(world.status, "ReplicationHealthy") == ("False", "ReplicasNotInSync")
     assert [states(world.status)[one.pod.name] for one in (current, cut_off)] == ["InSync", "LinkDown"]
+
+
+def test_a_lost_majority_shows_the_true_state_and_offers_the_safe_remedy_first():
+    world = running()
+    world.elects = False
+    for shard in (1, 2):
+        world.master(shard).is_silent = True
+    world.master(0).server.cluster_ok = False
+    for _ in range(3):
+        world.reconcile()
+        world.now_s += 30
+    assert world.status["shards"][0]["state"] == "ClusterDown" and not shards_served(world.status)[0]
+    hint = next(one["hint"] for one in world.status["blockers"] if one["reason"] == "MasterSilent")
+    assert 0 < hint.index("kubectl taint node") < hint.index("kubectl delete pod")
