@@ -119,8 +119,8 @@ def plan(
         autoscale(user_spec, view, draft, now_s)
     report_invalid_spec(origin, draft)
     status, events = build_status(spec, view, draft, differences, is_paused, now_s)
-    if origin.text:
-        status[STATUS_FIELD] = origin.text
+    if text := origin.text or seen.status.get(STATUS_FIELD):
+        status[STATUS_FIELD] = text
     draft.actions.extend(events)
     return _with_status(draft, seen, status, not_ready_requeue_s(status["conditions"], view, now_s) or IDLE_S)
 

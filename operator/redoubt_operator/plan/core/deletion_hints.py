@@ -39,16 +39,18 @@ def deletion_hint(shard: Shard, unreachable: Iterable[Server], unmounted: Iterab
     for server in unreachable:
         pod = server.pod
         command = f"`kubectl delete pod {pod.name}{' --force' if pod.is_terminating else ''}`"
+        taint = _taint_advice(shard, server)
         if shard.is_empty:
             advice.append(f"If the Pod does not recover, run {command}. The Pod has no data.")
         elif holder is not None and holder is not server:
             advice.append(
-                f"If the Pod does not recover, run {command}. Pod {holder.pod.name} has all of its data."
+                f"{taint}If the Pod does not recover, run {command}. Pod {holder.pod.name} has all of its "
+                "data."
             )
         else:
             advice.append(
-                f"Recover Pod {pod.name}, its node or its network.{_taint_advice(shard, server)} Warning: "
-                f"{command} loses any data of shard {shard.index} that only this Pod has."
+                f"Recover Pod {pod.name}, its node or its network. {taint}Warning: {command} loses any "
+                f"data of shard {shard.index} that only this Pod has."
             )
     advice += [
         f"Find out why no Pod is running on volume {claim.name}. Warning: `kubectl delete pvc {claim.name}` "
@@ -73,10 +75,10 @@ def unreachable_members_hint(view: ClusterView) -> str:
 
 def _taint_advice(shard: Shard, server: Server) -> str:
     """Suggest the taint that proves a node's failure, if a replica can then take over. Volumes are kept."""
-    if not shard.replicas or not server.pod.node:
+    if shard.master is not None or not shard.replicas or not server.pod.node:
         return ""
     node = server.pod.node
-    return f" If node {node} is shut down, run `kubectl taint node {node} {TAINT}`, and a replica takes over."
+    return f"If node {node} is shut down, run `kubectl taint node {node} {TAINT}`, and a replica takes over. "
 
 
 def _member_with_all_data(shard: Shard) -> Server | None:

@@ -37,6 +37,7 @@ def member(world, pod):
 def test_the_status_of_a_running_cluster():
     world = running()
     status = dict(world.status)
+    assert status.pop("lastValidSpec") == '{"resources":{"limits":{"memory":"256Mi"}}}'
     assert [one["type"] for one in status.pop("conditions")] == [
         "Ready",
         "Stalled",

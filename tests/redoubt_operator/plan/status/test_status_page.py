@@ -42,5 +42,5 @@ def test_the_blocker_tables_list_exactly_the_blockers_of_the_planner() -> None:
 def test_every_condition_and_reason_is_on_the_page() -> None:
     words = {one for at in (0, 2) for one in arguments("Condition", at) if isinstance(one, str) and one}
     assert {"Ready", "NearlyFull", "PlansMoves", "Hibernated"} <= words
-    # These two only mark a passed check inside of Ready, which then has the reason Serving.
-    assert sorted(word for word in words if f"`{word}`" not in PAGE) == ["Agreed", "Reachable"]
+    # These only mark a passed check inside of Ready, which then has the reason Serving.
+    assert sorted(word for word in words if f"`{word}`" not in PAGE) == ["Agreed", "Reachable", "Writable"]
