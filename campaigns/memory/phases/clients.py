@@ -18,7 +18,7 @@ from campaigns.memory.client import Client, Violation, encode
 from campaigns.memory.dataset import Series
 from campaigns.memory.member import Member
 from campaigns.memory.round import LEVELS, ROOMY_LEVELS, Round
-from campaigns.memory.shard import wait_until
+from campaigns.memory.shard import WAIT_S_MAX, wait_until
 from campaigns.memory.values import (
     DOCUMENT_PREFIX,
     POOL,
@@ -151,6 +151,8 @@ def read_at_once(member: Member, reads: Sequence[bytes]) -> None:
     with ExitStack() as stack:
         clients = [stack.enter_context(closing(member.connect())) for _ in reads]
         for client, read in zip(clients, reads, strict=True):
+            # The reads share the server's time, and each can cover the whole dataset.
+            client.socket.settimeout(WAIT_S_MAX * len(reads))
             client.begin(read)
         with ThreadPoolExecutor(len(clients)) as threads:
             heads = list(threads.map(Client.discard, clients))
