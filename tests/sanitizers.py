@@ -35,7 +35,7 @@ TEST_TIMEOUT_S: Final = 1800
 ASAN_OPTIONS: Final = (
     "detect_leaks=0",  # Python does not free its objects at exit.
     "allocator_may_return_null=1",  # A refused allocation raises MemoryError, as it does without ASan.
-    "handle_abort=1",  # gcc's UBSan ignores log_path. It aborts instead, and ASan logs that stack.
+    "handle_abort=1",  # gcc's UBSan writes only to standard error. It then aborts, and ASan logs that stack.
     "malloc_context_size=4",
     "quarantine_size_mb=64",
     "hard_rss_limit_mb=6144",
@@ -72,12 +72,14 @@ def environment(report_prefix: Path | None = None) -> dict[str, str]:
     variables = {
         name: text for name, text in os.environ.items() if name not in ("REDOUBT_SERVER", "REDOUBT_COMPILED")
     }
+    # At its first report, even a suppressed one, UBSan replaces ASan's log path with its own.
+    log_path = f"log_path={report_prefix or 'stderr'}"
     return variables | {
         native_loader.VARIABLE: native_loader.encoded(native.build()),
         "LD_PRELOAD": preloaded,
         "PYTHONMALLOC": "malloc",
-        "ASAN_OPTIONS": ":".join([*ASAN_OPTIONS, f"log_path={report_prefix or 'stderr'}"]),
-        "UBSAN_OPTIONS": ":".join(UBSAN_OPTIONS),
+        "ASAN_OPTIONS": ":".join([*ASAN_OPTIONS, log_path]),
+        "UBSAN_OPTIONS": ":".join([*UBSAN_OPTIONS, log_path]),
     }
 
 
