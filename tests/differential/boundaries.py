@@ -41,6 +41,7 @@ LARGE_PACKS: Final = {
     "stream-node-max-bytes": 1 << 23,
     "stream-node-max-entries": 12_000,
 }
+WITH_VECTOR_SETS: Final = ("redis-8.6", "redis-8.8")
 FAR_MS: Final = 4_000_000_000_000
 # Keeps a command far below any limit on its arguments.
 BATCH: Final = 1000
@@ -91,9 +92,7 @@ def cases_of_numbers_and_strings(server: str) -> list[Case]:
     found += [set_case(b"intsets:%d" % count, [b"%d" % at for at in range(count)]) for count in around(512)]
     found += [score_case(b"scores:%d" % number, number) for number in INTEGERS]
     found += [id_case(b"ids:%d" % number, number) for number in INTEGERS if number > 0]
-    if (
-        server in ("redis-8.6", "redis-8.8") and IS_PROOF
-    ):  # A server takes seconds to load its vector library.
+    if server in WITH_VECTOR_SETS and IS_PROOF:  # A server takes seconds to load its vector library.
         found += [vector_set_case(b"vectors:%d" % n, text_of(n)) for n in around(63, 16383)]
     return found
 

@@ -22,6 +22,7 @@ from testbed.reference_servers import RDB_FORMATS, REFERENCE_SERVERS, reference_
 from tests.differential.boundaries import (
     HUGE_LENGTHS,
     LARGE_PACKS,
+    WITH_VECTOR_SETS,
     Call,
     Case,
     cases_of_collections,
@@ -100,7 +101,11 @@ MOVES: Final[dict[str, Move]] = {"file": by_file, "RESTORE": by_restore, "full s
 def source_and_target(name: str, way: str, direction: str) -> Iterator[tuple[ServerProcess, ServerProcess]]:
     """Set rdb-format unless the reference server announces its version."""
     is_announced = way == "full sync" and name.startswith("valkey")
-    words = () if is_announced or direction == "import" else ("--rdb-format", RDB_FORMATS[name])
+    words: tuple[str, ...] = (
+        () if is_announced or direction == "import" else ("--rdb-format", RDB_FORMATS[name])
+    )
+    # A master sends vector sets only to a replica that is declared to have them.
+    words += ("--replicas-have-modules", "yes") if name in WITH_VECTOR_SETS else ()
     with (
         redis_process(*DIRECTIVES, program=reference_program(name)) as reference,
         server_process(*DIRECTIVES, *words) as ours,
