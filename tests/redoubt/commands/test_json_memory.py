@@ -47,6 +47,13 @@ def test_a_read_is_refused_before_it_crosses_the_budget(words):
         assert names_the_limit(client.ask(*words))
 
 
+def test_the_only_reader_may_exceed_a_small_budget_but_stays_below_the_level_for_writes():
+    client = with_document()
+    with budget_of(client, 0, WRITE_BYTES - MIB, has_readers=False):
+        assert len(client.ask("JSON.MGET", *["k"] * 4, "$")) == 4
+        assert names_the_limit(client.ask("JSON.MGET", *["k"] * 30, "$"))
+
+
 @pytest.mark.parametrize("resp", [2, 3])
 @pytest.mark.parametrize("path", [".", "$", "$.*"])
 def test_the_resp_form_of_a_large_value_is_that_of_a_script(resp, path):
