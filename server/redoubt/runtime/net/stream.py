@@ -316,7 +316,10 @@ class Stream:
     def note_backlog(self, link: Link) -> None:
         """Report the output that went to the transport to the node, which enforces the output limits."""
         self.is_backed_up = self.transport.get_write_buffer_size() > 0
-        self.sample()
+        if self.is_backed_up or link.lane == LANE_REPLICA:
+            self.sample()
+        else:
+            link.unsent_bytes = 0  # The socket took the rest after all, so nothing would sample it again.
         self.reactor.node.output_stalled(link, self.reactor.now_ms)
 
     def give_up_writing(self) -> None:
