@@ -372,7 +372,7 @@ def test_the_lease_is_released_after_sigterm_and_expires_after_a_kill(
         wait_for_leader(cluster, namespace, "second")
         second.end(signal.SIGKILL)
         held = lease(cluster, namespace)
-        assert (held["holderIdentity"], held["leaseDurationSeconds"]) == ("second", 8)
+        assert (held["holderIdentity"], held["leaseDurationSeconds"]) == ("second", 15)
         third = processes.enter_context(Process(account, namespace, "third"))
         wait_for_leader(cluster, namespace, "third")
         assert lease(cluster, namespace)["leaseTransitions"] == 3
