@@ -73,6 +73,7 @@ def _parser() -> argparse.ArgumentParser:
         ("thaw", "Resume a frozen Pod with SIGCONT."),
         ("isolate", "Partition a Pod from all other Pods. Requires root and nft."),
         ("fill-disk", "Fill a Pod's volume of the StorageClass devcluster-sized. Requires root."),
+        ("damage-files", "Write 64 zero bytes into a Pod's AOF and RDB file. Follow with kill."),
     ):
         fault = command(name, _fault, about)
         fault.add_argument("pod", help="Name of the Pod.")
@@ -82,9 +83,13 @@ def _parser() -> argparse.ArgumentParser:
         fault.set_defaults(fault=name)
     command("heal-network", _heal, "Remove all network partitions and bandwidth limits.")
     command("free-disks", _free_disks, "Undo fill-disk for all Pods.")
+    slow = command("slow-api", _slow_api, "Delay each API write of the operator and of other Pods.")
+    about = "Delay of each write, up to 30. Default: 2.5."
+    slow.add_argument("seconds", type=float, nargs="?", default=2.5, help=about)
+    command("heal-api", _heal_api, "Undo slow-api.")
     for name, about in (
         ("lose-node", "Simulate a power failure of a node."),
-        ("restore-node", "Restart a lost node."),
+        ("restore-node", "Restart a lost node, even if its Node object was deleted."),
     ):
         loss = command(name, _node_fault, about)
         loss.add_argument("node", help="Name of the node.")
@@ -143,6 +148,14 @@ def _heal(cluster: DevCluster, _: argparse.Namespace) -> None:
 
 def _free_disks(cluster: DevCluster, _: argparse.Namespace) -> None:
     cluster.faults.free_disks()
+
+
+def _slow_api(cluster: DevCluster, chosen: argparse.Namespace) -> None:
+    cluster.faults.slow_api(chosen.seconds)
+
+
+def _heal_api(cluster: DevCluster, _: argparse.Namespace) -> None:
+    cluster.faults.heal_api()
 
 
 def _status(cluster: DevCluster, _: argparse.Namespace) -> int:

@@ -5,7 +5,7 @@ needs only a kubeconfig. A provider lists its unsupported faults in `lacking`, w
 print that list, so a skipped fault is not mistaken for a survived fault.
 
 Network faults are nftables rules on Pod IPs, and need root. No fault ends by itself: call `thaw`,
-`restore_node`, `heal_network` or `free_disks`. `down` reverts all faults.
+`restore_node`, `heal_network`, `free_disks` or `heal_api`. `down` reverts all faults.
 """
 
 from __future__ import annotations
@@ -52,6 +52,8 @@ class Fault(StrEnum):
     ISOLATE = "isolate"  # A partition between one Pod and all other Pods. Probes still pass.
     SLOW = "slow"  # A bandwidth limit for one Pod.
     FULL_DISK = "full-disk"  # Writes to a Pod's volume fail with ENOSPC.
+    DAMAGE_FILES = "damage-files"  # Zeros in the RDB and AOF files of a Pod's volume.
+    SLOW_API = "slow-api"  # The API server delays the writes of Pods.
 
 
 class FaultLacking(Exception):
@@ -78,7 +80,8 @@ class Faults(Protocol):
 
     def lose_node(self, node: str) -> None: ...
 
-    def restore_node(self, node: str) -> None: ...
+    def restore_node(self, node: str) -> None:
+        """Restart a lost node. If its Node object was deleted, the node registers again."""
 
     def isolate(self, pod: str, namespace: str = "default") -> None: ...
 
@@ -91,6 +94,18 @@ class Faults(Protocol):
 
     def free_disks(self) -> None:
         """Undo `fill_disk` for all volumes, even if their Pods are gone."""
+
+    def damage_files(self, pod: str, namespace: str = "default") -> None:
+        """Write 64 zero bytes into a Pod's AOF and RDB file. Raise RuntimeError if it has neither.
+
+        The server notices the damage at its next start. Follow with `kill`, because a clean shutdown writes
+        a new RDB file.
+        """
+
+    def slow_api(self, delay_s: float) -> None:
+        """Delay each API write of a ServiceAccount, such as the operator's, until `heal_api`."""
+
+    def heal_api(self) -> None: ...
 
 
 class DevclusterFaults:
@@ -171,6 +186,15 @@ class DevclusterFaults:
     def free_disks(self) -> None:
         self._ask("free-disks")
 
+    def damage_files(self, pod: str, namespace: str = "default") -> None:
+        self._ask("damage-files", pod=pod, namespace=namespace)
+
+    def slow_api(self, delay_s: float) -> None:
+        self._ask("slow-api", delay_s=str(delay_s))
+
+    def heal_api(self) -> None:
+        self._ask("heal-api")
+
     @property
     def _table(self) -> str:
         return _table_of(self._cluster.settings.block)
@@ -212,6 +236,7 @@ class RealnodeFaults:
             (Fault.LOSE_NODE, Fault.SILENT_LOSS), "its only node also runs the control plane"
         )
         lacking[Fault.FULL_DISK] = "its volumes are directories of the machine's own disk"
+        lacking |= dict.fromkeys((Fault.DAMAGE_FILES, Fault.SLOW_API), "only devcluster's kubelet injects it")
         if os.geteuid() != 0:
             reason = "containerd's socket and the pods' processes belong to root"
             lacking |= {Fault.KILL: reason, Fault.FREEZE: reason}
@@ -263,6 +288,15 @@ class RealnodeFaults:
 
     def free_disks(self) -> None:
         """Do nothing, because this provider cannot fill disks."""
+
+    def damage_files(self, pod: str, namespace: str = "default") -> None:
+        _require(self, Fault.DAMAGE_FILES)
+
+    def slow_api(self, delay_s: float) -> None:
+        _require(self, Fault.SLOW_API)
+
+    def heal_api(self) -> None:
+        """Do nothing, because this provider cannot slow the API server."""
 
     def _signal_pod(self, pod: str, namespace: str, verb: str) -> None:
         _require(self, Fault.FREEZE)
@@ -333,6 +367,15 @@ class ApiFaults:
 
     def free_disks(self) -> None:
         """Do nothing, because this provider cannot fill disks."""
+
+    def damage_files(self, pod: str, namespace: str = "default") -> None:
+        _require(self, Fault.DAMAGE_FILES)
+
+    def slow_api(self, delay_s: float) -> None:
+        _require(self, Fault.SLOW_API)
+
+    def heal_api(self) -> None:
+        """Do nothing, because this provider cannot slow the API server."""
 
 
 def remove_filter(block: int) -> None:

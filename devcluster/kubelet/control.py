@@ -14,7 +14,9 @@ from typing import TYPE_CHECKING, Any
 
 from aiohttp import web
 
+from devcluster.kubelet.file_damage import damage_files
 from devcluster.kubelet.sized_volumes import SIZED_CLASS
+from devcluster.kubelet.slow_api import SlowApi
 
 if TYPE_CHECKING:
     from devcluster.kubelet.kubelet import Kubelet
@@ -45,6 +47,7 @@ async def serve_control(kubelet: Kubelet) -> None:
 class _Control:
     def __init__(self, kubelet: Kubelet) -> None:
         self._kubelet = kubelet
+        self._slow_api = SlowApi(kubelet.context)
 
     async def status(self, _: web.Request) -> web.Response:
         nodes: list[dict[str, Any]] = [
@@ -82,6 +85,14 @@ class _Control:
                     raise web.HTTPNotFound(text=f"{asked['pod']} has no volume of the class {SIZED_CLASS}")
             case "free-disks":
                 self._kubelet.context.sized_volumes.free_all()
+            case "damage-files":
+                worker = self._kubelet.find(asked["namespace"], asked["pod"])
+                if not worker or not await asyncio.to_thread(damage_files, worker.volumes.directories):
+                    raise web.HTTPNotFound(text=f"{asked['pod']} has no RDB or AOF file to damage")
+            case "slow-api":
+                await self._slow_api.begin(float(asked["delay_s"]))
+            case "heal-api":
+                await self._slow_api.end()
             case "lose-node" | "restore-node" as verb:
                 if asked["node"] not in self._kubelet.nodes:
                     raise web.HTTPNotFound(text=f"node {asked['node']} does not exist")

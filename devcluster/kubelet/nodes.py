@@ -66,7 +66,8 @@ class Node:
             await asyncio.sleep(LEASE_INTERVAL_S if is_registered or self.is_lost else 0.2)
 
     async def restore(self) -> None:
-        """Report Ready again after the node was lost."""
+        """Report Ready again after the node was lost. A deleted Node is registered again."""
+        await self._register()
         self.is_lost = False
         self._ready_since = now_text()
         await self._renew_lease()

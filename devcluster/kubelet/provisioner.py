@@ -1,8 +1,8 @@
 """Provision a host directory for each PersistentVolumeClaim.
 
 The default StorageClass `devcluster` binds with WaitForFirstConsumer. `devcluster-immediate` binds at once,
-and `devcluster-sized` enforces the requested size. Like a network disk, a volume is reachable from every
-node.
+and `devcluster-sized` enforces the requested size. Like a network disk, their volumes are reachable from
+every node. A volume of `devcluster-local` is pinned to the node of its first Pod, as with local-path.
 
 The provisioner creates the directory and the PersistentVolume, and removes both when a volume with reclaim
 policy Delete is released. Kubernetes does the binding. See "Dynamic Volume Provisioning" in its
@@ -24,16 +24,19 @@ from devcluster.kubelet.sized_volumes import SIZED_CLASS
 
 LOG: Final = logging.getLogger("devcluster.storage")
 NAME: Final = "redoubt.dev/devcluster"
+LOCAL_CLASS: Final = "devcluster-local"
 CLASSES: Final = {
     "devcluster": "WaitForFirstConsumer",
     "devcluster-immediate": "Immediate",
     SIZED_CLASS: "WaitForFirstConsumer",
+    LOCAL_CLASS: "WaitForFirstConsumer",
 }
 DEFAULT_CLASS: Final = "devcluster"
 BOUND_BY: Final = (
     "volume.kubernetes.io/storage-provisioner",
     "volume.beta.kubernetes.io/storage-provisioner",
 )
+SELECTED_NODE: Final = "volume.kubernetes.io/selected-node"
 RETRY_S: Final = 1.0
 
 
@@ -71,7 +74,7 @@ class Provisioner:
         # scheduler must also have selected a node.
         if any(annotations.get(each) == NAME for each in BOUND_BY):
             waits = CLASSES.get(claim["spec"].get("storageClassName")) == "WaitForFirstConsumer"
-            if not waits or annotations.get("volume.kubernetes.io/selected-node"):
+            if not waits or annotations.get(SELECTED_NODE):
                 self._work.put_nowait(("claim", claim))
 
     def _volume_changed(self, volume: Object, is_gone: bool) -> None:
@@ -89,7 +92,7 @@ class Provisioner:
         directory = self._context.state.volumes / name
         directory.mkdir(parents=True, exist_ok=True)
         directory.chmod(0o777)  # Writable for any Pod's user. An fsGroup sets the group later.
-        volume = {
+        volume: Object = {
             "apiVersion": "v1",
             "kind": "PersistentVolume",
             "metadata": {"name": name, "annotations": {"pv.kubernetes.io/provisioned-by": NAME}},
@@ -109,6 +112,12 @@ class Provisioner:
                 },
             },
         }
+        if claim["spec"]["storageClassName"] == LOCAL_CLASS:
+            node = metadata["annotations"][SELECTED_NODE]
+            here = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
+            volume["spec"]["nodeAffinity"] = {
+                "required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}
+            }
         try:
             await self._client.create("/api/v1/persistentvolumes", volume)
         except ApiError as refused:
