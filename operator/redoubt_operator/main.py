@@ -187,6 +187,7 @@ class Leadership:
         self.namespaces = Namespaces(
             kube, settings.watch_namespaces, metrics.set_namespace_served, self._watch_in
         )
+        console_server.namespaces = lambda: self.namespaces.served
         observer = Observer(
             kube,
             self._pool,

@@ -21,7 +21,7 @@ import json
 import logging
 import socket
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from importlib.resources import files
 from typing import Any, Final
 
@@ -36,6 +36,7 @@ from redoubt_operator.kube.resources import CLUSTERS
 from redoubt_operator.kubectl import operations
 from redoubt_operator.kubectl.backup import begin_backup
 from redoubt_operator.kubectl.operations import Refused
+from redoubt_operator.kubectl.overview.related import ALL_NAMESPACES, read_related
 from redoubt_operator.model.names import ANNOTATION_APPROVED_TEMPLATE, ANNOTATION_PAUSED, Key
 from redoubt_operator.plan.manifests.pods import TEMPLATE
 
@@ -60,6 +61,7 @@ SECURITY_HEADERS: Final = {
 PACE_S: Final = 0.1
 HEARTBEAT_S: Final = 15.0
 EVENTS_EVERY_S: Final = 10.0
+RELATED_EVERY_S: Final = 10.0
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
@@ -72,6 +74,8 @@ class ConsoleServer:
         self._kube = kube
         self._leader = leader
         self.details: MemberDetails | None = None  # Set while this operator is the leader.
+        # The namespaces that the operator serves. A RedoubtUser can be in any of them.
+        self.namespaces: Callable[[], Sequence[str]] = lambda: ALL_NAMESPACES
 
     async def start(self, address: str, port: int) -> web.AppRunner:
         """Start the server, and return its runner for `cleanup()`. Raises OSError if the port is in use."""
@@ -114,7 +118,7 @@ class ConsoleServer:
         key = self._key(request)
         response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
         await response.prepare(request)
-        reading = asyncio.create_task(self._read_events(key))
+        polls = [asyncio.create_task(poll(key)) for poll in (self._read_events, self._read_related)]
         try:
             while key in self.state:
                 changed = self.state.change_event(key)
@@ -126,7 +130,8 @@ class ConsoleServer:
         except ConnectionError:
             pass  # The browser has disconnected.
         finally:
-            reading.cancel()
+            for task in polls:
+                task.cancel()
         return response
 
     async def _read_events(self, key: Key) -> None:
@@ -137,6 +142,12 @@ class ConsoleServer:
             except ApiError as error:
                 log.warning("events not read", extra={"cluster": str(key), "error": str(error)})
             await asyncio.sleep(EVENTS_EVERY_S)
+
+    async def _read_related(self, key: Key) -> None:
+        """Poll the cluster's users and backups while a stream is open."""
+        while True:
+            self.state.set_related(key, await read_related(self._kube, key, self.namespaces()))
+            await asyncio.sleep(RELATED_EVERY_S)
 
     async def _operate(self, request: web.Request) -> web.Response:
         """Perform an operation with the permissions of the user's token."""

@@ -1,10 +1,11 @@
-"""The data that the console shows: each cluster's last status, metrics and timeline.
+"""The data that the console shows: each cluster's last status, metrics, timeline, users and backups.
 
 The reconciler and the executor report to `ConsoleState` as their listener, and the metrics come from the
 monitor's scrapes. The console therefore costs no request while no page is open. Nothing is persisted, so a
 new leader starts with an empty history.
 
-The page receives the resource's status unchanged (docs/reference/api.md), and never a user's keys or values.
+The page receives the resource's status (docs/reference/api.md), and never a user's keys or values. The last
+valid spec is left out, because the console has no login and a spec can hold secrets in environment variables.
 """
 
 from __future__ import annotations
@@ -13,21 +14,37 @@ import asyncio
 import json
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, field
 from typing import Any, Final
 
 from redoubt_operator.console.metric_history import MetricHistory, series_of
+from redoubt_operator.console.related_tables import related_tables
 from redoubt_operator.console.timeline import Timeline
 from redoubt_operator.kube.events import ClusterEvent
+from redoubt_operator.kubectl.overview.entry import Entry
+from redoubt_operator.kubectl.overview.related import Related
+from redoubt_operator.kubectl.overview.related_entries import related_entries
+from redoubt_operator.kubectl.overview.status_entries import status_entries
 from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import HostNode, Observation, Unknown
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.manifests.pods import TEMPLATE
+from redoubt_operator.resource.spec_in_effect import STATUS_FIELD as LAST_VALID_SPEC
 from redoubt_operator.telemetry.listener import EntryKind
 from redoubt_operator.telemetry.metrics import PodSample
 
 SAMPLE_INTERVAL_S: Final = 5.0  # The default scrape interval.
+# Users and backups are polled only while a page is open. A page that opens later must not show the old poll.
+RELATED_AGE_MAX_S: Final = 60.0
+
+
+@dataclass(frozen=True, slots=True)
+class _RelatedView:
+    """The summary and the tables of a cluster's users and backups."""
+
+    entries: Sequence[Entry] = ()
+    tables: Mapping[str, Any] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -41,12 +58,18 @@ class _Cluster:
     has_old_pods: bool = False  # Some Pods use an older version of the Pod template.
     samples: Mapping[str, Sample] = field(default_factory=dict)
     history: MetricHistory = field(default_factory=MetricHistory)
+    related: _RelatedView = field(default_factory=_RelatedView)
+    related_at_s: float = 0.0
     changed: asyncio.Event = field(default_factory=asyncio.Event)
 
     def wake(self) -> None:
         """Wake all streams that wait for a change."""
         before, self.changed = self.changed, asyncio.Event()
         before.set()
+
+    def current_related(self, now_s: float) -> _RelatedView:
+        """Return the users and backups, unless their poll is too old."""
+        return self.related if now_s - self.related_at_s <= RELATED_AGE_MAX_S else _RelatedView()
 
 
 class ConsoleState:
@@ -62,7 +85,9 @@ class ConsoleState:
         nodes = () if isinstance(seen.nodes, Unknown) else seen.nodes
         pods = () if isinstance(seen.pods, Unknown) else seen.pods
         has_old_pods = any(pod.template < TEMPLATE for pod in pods)
-        text = json.dumps(status, sort_keys=True)
+        text = json.dumps(
+            {name: one for name, one in status.items() if name != LAST_VALID_SPEC}, sort_keys=True
+        )
         if (text, nodes, has_old_pods) != (cluster.status, cluster.nodes, cluster.has_old_pods):
             cluster.status, cluster.nodes, cluster.has_old_pods = text, nodes, has_old_pods
             cluster.headline = _headline(status)
@@ -84,6 +109,17 @@ class ConsoleState:
         """Replace the Kubernetes Events in a cluster's timeline."""
         cluster = self._clusters.get(key)
         if cluster is not None and cluster.timeline.read(events, key.name):
+            cluster.wake()
+
+    def set_related(self, key: Key, related: Related) -> None:
+        """Replace a cluster's users and backups."""
+        cluster, now_s = self._clusters.get(key), self._clock()
+        if cluster is None:
+            return
+        before = cluster.current_related(now_s)
+        cluster.related = _RelatedView(related_entries(related, now_s), related_tables(related))
+        cluster.related_at_s = now_s
+        if cluster.related != before:
             cluster.wake()
 
     async def run(self, scraped: Callable[[], Iterable[PodSample]]) -> None:
@@ -120,12 +156,15 @@ class ConsoleState:
 
     def document(self, key: Key) -> dict[str, Any]:
         """Return a cluster's current data for the page. Raises KeyError for an unknown cluster."""
-        cluster = self._clusters[key]
+        cluster, now_s = self._clusters[key], self._clock()
+        status, related = json.loads(cluster.status), cluster.current_related(now_s)
         return {
             "namespace": key.namespace,
             "name": key.name,
-            "at": self._clock(),
-            "status": json.loads(cluster.status),
+            "at": now_s,
+            "status": status,
+            "overview": [asdict(one) for one in (*status_entries(status, now_s), *related.entries)],
+            "related": related.tables,
             "hasOldPods": cluster.has_old_pods,
             "nodes": {one.name: _node(one) for one in cluster.nodes},
             "figures": {pod: series_of(sample) for pod, sample in cluster.samples.items()},

@@ -6,19 +6,25 @@
     0      0-5460   cache-0-0    master   Serving  node-1  a     12Mi/51Mi   23%  1000 ...
                     └ cache-0-1  replica  InSync   node-2  b     ...
 
-Blockers and unhealthy conditions come first, followed by each shard's master and replicas. A Pod that could
-not be scraped shows the metrics from the status, which are up to 30 seconds old, and a note says so.
+Blockers and unhealthy conditions come first, followed by the overview (overview/) and by each shard's master
+and replicas. A Pod that could not be scraped shows the metrics from the status, which are up to 30 seconds
+old, and a note says so.
 """
 
 from __future__ import annotations
 
+import time
 from collections.abc import Mapping, Sequence
+from textwrap import wrap
 from typing import Final
 
 from rich.text import Text
 
 from redoubt_operator.kube.resources import Json
 from redoubt_operator.kubectl.cluster_snapshot import ClusterSnapshot, members_of
+from redoubt_operator.kubectl.overview.entry import Tone
+from redoubt_operator.kubectl.overview.related_entries import related_entries
+from redoubt_operator.kubectl.overview.status_entries import COVERED_CONDITIONS, status_entries
 from redoubt_operator.kubectl.table import Column, Row, hidden_columns_line, lay_out
 from redoubt_operator.model.durability import durability_by_shard
 from redoubt_operator.model.slots import parse_slots, slots_in
@@ -42,11 +48,13 @@ EXPECTED: Final = {
     "TLSApplied": "True",
     "CertificateExpires": "False",
     "Archived": "True",
+    "SearchReady": "True",
     "Paused": "False",
     "DataLost": "False",
 }
 # In these phases, unhealthy conditions are expected.
 ASLEEP: Final = ("Hibernating", "Hibernated")
+STYLES: Final = {Tone.WAITING: "yellow", Tone.BAD: "red"}
 
 
 def page(snapshot: ClusterSnapshot, width: int | None) -> list[Text]:
@@ -68,6 +76,7 @@ def page(snapshot: ClusterSnapshot, width: int | None) -> list[Text]:
     if failover := failover_line(status):
         lines.append(Text(failover))
     lines += [Text(line) for line in move_lines(status)]
+    lines += _overview(snapshot, status, width)
     lines += _table(snapshot, status.get("shards") or [], width)
     pods = [str(member["pod"]) for member in members_of(snapshot.manifest)]
     unscraped = [pod for pod in pods if not snapshot.metrics.get(pod)]
@@ -106,6 +115,8 @@ def problems(status: Json) -> list[str]:
     if status.get("phase") in ASLEEP:
         return lines
     for condition in status.get("conditions") or []:
+        if condition["type"] in COVERED_CONDITIONS:
+            continue
         expected = EXPECTED.get(condition["type"])
         if expected is not None and condition["status"] != expected:
             lines.append(f"! {condition['type']} is {condition['status']}: {condition.get('message', '')}")
@@ -147,6 +158,25 @@ def move_lines(status: Json) -> list[str]:
     if last:
         lines.append(f"Last rebalance: {last.get('result')}: {last.get('message')}")
     return lines
+
+
+def _overview(snapshot: ClusterSnapshot, status: Json, width: int | None) -> list[Text]:
+    now_s = time.time()
+    related = [] if snapshot.related is None else related_entries(snapshot.related, now_s)
+    lines = []
+    for entry in (*status_entries(status, now_s), *related):
+        mark = "! " if entry.tone is Tone.BAD else ""
+        lines += _wrapped(f"{mark}{entry.title}: {entry.summary}", entry.tone, width)
+        lines += [line for one in entry.details for line in _wrapped(f"  {one.text}", one.tone, width)]
+    return lines
+
+
+def _wrapped(text: str, tone: Tone, width: int | None) -> list[Text]:
+    """Break a line between words only, so that a name or a time can be copied whole."""
+    parts = [text]
+    if width is not None:
+        parts = wrap(text, width, subsequent_indent="    ", break_long_words=False, break_on_hyphens=False)
+    return [Text(part, style=STYLES.get(tone, "")) for part in parts]
 
 
 def _slot_count(slots: str) -> str:
@@ -197,7 +227,7 @@ def shard_lines(snapshot: ClusterSnapshot, row: Json) -> list[list[str]]:
                 *head,
                 f"{'└ ' if is_nested else ''}{member['pod']}",
                 str(member.get("role", "")),
-                "Deleted" if is_deleted else str(member.get("state", "")),
+                "Deleted" if is_deleted else _state(row, member),
                 node,
                 snapshot.zones.get(node, ""),
                 *metric_cells(snapshot.metrics.get(member["pod"]) or {}, member),
@@ -205,6 +235,14 @@ def shard_lines(snapshot: ClusterSnapshot, row: Json) -> list[list[str]]:
             ]
         )
     return lines
+
+
+def _state(shard: Json, member: Json) -> str:
+    """Return a member's state, with the progress of its index rebuild."""
+    state = str(member.get("state", ""))
+    if state == "Serving" and shard.get("state") == "ClusterDown":
+        state = "ClusterDown"  # For a member, Serving only means that the member is the master.
+    return f"{state}, indexing {member['indexedPercent']}%" if "indexedPercent" in member else state
 
 
 def metric_cells(live: Mapping[str, float], member: Json) -> list[str]:

@@ -1,4 +1,4 @@
-"""Read the data for `kubectl redoubt status CLUSTER`: the resource, Pod metrics and node zones.
+"""Read the data for `kubectl redoubt status CLUSTER`: the resource, related resources, metrics and zones.
 
 Metrics are scraped from the Pods through the API server's proxy. A Pod that cannot be scraped has no metrics
 here, and the page falls back to the status.
@@ -15,6 +15,7 @@ from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import NODES, Json
 from redoubt_operator.kubectl.clusters import read_cluster
+from redoubt_operator.kubectl.overview.related import Related, read_related_as_user
 from redoubt_operator.kubectl.staleness import Staleness, read_staleness
 from redoubt_operator.model.names import PORT_METRICS
 from redoubt_operator.observe.samples import SERIES, read_series
@@ -33,11 +34,16 @@ class ClusterSnapshot:
     metrics: Mapping[str, Mapping[str, float]]
     zones: Mapping[str, str]
     staleness: Staleness = field(default_factory=Staleness)
+    related: Related | None = None  # None if the users and backups were not listed.
 
 
 async def read_snapshot(kube: Kube, namespace: str, name: str) -> ClusterSnapshot:
-    """Read a cluster with its metrics and zones. Raises NoSuchCluster or ApiError."""
-    return await snapshot_of(kube, await read_cluster(kube, namespace, name))
+    """Read a cluster with its metrics, zones, users and backups. Raises NoSuchCluster or ApiError."""
+    manifest = await read_cluster(kube, namespace, name)
+    snapshot, related = await asyncio.gather(
+        snapshot_of(kube, manifest), read_related_as_user(kube, manifest)
+    )
+    return replace(snapshot, related=related)
 
 
 async def snapshot_of(kube: Kube, manifest: Json) -> ClusterSnapshot:

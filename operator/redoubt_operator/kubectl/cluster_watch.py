@@ -1,8 +1,8 @@
 """`kubectl redoubt status CLUSTER --watch`: the live status page with a slot map.
 
 On a terminal, the page is redrawn in place, and its last state remains after exit. A pipe or a dumb terminal
-gets a new timestamped page whenever the spec or the status changes. The command keeps retrying an unreachable
-API server, because that outage may be what the user is investigating.
+gets a new timestamped page whenever the cluster, its users or its backups change. The command keeps retrying
+an unreachable API server, because that outage may be what the user is investigating.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import asyncio
 import sys
 import time
 from collections.abc import AsyncIterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from rich.console import Console
@@ -23,6 +23,7 @@ from redoubt_operator.kubectl.cluster_page import page
 from redoubt_operator.kubectl.cluster_snapshot import ClusterSnapshot, read_snapshot, snapshot_of
 from redoubt_operator.kubectl.clusters import read_cluster
 from redoubt_operator.kubectl.live_screen import live_screen, measure, redraw
+from redoubt_operator.kubectl.overview.related import read_related_as_user
 from redoubt_operator.kubectl.slot_row import slot_lines
 from redoubt_operator.kubectl.terminal import print_lines, width_of
 from redoubt_operator.model.timestamps import rfc3339
@@ -30,6 +31,8 @@ from redoubt_operator.model.timestamps import rfc3339
 POLL_INTERVAL_S: Final = 1.0
 # Each scrape goes through the API server, and a cluster may have hundreds of Pods.
 SCRAPE_INTERVAL_S: Final = 5.0
+# A list can return thousands of backups, and the users of all namespaces.
+LIST_INTERVAL_S: Final = 10.0
 
 
 async def watch_cluster(
@@ -54,7 +57,7 @@ class _Update:
 async def _updates(kube: Kube, snapshot: ClusterSnapshot, every_s: float) -> AsyncIterator[_Update]:
     """Yield the initial snapshot, and then an update every `every_s` seconds."""
     metadata = snapshot.manifest["metadata"]
-    asked_s = time.monotonic()
+    asked_s = listed_s = time.monotonic()
     problem = ""
     while True:
         yield _Update(snapshot, problem)
@@ -68,8 +71,11 @@ async def _updates(kube: Kube, snapshot: ClusterSnapshot, every_s: float) -> Asy
             continue
         problem = ""
         if manifest != snapshot.manifest or time.monotonic() - asked_s >= SCRAPE_INTERVAL_S:
-            snapshot = await snapshot_of(kube, manifest)
+            snapshot = replace(await snapshot_of(kube, manifest), related=snapshot.related)
             asked_s = time.monotonic()
+        if time.monotonic() - listed_s >= LIST_INTERVAL_S:
+            snapshot = replace(snapshot, related=await read_related_as_user(kube, manifest))
+            listed_s = time.monotonic()
 
 
 async def _redraw(updates: AsyncIterator[_Update], snapshot: ClusterSnapshot, console: Console) -> None:
@@ -88,8 +94,13 @@ async def _append(updates: AsyncIterator[_Update], console: Console) -> None:
     shown: tuple[Any, ...] = ()
     had_problem = False
     async for one in updates:
-        manifest = one.snapshot.manifest
-        state = manifest["metadata"].get("generation"), manifest.get("status"), one.snapshot.staleness
+        manifest, related = one.snapshot.manifest, one.snapshot.related
+        state = (
+            manifest["metadata"].get("generation"),
+            manifest.get("status"),
+            one.snapshot.staleness,
+            related,
+        )
         if state != shown:
             head = [Text(""), Text(rfc3339(time.time()))]
             print_lines(console, [*head[0 if shown else 1 :], *live_page(one.snapshot, width_of(console))])

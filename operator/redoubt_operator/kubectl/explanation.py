@@ -20,6 +20,7 @@ from rich.text import Text
 
 from redoubt_operator.kube.events import ClusterEvent
 from redoubt_operator.kube.resources import Json
+from redoubt_operator.kubectl.ages import format_duration
 from redoubt_operator.kubectl.cluster_page import EXPECTED, headline, move_lines
 from redoubt_operator.kubectl.event_log import event_lines
 from redoubt_operator.model.slot_migrations import MigrationState
@@ -115,12 +116,3 @@ def _for(condition: Mapping[str, Any], now_s: float) -> str:
     """Return how long a condition has had its status, as in ` for 3m`, or an empty string."""
     since_s = seconds(condition.get("lastTransitionTime"))
     return "" if since_s is None else f" for {format_duration(now_s - since_s)}"
-
-
-def format_duration(duration_s: float) -> str:
-    """Format a duration with a single unit: `45s`, `3m`, `2h` or `5d`."""
-    whole_s = max(0, int(duration_s))
-    for unit, unit_s in (("d", 86400), ("h", 3600), ("m", 60)):
-        if whole_s >= 2 * unit_s:
-            return f"{whole_s // unit_s}{unit}"
-    return f"{whole_s}s"

@@ -9,11 +9,13 @@ from __future__ import annotations
 
 import asyncio
 import io
+import json
 import os
 import re
 import tarfile
 import time
 from collections.abc import Awaitable, Iterable, Mapping
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -29,6 +31,7 @@ from redoubt_operator.kubectl.cluster_snapshot import scrape_members
 from redoubt_operator.kubectl.clusters import read_cluster
 from redoubt_operator.kubectl.event_log import event_lines, read_events
 from redoubt_operator.kubectl.explanation import explain
+from redoubt_operator.kubectl.overview.related import read_related_as_user
 from redoubt_operator.model import names
 from redoubt_operator.model.names import BACKUP_CONTAINER, CONTAINER
 
@@ -63,7 +66,8 @@ async def collect(kube: Kube, namespace: str, name: str) -> dict[str, str]:
         return _yaml(await kube.list_objects(OBJECTS[kind], namespace, {names.LABEL_CLUSTER: name}))
 
     async def status() -> str:
-        return _text(page(await scrape_members(kube, manifest), None))
+        related = await read_related_as_user(kube, manifest)
+        return _text(page(replace(await scrape_members(kube, manifest), related=related), None))
 
     async def event_table() -> str:
         events = await read_events(kube, namespace, name)
@@ -118,12 +122,21 @@ def without_secrets(value: Any) -> Any:
         case {"env": [*variables], **others}:
             shown = [one | {"value": REMOVED} if "value" in one else one for one in variables]
             return {"env": shown, **without_secrets(others)}
+        case {"lastValidSpec": str(text), **others}:
+            return {**without_secrets(others), "lastValidSpec": _json_without_secrets(text)}
         case dict():
             kept = {name: one for name, one in value.items() if name not in (REPEATED, "managedFields")}
             return {name: without_secrets(one) for name, one in kept.items()}
         case list():
             return [without_secrets(one) for one in value]
     return value
+
+
+def _json_without_secrets(text: str) -> str:
+    try:
+        return json.dumps(without_secrets(json.loads(text)))
+    except ValueError:
+        return REMOVED
 
 
 def _yaml(manifests: Iterable[Json]) -> str:

@@ -17,17 +17,21 @@ from redoubt.reports import metrics
 from redoubt_operator.console import server as server_module
 from redoubt_operator.console.member_details import FAMILIES, read_metrics, slow_commands
 from redoubt_operator.console.metric_history import POINTS, STEP_S, MetricHistory
+from redoubt_operator.console.related_tables import ROWS_MAX
 from redoubt_operator.console.server import ConsoleServer
-from redoubt_operator.console.state import ConsoleState
+from redoubt_operator.console.state import RELATED_AGE_MAX_S, ConsoleState
 from redoubt_operator.console.timeline import KEPT_MAX, Timeline
 from redoubt_operator.kube.events import ClusterEvent
+from redoubt_operator.kubectl.overview.related import Listing, Related
 from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import ClusterMeta, HostNode, Observation
 from redoubt_operator.model.sample import Sample
+from redoubt_operator.model.user_requests import UserReason
 from redoubt_operator.telemetry.metrics import PodSample
 from tests.redoubt.harness import Harness
 from tests.redoubt_operator.fake_api import FakeApi, run, serve
 from tests.redoubt_operator.fake_server import free_address
+from tests.redoubt_operator.related_resources import backup, user
 
 KEY = Key("ns", "cache")
 CLUSTER_PATH = "/apis/redoubt.dev/v1alpha1/namespaces/ns/redoubtclusters/cache"
@@ -296,3 +300,36 @@ def test_events_are_read_only_while_somebody_watches(monkeypatch: pytest.MonkeyP
                     return
 
     run(scenario())
+
+
+def test_tables_are_bounded_and_begin_with_what_matters() -> None:
+    state = ConsoleState()
+    state.on_observed(KEY, SEEN, {})
+    users = [*(user(f"shop/app-{number}") for number in range(99)), user("z/z", UserReason.RULES_REFUSED)]
+    backups = [backup(f"backup-{number}", 1000.0 + number) for number in range(300)]
+    state.set_related(KEY, Related(Listing(tuple(users)), Listing(tuple(backups))))
+    tables = state.document(KEY)["related"]
+    found = {kind: (one["total"], len(one["rows"]), one["rows"][0]["name"]) for kind, one in tables.items()}
+    assert found == {"users": (100, ROWS_MAX, "z/z"), "backups": (300, ROWS_MAX, "backup-299")}
+
+
+def test_a_page_that_opens_later_does_not_get_an_old_poll() -> None:
+    now_s = 1000.0
+    state = ConsoleState(lambda: now_s)
+    state.on_observed(KEY, SEEN, {})
+    related = Related(Listing((user("shop/app"),)))
+    state.set_related(KEY, related)
+    changed = state.change_event(KEY)
+    state.set_related(KEY, related)
+    assert not changed.is_set()
+    now_s += RELATED_AGE_MAX_S + 1
+    assert (state.document(KEY)["overview"], state.document(KEY)["related"]) == ([], {})
+    state.set_related(KEY, related)
+    assert changed.is_set()
+    assert [one["title"] for one in state.document(KEY)["overview"]] == ["Backups", "RedoubtUsers"]
+
+
+def test_the_page_does_not_receive_the_last_valid_spec() -> None:
+    state = ConsoleState()
+    state.on_observed(KEY, SEEN, {"phase": "Running", "lastValidSpec": '{"env":[{"value":"hunter2"}]}'})
+    assert state.document(KEY)["status"] == {"phase": "Running"}

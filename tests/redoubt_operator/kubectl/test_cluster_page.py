@@ -223,3 +223,31 @@ def test_a_cluster_that_hibernates_has_no_problems() -> None:
 def test_waiting_work_is_shown_once(message: str) -> None:
     cluster = manifest(message=message, maintenance={"message": "A rebalance waits."})
     assert lines(ClusterSnapshot(cluster, {}, {})).count("A rebalance waits.") == 1
+
+
+def test_the_master_of_a_shard_that_is_down_is_not_shown_as_serving() -> None:
+    cluster = manifest()
+    [shard] = cluster["status"]["shards"]
+    shard["state"], shard["members"][0]["state"] = "ClusterDown", "Busy"
+    shown = lines(ClusterSnapshot(cluster, {}, {}))
+    assert words(shown[3])[2:5] == ["cache-0-1", "master", "ClusterDown"]
+    assert words(shown[4])[1:4] == ["cache-0-0", "replica", "Busy"]
+
+
+def test_an_index_rebuild_has_one_line_and_marks_its_member() -> None:
+    cluster = manifest(conditions=[{"type": "SearchReady", "status": "False", "message": "Pod cache-0-0"}])
+    cluster["status"]["shards"][0]["members"][0]["indexedPercent"] = 0
+    shown = lines(ClusterSnapshot(cluster, {}, {}))
+    assert shown[2] == "Search indexes: Rebuilding: cache-0-0 at 0%."
+    assert shown[3].startswith("SHARD")
+    assert "InSync, indexing 0%" in shown[5]
+
+
+def test_a_stopped_archive_is_marked_once_and_wraps_between_words() -> None:
+    stopped = {"type": "Archived", "status": "False", "reason": "StoreFull", "message": "The store is full."}
+    ranges = [{"from": "2024-01-01T00:00:00Z", "until": "2024-01-08T00:00:00Z"}]
+    screen = ClusterSnapshot(manifest(conditions=[stopped], recoverable={"ranges": ranges}), {}, {})
+    shown = [line.plain for line in page(screen, 60)]
+    assert shown[2] == "! Archive: Recoverable from 2024-01-01T00:00:00Z to"
+    assert shown[3].startswith("    2024-01-08T00:00:00Z (")
+    assert shown[4] == "  Not archiving: StoreFull: The store is full."

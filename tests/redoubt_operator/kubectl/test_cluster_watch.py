@@ -28,6 +28,7 @@ from tests.redoubt_operator.kubectl_command import (
     kubeconfig,
     watched,
 )
+from tests.redoubt_operator.related_resources import put_all, user
 
 CACHE = f"{CLUSTERS}/cache"
 
@@ -65,6 +66,20 @@ def test_without_a_terminal_each_change_is_a_page_of_its_own(watching: Watching)
         "slots  " + 64 * "0",
     ]
     assert second.splitlines()[2] == "unwell"
+
+
+def test_a_new_user_is_a_change_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("redoubt_operator.kubectl.cluster_watch.LIST_INTERVAL_S", 0.0)
+    api, watching = api_with_cache(), Watching(False)
+
+    async def story() -> None:
+        await watching.shows("well")
+        put_all(api, user("shop/app"))
+        await watching.shows("RedoubtUsers")
+
+    first, second = watch_cache(api, watching, story).split("\n\n")
+    assert "Backups: None." in first and "RedoubtUsers" not in first
+    assert "RedoubtUsers: 1 of 1 ready (shop/app)." in second
 
 
 def test_a_terminal_is_drawn_over_and_keeps_the_last_page() -> None:

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from redoubt_operator.kube.events import ClusterEvent
-from redoubt_operator.kubectl.explanation import explain, format_duration
+from redoubt_operator.kubectl.ages import format_duration
+from redoubt_operator.kubectl.explanation import explain
 from redoubt_operator.model.timestamps import seconds
 from tests.redoubt_operator.fake_api import FakeApi
 from tests.redoubt_operator.kubectl_command import CLUSTERS, command

@@ -71,6 +71,14 @@ def test_no_file_is_written_over(tmp_path: Path, capsys: Capture) -> None:
     assert "cannot write the report" in done.errors and "File exists" in done.errors
 
 
+def test_the_last_valid_spec_loses_its_secrets_too() -> None:
+    stored = '{"shards":3,"users":[{"acl":[">hunter2"]}],"sidecars":[{"env":[{"value":"hunter2"}]}]}'
+    status = without_secrets({"phase": "Running", "lastValidSpec": stored})
+    assert status["phase"] == "Running"
+    assert '"shards": 3' in status["lastValidSpec"] and "hunter2" not in status["lastValidSpec"]
+    assert without_secrets({"lastValidSpec": stored[:-1]}) == {"lastValidSpec": "(removed)"}
+
+
 def test_a_manifest_keeps_everything_but_what_may_be_secret() -> None:
     applied = {"kubectl.kubernetes.io/last-applied-configuration": "{}", "team": "shop"}
     manifest = {

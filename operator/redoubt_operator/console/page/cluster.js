@@ -12,9 +12,20 @@ export function ranges(text) {
   });
 }
 
+const isIndexing = (member) => member.indexedPercent != null;
+
+/** For a member, Serving only means that the member is the master. The shard says whether it answers. */
+const stateOf = (member) => (member.state === "Serving" && member.shard.state === "ClusterDown" ? "ClusterDown" : member.state);
+
+/** Return a member's state, with the progress of its index rebuild. */
+export const stateText = (member) => `${stateOf(member)}${isIndexing(member) ? `, indexing ${member.indexedPercent} %` : ""}`;
+
 /** Return a member's health: "good", "coming" or "bad". */
-export const health = (member) =>
-  WELL.includes(member.state) ? "good" : COMING.includes(member.state) ? "coming" : "bad";
+export function health(member) {
+  const state = stateOf(member);
+  if (WELL.includes(state)) return isIndexing(member) ? "coming" : "good";
+  return COMING.includes(state) ? "coming" : "bad";
+}
 
 export class Cluster {
   constructor(document) {

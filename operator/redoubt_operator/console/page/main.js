@@ -7,6 +7,7 @@ import { h } from "./dom.js";
 import { pastHour } from "./history.js";
 import { memberTable, nodeView } from "./members.js";
 import { operationButton } from "./operations.js";
+import { RelatedTable } from "./related.js";
 import { Ring } from "./ring.js";
 import { timeline } from "./timeline.js";
 
@@ -41,6 +42,7 @@ class Page {
     this.name = name;
     this.path = `api/clusters/${namespace}/${name}`;
     this.ring = new Ring();
+    this.tables = [new RelatedTable("backups"), new RelatedTable("users")];
     this.parts = {
       answers: h("div"), nodes: h("div", { hidden: true }), members: h("div", { class: "wide", tabindex: 0, role: "region", "aria-label": "Members" }),
       hour: h("div", { class: "hour" }), closer: h("div", { class: "wide", tabindex: 0, role: "region", "aria-label": "Latency and memory" }), timeline: h("ol", { class: "timeline", tabindex: 0, "aria-label": "Events" }),
@@ -57,6 +59,7 @@ class Page {
         h("section", { "aria-label": "Slot map" }, this.ring.element, parts.nodes, h("p", {}, view, " ", parts.orders), parts.result),
         h("section", { "aria-label": "Summary" }, parts.answers)),
       h("section", {}, h("h2", {}, "Members"), parts.members),
+      ...this.tables.map((table) => table.element),
       h("section", {}, closer),
       h("section", {}, h("h2", {}, "Last hour"), parts.hour),
       h("section", {}, h("h2", {}, "Events"), h("p", {}, steps, " ", h("label", { for: "steps" }, "Show all operator actions")), parts.timeline));
@@ -100,6 +103,7 @@ class Page {
     const { cluster, parts } = this;
     const onResult = (text) => { parts.result.textContent = text; };
     parts.nodes.replaceChildren(nodeView(cluster));
+    for (const table of this.tables) table.update(cluster);
     // Do not replace a button that is in use.
     if (!parts.members.contains(document.activeElement)) {
       parts.members.replaceChildren(memberTable(cluster, (member) =>

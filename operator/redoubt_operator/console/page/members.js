@@ -1,6 +1,6 @@
 // The member table, which also makes the ring's information available to screen readers.
 
-import { fullness, health } from "./cluster.js";
+import { fullness, health, stateText } from "./cluster.js";
 import { h } from "./dom.js";
 import { bytes, count, percent } from "./format.js";
 
@@ -32,7 +32,7 @@ export function memberTable(cluster, order) {
       return members.map((member, row) => h("tr", { class: health(member) },
         h("td", {}, row ? "" : shard.shard), h("td", {}, row ? "" : shard.slots ?? "none"),
         isSynchronous && h("td", {}, row ? "" : shard.durability ?? "–"),
-        h("th", { scope: "row" }, member.pod), h("td", {}, member.role ?? "–"), h("td", { class: "state" }, member.state),
+        h("th", { scope: "row" }, member.pod), h("td", {}, member.role ?? "–"), h("td", { class: "state" }, stateText(member)),
         h("td", {}, place(member, cluster.nodes)), COLUMNS.map(([, read]) => h("td", { class: "number" }, read(member))),
         h("td", {}, member.state === "InSync" && order(member))));
     })));
@@ -48,6 +48,6 @@ export function nodeView(cluster) {
     return h("li", { class: node.isReady === false ? "bad" : "" },
       h("h3", {}, name || "Unscheduled", node.zone && h("small", {}, ` zone ${node.zone}`), state && h("strong", {}, ` ${state}`)),
       h("ul", {}, cluster.members.filter((member) => (member.node ?? "") === name).map((member) =>
-        h("li", { class: `${health(member)} ${member.role === "master" ? "master" : ""}` }, `${member.pod} ${member.role ?? ""} ${member.state}`))));
+        h("li", { class: `${health(member)} ${member.role === "master" ? "master" : ""}` }, `${member.pod} ${member.role ?? ""} ${stateText(member)}`))));
   }));
 }

@@ -3,7 +3,7 @@
 // Members keep their DOM elements, so a role change animates. Colour never carries information alone:
 // a number, a shape or a text repeats it.
 
-import { SLOTS, health, ranges } from "./cluster.js";
+import { SLOTS, health, ranges, stateText } from "./cluster.js";
 import { s } from "./dom.js";
 import { bytes, count } from "./format.js";
 
@@ -70,7 +70,7 @@ export class Ring {
   update(cluster) {
     const { status, shards, masters } = cluster;
     this.element.setAttribute("aria-label",
-      `${status.slots ?? 0} of ${SLOTS} slots are served by ${masters.length} masters. The Members table has the details.`);
+      `${status.slots ?? 0} of ${SLOTS} slots are assigned to ${masters.length} masters. The Members table has the details.`);
     this.arcs.replaceChildren(...this.#track(), ...shards.flatMap((shard) => this.#shard(shard)));
     this.moves.replaceChildren(...(status.moves ?? []).filter((move) => move.state !== "Moved").flatMap((move, row) => this.#move(move, shards, LANES[row % LANES.length])));
     this.middle.replaceChildren(
@@ -150,6 +150,6 @@ export class Ring {
     circle.setAttribute("r", isMaster ? size : 0.8 * size);
     name.setAttribute("y", y < 0 && !isMaster ? -12 : 20);
     name.textContent = isNamed && !isMaster ? member.pod : "";
-    title.textContent = `${member.pod}: ${member.role ?? "no role"}, ${member.state}`;
+    title.textContent = `${member.pod}: ${member.role ?? "no role"}, ${stateText(member)}`;
   }
 }

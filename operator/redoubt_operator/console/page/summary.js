@@ -6,7 +6,11 @@ import { bytes, clock, count, duration, percent, since } from "./format.js";
 
 const holds = (condition) => condition?.status === "True";
 
+/** Without any valid spec, the operator keeps the old conditions. Otherwise a blocker reports the spec. */
+const isFrozen = ({ phase, blockers }) => phase === "Invalid" && !blockers?.some(({ reason }) => reason === "InvalidSpec");
+
 function isHealthy({ conditions, status, at }) {
+  if (isFrozen(status)) return ["bad", "Unknown until the spec is corrected"];
   const ready = conditions.Ready;
   if (!ready) return ["coming", status.message ?? "Not reconciled yet"];
   const lasting = `for ${since(ready.lastTransitionTime, at)}`;
@@ -45,9 +49,11 @@ function areReplicasBehind(cluster) {
   if (!replicas.length) return ["coming", "No replicas, so no failover is possible"];
   const synced = replicas.filter((member) => member.state === "InSync").length;
   const [last] = cluster.by(({ figures }) => figures.lagBytes);
+  const busy = replicas.filter((member) => member.state === "Busy").length;
+  const blocked = busy ? `, ${busy} blocked by a script` : "";
   const lag = last?.figures.lagBytes ? `. Highest lag: ${bytes(last.figures.lagBytes)} (${last.pod})` : "";
   const tone = conditions.ReplicationHealthy?.status === "False" ? "bad" : "good";
-  return [tone, `${synced} of ${replicas.length} replicas in sync${lag}${durability ? `. ${durability.message}` : ""}`];
+  return [tone, `${synced} of ${replicas.length} replicas in sync${blocked}${lag}${durability ? `. ${durability.message}` : ""}`];
 }
 
 function whatIsGoingOn({ conditions, status }) {
@@ -58,8 +64,9 @@ function whatIsGoingOn({ conditions, status }) {
   return ["good", moved ? `Idle. Last rebalance: ${moved.message}` : "Idle"];
 }
 
-function whatIsWaitedFor({ status }) {
+function whatIsWaitedFor({ conditions, status }) {
   const blockers = status.blockers ?? [];
+  if (isFrozen(status)) return ["bad", conditions.Stalled?.message ?? status.message];
   if (!blockers.length) return ["good", "None"];
   return ["bad", blockers.map(({ shard, evidence, hint }) =>
     `${shard == null ? "" : `Shard ${shard}: `}${evidence.replace(/\.$/, "")}.${hint ? ` ${hint}` : ""}`).join(" · ")];
@@ -75,8 +82,15 @@ const QUESTIONS = [
   ["Blockers", whatIsWaitedFor],
 ];
 
-export const answers = (cluster) =>
-  h("dl", { class: "answers" }, QUESTIONS.map(([question, answer]) => {
-    const [tone, text] = answer(cluster);
-    return h("div", { class: tone }, h("dt", {}, question), h("dd", {}, text));
-  }));
+const line = ({ title, tone, summary, details = [] }) =>
+  h("div", { class: tone }, h("dt", {}, title), h("dd", {}, summary,
+    details.length > 0 && h("ul", {}, details.map((detail) => h("li", { class: detail.tone }, detail.text)))));
+
+/** Build the summary. The operator words the overview's entries, which the kubectl plugin shows too. */
+export function answers(cluster) {
+  const fixed = QUESTIONS.map(([title, answer]) => {
+    const [tone, summary] = answer(cluster);
+    return { title, tone, summary };
+  });
+  return h("dl", { class: "answers" }, [...fixed, ...cluster.overview].map(line));
+}

@@ -1,0 +1,71 @@
+"""The overview entries that need only a cluster's status.
+
+docs/reference/status.md defines the fields. Each entry appears only while it has something to report.
+"""
+
+from typing import Final
+
+from redoubt_operator.kube.resources import Json
+from redoubt_operator.kubectl.ages import format_age
+from redoubt_operator.kubectl.overview.archive import CONDITION as ARCHIVED
+from redoubt_operator.kubectl.overview.archive import archive_entry
+from redoubt_operator.kubectl.overview.entry import DETAILS_MAX, Entry, Tone, entry
+from redoubt_operator.model.timestamps import seconds
+from redoubt_operator.plan.core.conditions import INVALID_SPEC
+
+SEARCH_READY: Final = "SearchReady"
+COVERED_CONDITIONS: Final = frozenset({ARCHIVED, SEARCH_READY})
+"""The entries report these conditions, so a page does not repeat them."""
+RECENT_S: Final = 86_400.0  # The next person on call still learns about a replaced volume.
+
+
+def status_entries(status: Json, now_s: float) -> list[Entry]:
+    """Return the entries for an invalid spec, an index rebuild, replaced volumes and the archive."""
+    found = (_spec(status), _search(status), _volumes(status, now_s), archive_entry(status, now_s))
+    return [one for one in found if one is not None]
+
+
+def _condition(status: Json, type_: str) -> Json:
+    return next((one for one in status.get("conditions") or () if one["type"] == type_), {})
+
+
+def _spec(status: Json) -> Entry | None:
+    """Say what an invalid spec means for the cluster. The blocker or condition Stalled has the errors."""
+    # Only a cluster that runs its last valid spec gets the blocker, in any phase.
+    if any(one["reason"] == INVALID_SPEC for one in status.get("blockers") or ()):
+        return entry("Spec", Tone.BAD, "Invalid. The last valid spec stays in effect.")
+    if status.get("phase") == "Invalid":
+        summary = "Invalid. The operator neither repairs the cluster nor updates the rest of this status."
+        return entry("Spec", Tone.BAD, summary)
+    return None
+
+
+def _search(status: Json) -> Entry | None:
+    members = [one for shard in status.get("shards") or () for one in shard.get("members") or ()]
+    building = sorted((one["indexedPercent"], one["pod"]) for one in members if "indexedPercent" in one)
+    if building:
+        slowest = _listed([f"{pod} at {percent}%" for percent, pod in building])
+        return entry("Search indexes", Tone.WAITING, f"Rebuilding: {slowest}.")
+    ready = _condition(status, SEARCH_READY)
+    if ready.get("status", "True") != "True":
+        return entry("Search indexes", Tone.WAITING, ready["message"])
+    return None
+
+
+def _volumes(status: Json, now_s: float) -> Entry | None:
+    dated = [(seconds(one.get("at")) or 0.0, one) for one in status.get("replacedVolumes") or ()]
+    dated.sort(key=lambda pair: -pair[0])
+    recent = [
+        f"{one['claim']} of shard {one['shard']} ({one['reason']}, {format_age(one['at'], now_s)})"
+        for at_s, one in dated
+        if now_s - at_s < RECENT_S
+    ]
+    if not recent:
+        return None
+    # The repair is over, so the line informs and asks for nothing.
+    return entry("Replaced volumes", Tone.NEUTRAL, f"{_listed(recent)}.")
+
+
+def _listed(texts: list[str]) -> str:
+    rest = len(texts) - DETAILS_MAX
+    return ", ".join(texts[:DETAILS_MAX]) + (f" and {rest} more" if rest > 0 else "")
