@@ -5,10 +5,12 @@ The real planner and real servers run in the simulation. See `managed.py`.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any, Final
 
 import pytest
 
+from redoubt_operator.model.observation import Pod
 from tests.sim.managed import Managed
 from tests.sim.seeds import sampled, seeds
 
@@ -190,3 +192,52 @@ def test_data_lost_is_raised_if_every_snapshot_of_a_shard_lacks_the_last_write(s
     stage.world.run(200)
     recreate_all_pods(stage)
     assert stage.loss_is_told(0)
+
+
+@pytest.mark.parametrize(
+    ("steps", "is_lost"),
+    [
+        ("write restart-replica write", True),  # only the replica has a snapshot, and it lacks the last write
+        ("write save write stop-replica write", True),  # the replica's snapshot is past the master's marker
+        ("write restart-replica write stop-replica write", True),
+        ("write stop-master write", True),  # the returning master has not seen the election
+        ("write stop-master settle", False),
+        ("write stop-replica settle", False),
+        ("write restart-replica settle", False),
+    ],
+)
+def test_data_lost_is_raised_if_the_newest_copy_lacks_a_write_of_another_member(
+    steps: str, is_lost: bool
+) -> None:
+    stage = cluster(0, "Replicated-1-1")
+    kubernetes = stage.kubernetes
+    for step in steps.split():
+        if step == "write":
+            stage.write(0)
+        elif step == "save":
+            stage.must(stage.master_of(0), "SAVE")
+        elif step == "settle":
+            stage.world.run(25_000)  # the master's pings advance its offset
+        else:
+            is_master = step.endswith("master")
+            old = next(one for one in stage.pods_of(0) if (one is stage.pod_of_master(0)) == is_master).pod
+            kubernetes.delete(old.name)
+            stage.world.run_until(partial(is_recreated, stage, old), 60_000, "a new Pod")
+            if step.startswith("stop"):
+                kubernetes.hold(old.name)
+                stage.world.run(300)
+            else:
+                stage.wait_healthy()
+    stage.world.run(200)
+    for act in (kubernetes.hold, kubernetes.release):
+        for name in list(kubernetes.pods):
+            act(name)
+    stage.world.run(100)
+    stage.wait_healthy()
+    stage.world.run(2_000)
+    assert (bool(stage.lost()), stage.loss_is_told(0)) == (is_lost, is_lost)
+
+
+def is_recreated(stage: Managed, old: Pod) -> bool:
+    placed = stage.kubernetes.pods.get(old.name)
+    return placed is not None and placed.pod.uid != old.uid

@@ -61,9 +61,9 @@ class SearchHook:
         """Handle REPLCONF SEARCH, the request of another node in cluster mode."""
         raise AssertionError
 
-    def building_count(self) -> int:
-        """Count the indexes that cannot answer queries yet."""
-        return 0
+    def build_status(self) -> list[tuple[str, int]]:
+        """Return the fields of REDOUBT STATUS about the indexes that are not built yet."""
+        return build_fields(0, 0, 100, 0)
 
     def movable_lists(self) -> list[object]:
         """Return the lists of per-document objects, for `redoubt.data.keyspace.compaction`."""
@@ -77,3 +77,13 @@ class SearchHook:
 
     def import_began(self, staging: Keyspace) -> None:
         """Index the keys of a slot import as they arrive in this empty keyspace."""
+
+
+def build_fields(building: int, rebuilding: int, percent: int, duration_ms: int) -> list[tuple[str, int]]:
+    """Name the values of `build_status`."""
+    return [
+        ("indexes-building", building),
+        ("indexes-rebuilding", rebuilding),
+        ("indexed-percent", percent),
+        ("indexing-ms", duration_ms),
+    ]

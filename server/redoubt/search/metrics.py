@@ -38,7 +38,7 @@ def collect(state: ServerState) -> list[metrics.Sample]:
         return []
     service = service_of(state)
     counters = service.counters
-    indexes = sorted(service.indexes.all(), key=lambda live: (not live.is_building, -live.size_bytes()))
+    indexes = sorted(service.indexes.all(), key=lambda live: (live.completion() == 1, -live.size_bytes()))
     samples = [INDEXES.sample(len(indexes)), TIMEOUTS.sample(counters.timeouts)]
     samples += metrics.distribution(DURATION, DURATION_BOUNDS_S, counters.durations, counters.usec / 1e6, "")
     for live in indexes[:INDEXES_MAX]:
@@ -46,7 +46,7 @@ def collect(state: ServerState) -> list[metrics.Sample]:
         labels = metrics.labels([("db", f"db{live.record.database}"), ("index", name)])
         samples.append(DOCUMENTS.sample(len(live.index), labels))
         samples.append(SIZE.sample(live.size_bytes(), labels))
-        samples.append(BACKFILL.sample(live.progress(), labels))
+        samples.append(BACKFILL.sample(live.completion(), labels))
     return samples
 
 

@@ -98,6 +98,8 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("loading", int(cluster.is_loading)),
         ("terminating", int(cluster.is_terminating)),
         ("data-lost", int(role.data_lost)),
+        ("marked-epoch", role.unsaved_writes.position[0]),
+        ("marked-offset", role.unsaved_writes.position[1]),
         ("boot-slots", role.boot_slots.bit_count()),
         ("uptime-ms", now_ms - cluster.state.start_ms),
         ("needs", role.needs()),
@@ -115,7 +117,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("highest-database", max([one.database for one in cluster.state.keyspaces if len(one)], default=0)),
         ("bootstrap-marker", bootstrap_marker(cluster.state.keyspaces[0])),
         ("out-of-sync", replication.out_of_sync),
-        ("indexes-building", cluster.state.search.building_count()),
+        *cluster.state.search.build_status(),
         *replication.synchronous.status(),
     ]
 

@@ -330,7 +330,8 @@ class ManagedRole:
         # A restarted master without slots also has a new replication ID. Under the old epoch, its replicas
         # would refuse the full sync forever.
         if slots or self.boot_epoch:
-            self.topology.current_epoch = self.topology.config_epoch_max() + 1
+            # Another member may have won an election while this node was down, and then crashed too.
+            self.topology.current_epoch = max(self.topology.config_epoch_max(), epoch_seen) + 1
             self.topology.set_owners(slots, myself)
             self.claims.take_epoch(self.topology.current_epoch)
         self._assign()

@@ -8,6 +8,10 @@ A master writes the marker before acknowledging the write. A replica writes the 
 an AOF, or without any snapshot, there is nothing to detect and no marker. A failure to write the marker is
 only logged: a full disk must not stop a server that holds the only copy of the data.
 
+After a crash of the whole shard, the operator compares the newest copy with the markers of all members. A
+replica that shuts down saves a copy that may be past its master's marker. The master therefore moves the
+marker to its last write when it loses a replica, and once more at the next write.
+
 Only managed mode uses the marker.
 """
 
@@ -40,6 +44,10 @@ class UnsavedWrites(ChangeListener):
         self._marked_changes = -1
         self._started_from_files = False
         self._is_watching = False
+        self._last_write_offset = 0
+        self._replica_count = 0
+        self._sync_count = 0
+        self._has_lost_replica = False
 
     def read(self) -> None:
         """Start reading the marker that the previous process left."""
@@ -67,10 +75,32 @@ class UnsavedWrites(ChangeListener):
             replication.unwatch(self)
         if is_needed and replication.offset:
             self._mark_if_unsaved(replication.offset)
+        self._follow_replicas()
 
     def changed(self, database: int, argv: list[bytes]) -> None:
         """Handle a write that is about to be appended to the replication stream."""
-        self._mark_if_unsaved(self.state.replication.offset + 1)
+        self._last_write_offset = self.state.replication.offset + 1
+        self._mark_if_unsaved(self._last_write_offset)
+        if self._has_lost_replica:
+            self._has_lost_replica = False
+            self._mark_last_write()
+
+    def _follow_replicas(self) -> None:
+        count = self.state.replication.successor_count()
+        # A replica can come and go between two ticks, which only the counters show.
+        syncs = self.state.statistics.sync_full + self.state.statistics.sync_partial_ok
+        expected = self._replica_count + max(0, syncs - self._sync_count)
+        if self.state.replication.is_replica:
+            self._last_write_offset = 0  # The next stream of this node may start at a lower offset.
+        elif count < expected and self._is_watching:
+            self._has_lost_replica = True
+            self._mark_last_write()
+        self._replica_count, self._sync_count = count, syncs
+
+    def _mark_last_write(self) -> None:
+        is_ahead = (self.state.replication.data_epoch, self._last_write_offset) != self.position
+        if self._last_write_offset and is_ahead and not self.state.replication.is_replica:
+            self._write(self._last_write_offset)
 
     def _depends_on_snapshots(self) -> bool:
         """Return whether a restart could load an RDB file."""

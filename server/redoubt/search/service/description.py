@@ -39,7 +39,7 @@ class Description(Operation):
         statistics["num_docs"] = len(index.ids if view.allowed is None else view.allowed)
         failures = [] if view.is_repeat else [(None, index.failures), *index.field_failures.items()]
         return [
-            live.progress(),
+            live.completion(),
             [[name.encode(), value] for name, value in statistics.items()],
             [[name, one.count, one.last_error, one.last_key] for name, one in failures if one.count],
             *([] if live.failure is None else [live.failure.text]),

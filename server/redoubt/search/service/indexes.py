@@ -23,6 +23,7 @@ from redoubt.resp.replies import CommandError
 from redoubt.search.pipeline.cursors import Cursors
 from redoubt.search.schema import parse_definition
 from redoubt.search.service.backfill_memory import BackfillMemory
+from redoubt.search.service.builds import Build
 from redoubt.search.service.catalog import INDEX, SYNONYMS, Catalog, Record
 from redoubt.search.service.index_failure import Failure
 
@@ -64,10 +65,14 @@ class Indexes(KeyListener):
     def defined_count(self) -> int:
         return len(self.catalog.live(kind=INDEX))
 
-    def backfills(self) -> list[float]:
-        """Return the progress of each index that is still being built."""
-        waiting = [0.0 for database, name in self._unbuilt if name not in self.by_database[database]]
-        return [*waiting, *[live.progress() for live in self.all() if live.is_building]]
+    def builds(self) -> list[Build]:
+        """Return the state of each index that is still being built."""
+        waiting = [key for key in self._unbuilt if key[1] not in self.by_database[key[0]]]
+        running = [(live, live.completion()) for live in self.all() if live.failure is None]
+        return [
+            *[Build(0.0, True, self.state.now_ms) for _ in waiting],
+            *[Build(share, live.is_rebuild, live.build_began_ms) for live, share in running if share < 1],
+        ]
 
     def get(self, record: Record) -> LiveIndex:
         """Return the index of a definition. Raise CommandError if this server cannot build the index."""
@@ -224,6 +229,10 @@ class Indexes(KeyListener):
             unbuilt, self._unbuilt = self._unbuilt, {}
             for database, name in unbuilt:
                 self._try_to_create(database, name, is_new=False)
+                if name in self.by_database[database]:
+                    self.by_database[database][name].is_rebuild = True
+        for live in self.all():
+            live.note_built()
         self.measure()
         self.memory.tick()
         self._fail_excess()

@@ -44,6 +44,8 @@ log = logging.getLogger("redoubt")
 # indexing, and bounds both the wait of a query and the memory that maxmemory has not seen yet.
 CHANGED_KEYS_MAX: Final = 512
 KEYS_PER_SCAN: Final = 64
+# An index counts as built with this many vectors outside its graphs. Brute force searches them about as fast.
+PENDING_VECTORS_MAX: Final = 1024
 # A document that needs more memory can fail like an invalid one. The margins below the hard limit cover this
 # much, so an ordinary document is indexed under any pressure.
 UNCHECKED_DOCUMENT_BYTES: Final = 8 << 20
@@ -61,6 +63,10 @@ class LiveIndex:
         self.index = Index(definition)
         self.is_retired = False  # dropped, or replaced by a rebuilt index
         self.is_backfilling = False
+        self.is_rebuild = False  # the build follows a load, and clients already query this index
+        self.build_began_ms = state.now_ms
+        self._awaits_graphs = False
+        self._vectors_scanned = 0
         self.failure: Failure | None = None  # set while the index is empty, because it did not fit
         self.uses = 0
         self.steps = 0
@@ -86,6 +92,30 @@ class LiveIndex:
         if self.failure is not None:
             return 0.0
         return min(self._keys_scanned / max(self._keys_to_scan, 1), 0.99) if self._scans else 1.0
+
+    def completion(self) -> float:
+        """Return the completed fraction of the whole build, which includes the vector graphs.
+
+        Queries need only the backfill. Until the graphs have its vectors, they fall back to slow brute force.
+        """
+        share = self._graph_share() if self._awaits_graphs else 1.0
+        return self.progress() if share == 1 else min(self.progress() * share, 0.99)
+
+    def note_built(self) -> None:
+        """End a complete build, so that later writes cannot make the index count as unbuilt again."""
+        if self._awaits_graphs and not self._scans and self._graph_share() == 1:
+            self._awaits_graphs = False
+        self.is_rebuild &= self._awaits_graphs or self.is_backfilling
+
+    def _graph_share(self) -> float:
+        """Return the share of the backfill's vectors that wait for no graph. Later writes do not count."""
+        total = self._vector_count()
+        pending = sum(store.pending_count() for store in self.index.vector_stores())
+        due = total if self.is_backfilling else min(total, self._vectors_scanned)
+        return min((total - pending) / due, 1.0) if due and pending > PENDING_VECTORS_MAX else 1.0
+
+    def _vector_count(self) -> int:
+        return sum(len(store) for store in self.index.vector_stores())
 
     def bytes_per_key(self) -> float:
         """Return the size so far for each key of the database that the backfill has seen."""
@@ -121,10 +151,12 @@ class LiveIndex:
             if keyspace.key_count or self._scans:  # an empty database can still receive the staged keys
                 self._keys_to_scan += keyspace.key_count
                 self._scans.append(self._covered_keys(keyspace))
-                self.is_backfilling = True
+                self.is_backfilling = self._awaits_graphs = True
 
     def review(self, keys: Iterator[bytes | None]) -> None:
         """Read these keys again before the next query."""
+        if not self._scans and not self._awaits_graphs:
+            self.build_began_ms = self.state.now_ms
         self._scans.append(keys)
 
     def abandon_slots(self, slots: list[int]) -> None:
@@ -216,7 +248,9 @@ class LiveIndex:
             return next(self._scans[0])
         except StopIteration:
             self._scans.popleft()
-            self.is_backfilling &= bool(self._scans)
+            if self.is_backfilling and not self._scans:
+                self.is_backfilling = False
+                self._vectors_scanned = self._vector_count()
             return None
 
     def _leftover_key(self) -> bytes | None:

@@ -18,7 +18,7 @@ def search_fields(state: ServerState) -> info.Fields:
     """Return the fields of INFO search."""
     service = cast("SearchService", state.search) if state.search.is_active else None
     indexes = [] if service is None else service.indexes.all()
-    progress = [] if service is None else service.indexes.backfills()
+    progress = [] if service is None else [build.share for build in service.indexes.builds()]
     return [
         ("search_number_of_indexes", 0 if service is None else service.indexes.defined_count()),
         ("search_total_num_docs_in_indexes", sum(len(live.index) for live in indexes)),

@@ -25,6 +25,7 @@ from redoubt.search.caches import Caches
 from redoubt.search.footprint import require_room_for
 from redoubt.search.languages import shown
 from redoubt.search.operation import Operation, Partial, ShardView
+from redoubt.search.service.builds import status_fields
 from redoubt.search.service.catalog import Catalog, Record, decode_records, encode_records
 from redoubt.search.service.indexes import Indexes, occupied_slots
 from redoubt.search.service.jobs import TIMED_OUT, Job, JobWaiter, Scheduler, guarded
@@ -327,8 +328,8 @@ class SearchService(SearchHook):
         assert isinstance(ctx, Session) and self.router is not None
         return self.router.serve_peer(ctx, message)
 
-    def building_count(self) -> int:
-        return len(self.indexes.backfills())
+    def build_status(self) -> list[tuple[str, int]]:
+        return status_fields(self.indexes.builds(), self.state.now_ms)
 
     def movable_lists(self) -> list[object]:
         return [column.pages() for live in self.indexes.all() for column in live.index.columns()]

@@ -190,7 +190,7 @@ def test_a_second_index_fails_alone_also_after_a_restart(share: float, caplog) -
         info = described(one, "words")
         assert (info[b"indexing"], info[b"num_docs"], info[b"Index Errors"][-1]) == (0, 0, b"OOM failure")
         assert one.info("search")["search_number_of_failed_indexes"] == "1"
-        assert one.session.state.search.building_count() == 0
+        assert dict(one.session.state.search.build_status())["indexes-building"] == 0
     restarted.pipeline(*[f"DEL item:{n}" for n in range(100, 1500)])
     restarted.harness.advance(500)
     assert len(restarted.found("words")) == 100
