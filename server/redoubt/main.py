@@ -24,6 +24,7 @@ from redoubt.command_table.declare import ORIGINALS, rename
 from redoubt.config import file as config_file
 from redoubt.config.config import Config, ConfigError
 from redoubt.node import Node
+from redoubt.persist.replay.errors import FILES_DAMAGED
 from redoubt.runtime.busy.clients import BusyService
 from redoubt.runtime.clock import Clock
 from redoubt.runtime.files.leftovers import remove_leftovers
@@ -183,8 +184,9 @@ def start(runtime: Runtime, config: Config, log: logfile.Log) -> bool:
     try:
         runtime.start(read_nodes_conf(config))
     except CorruptNodes as corrupt:
+        path = config.cluster_config_file
         log.warn(
-            "Unrecoverable error: corrupted cluster config file '%s': %s", config.cluster_config_file, corrupt
+            "Unrecoverable error: corrupted cluster config file '%s': %s %s", path, corrupt, FILES_DAMAGED
         )
         return False
     except TlsError as unusable:

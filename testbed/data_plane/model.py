@@ -127,6 +127,9 @@ class Server:
     is_busy: bool = False
     linked_replicas: int = -1
     indexes_building: int = 0
+    indexes_rebuilding: int = 0
+    indexed_percent: int = -1
+    indexing_ms: int = -1
     voters_version: int = 0
     voters: tuple[str, ...] = ()
     accepted: set[str] = field(default_factory=lambda: {"pw"})  # Password digests.

@@ -29,6 +29,8 @@ def pod_of(manifest: Mapping[str, Any], number: int, now_s: float) -> Pod:
         serial=int(metadata["labels"][names.LABEL_SERIAL]),
         revision=metadata["annotations"][names.ANNOTATION_REVISION],
         template=int(metadata["annotations"].get(names.ANNOTATION_TEMPLATE, 1)),
+        image=metadata["annotations"][names.ANNOTATION_IMAGE],
+        is_image_recorded=True,
         created_at_s=now_s,
         claim=volumes[0].get("persistentVolumeClaim", {}).get("claimName", ""),
         owner_uid=metadata["ownerReferences"][0]["uid"],
@@ -84,9 +86,10 @@ def patched(claim: Claim, patch: Mapping[str, Any]) -> Claim:
         owners = metadata["ownerReferences"]
         claim = replace(claim, owner_uid=owners[0]["uid"] if owners else "")
     if metadata.get("labels"):
-        claim = replace(claim, is_retired=names.LABEL_RETIRED in metadata["labels"])
-    if "annotations" in metadata:
-        claim = replace(claim, bootstrap=metadata["annotations"][names.ANNOTATION_BOOTSTRAP])
+        claim = replace(claim, is_retired=metadata["labels"].get(names.LABEL_RETIRED) is not None)
+    fields = {names.ANNOTATION_BOOTSTRAP: "bootstrap", names.ANNOTATION_REPLACED: "replaced"}
+    for name, text in metadata.get("annotations", {}).items():
+        claim = replace(claim, **{fields[name]: text or ""})
     return claim
 
 

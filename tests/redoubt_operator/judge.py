@@ -187,7 +187,8 @@ class Judge(World):
         ids = {host.disk.node_id for host in self.hosts.values()}
         # The volume of a removed shard is never reused once the shard has no slots and no keys.
         wanted = self._valid_spec().shards
-        ids |= {d.node_id for c, d in self.volumes.values() if (c.shard or 0) < wanted or d.slots or d.keys}
+        usable = [(c, d) for c, d in self.volumes.values() if not c.is_retired]
+        ids |= {d.node_id for c, d in usable if (c.shard or 0) < wanted or d.slots or d.keys}
         assert action.node_id not in ids, f"a member that exists is forgotten: {action}"
 
     def _judge_newest(self, action: AssignMaster) -> None:

@@ -49,11 +49,12 @@ from redoubt_operator.model.actions import (
 )
 from redoubt_operator.model.connection import Connection, Endpoint
 from redoubt_operator.model.names import Key
-from redoubt_operator.model.observation import ClusterMeta, Unknown
+from redoubt_operator.model.observation import Claim, ClusterMeta, Pod, Unknown
 from redoubt_operator.observe.observer import Observer
 from redoubt_operator.observe.projection import cluster_meta
 from redoubt_operator.observe.scrapes import Monitor
 from redoubt_operator.observe.secret_watch import SecretWatch
+from redoubt_operator.observe.stranded_volumes import stranded_volumes
 from redoubt_operator.plan.manifests import objects, pods
 from redoubt_operator.plan.manifests.job_pods import archive_pod
 from redoubt_operator.plan.network.gateway import tls_route
@@ -127,7 +128,7 @@ def right(method: str, path: str) -> Right:
 
 def role_of(resource: str) -> str:
     """Return the role that a right belongs to."""
-    return {"nodes": OF_NODES, "leases": OF_LEASE}.get(resource, CLUSTERS)
+    return {"nodes": OF_NODES, "persistentvolumes": OF_NODES, "leases": OF_LEASE}.get(resource, CLUSTERS)
 
 
 def watched(kube: Kube) -> set[Right]:
@@ -154,6 +155,8 @@ def test_the_roles_grant_exactly_what_the_operator_asks_for(monkeypatch: pytest.
         async with serve(api) as kube:
             await use_everything(api, kube, done)
             await serve_autoscaler(api, kube)
+            pending = Pod("cache-0-0", "uid", "1", 0, 0, unschedulable="no node fits", claim="data")
+            await stranded_volumes(kube, (pending,), (Claim("data", "uid", "1", 0, 0, volume="pv"),))
             asked.update(watched(kube))
         asked.update(right(method, path) for method, path, _ in api.requests)
 

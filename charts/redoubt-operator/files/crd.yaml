@@ -589,6 +589,10 @@ spec:
                     description: Retention policy for PersistentVolumeClaims when the RedoubtCluster is
                       deleted. `Retain` keeps the claims, and a new RedoubtCluster with the same name
                       adopts the claims. `Delete` deletes the claims and their data. Defaults to `Retain`.
+                  autoReplace:
+                    type: boolean
+                    description: Replaces a member whose volume is on a lost node or has damaged files,
+                      if the master has the data. `reclaim` applies to the old claim. Defaults to `true`.
                 required:
                 - size
                 description: Persistent storage, with one PersistentVolumeClaim for each member. If unset,
@@ -3038,6 +3042,10 @@ spec:
                             type: integer
                             format: int64
                             description: Number of keys.
+                          indexedPercent:
+                            type: integer
+                            format: int64
+                            description: Progress of the search indexes. Present only during a build.
                           resumedEmpty:
                             type: boolean
                             description: Whether the member restarted with missing data.
@@ -3135,6 +3143,29 @@ spec:
               lastValidSpec:
                 type: string
                 description: The last valid spec as JSON, which stays in effect while `spec` is invalid.
+              lastWorkingSpec:
+                type: string
+                description: The spec before a rolling update as JSON. New Pods use its template if the
+                  update halts.
+              replacedVolumes:
+                type: array
+                description: Most recent automatic volume replacements.
+                items:
+                  type: object
+                  properties:
+                    claim:
+                      type: string
+                      description: Name of the old PersistentVolumeClaim.
+                    shard:
+                      type: integer
+                      format: int32
+                      description: Index of the shard.
+                    reason:
+                      type: string
+                      description: 'Reason: NodeLost or FilesDamaged.'
+                    at:
+                      type: string
+                      description: Time of the replacement.
               maintenance:
                 type: object
                 description: State of `spec.maintenanceWindow`.
@@ -3785,6 +3816,10 @@ spec:
                     description: Retention policy for PersistentVolumeClaims when the RedoubtCluster is
                       deleted. `Retain` keeps the claims, and a new RedoubtCluster with the same name
                       adopts the claims. `Delete` deletes the claims and their data. Defaults to `Retain`.
+                  autoReplace:
+                    type: boolean
+                    description: Replaces a member whose volume is on a lost node or has damaged files,
+                      if the master has the data. `reclaim` applies to the old claim. Defaults to `true`.
                 required:
                 - size
                 description: Persistent storage, with one PersistentVolumeClaim for each member. If unset,
@@ -6234,6 +6269,10 @@ spec:
                             type: integer
                             format: int64
                             description: Number of keys.
+                          indexedPercent:
+                            type: integer
+                            format: int64
+                            description: Progress of the search indexes. Present only during a build.
                           resumedEmpty:
                             type: boolean
                             description: Whether the member restarted with missing data.
@@ -6331,6 +6370,29 @@ spec:
               lastValidSpec:
                 type: string
                 description: The last valid spec as JSON, which stays in effect while `spec` is invalid.
+              lastWorkingSpec:
+                type: string
+                description: The spec before a rolling update as JSON. New Pods use its template if the
+                  update halts.
+              replacedVolumes:
+                type: array
+                description: Most recent automatic volume replacements.
+                items:
+                  type: object
+                  properties:
+                    claim:
+                      type: string
+                      description: Name of the old PersistentVolumeClaim.
+                    shard:
+                      type: integer
+                      format: int32
+                      description: Index of the shard.
+                    reason:
+                      type: string
+                      description: 'Reason: NodeLost or FilesDamaged.'
+                    at:
+                      type: string
+                      description: Time of the replacement.
               maintenance:
                 type: object
                 description: State of `spec.maintenanceWindow`.

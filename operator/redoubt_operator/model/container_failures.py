@@ -25,6 +25,20 @@ _STAMP: Final = r"^\d+:[A-Z] \d+ \w+ \d+ [\d:.]+ "
 # Notices and the advice at startup surround the fatal line, because the server logs until it has exited.
 _ROUTINE: Final = re.compile(_STAMP + r"([-.*] |# WARNING)")
 _PREFIX: Final = re.compile(_STAMP + r". ")
+# The code with which a server ends its last log line if the content of its files is invalid.
+_FILES_DAMAGED: Final = "[FilesDamaged]"
+# Released servers have no code. Only invalid content has a position, and an unknown command is not damage.
+_RELEASED_DAMAGE: Final = re.compile(
+    r"Fatal error loading the DB.* at byte \d+: expected (?!a known command|a command that)"
+)
+
+
+def has_damaged_files(container: Container) -> bool:
+    """Return whether a container is down because its server found invalid data files."""
+    last = container.last_termination
+    if container.state is ContainerState.RUNNING or last is None or not _log_explains(last):
+        return False
+    return _FILES_DAMAGED in last.message or bool(_RELEASED_DAMAGE.search(last.message))
 
 
 def is_unexplained(pod: Pod) -> bool:

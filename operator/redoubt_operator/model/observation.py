@@ -143,6 +143,8 @@ class Pod:
     role_label: str = ""
     revision: str = ""  # annotation redoubt.dev/revision
     template: int = 1  # annotation redoubt.dev/template
+    image: str = ""  # annotation redoubt.dev/image, or else the container's image
+    is_image_recorded: bool = False  # The annotation exists, so no webhook has changed `image`.
     phase: PodPhase = PodPhase.PENDING
     reason: str = ""  # status.reason: Evicted, NodeLost, Preempting ...
     message: str = ""
@@ -193,7 +195,10 @@ class Claim:
     is_terminating: bool = False
     owner_uid: str = ""  # The owning RedoubtCluster, or empty.
     created_at_s: float = 0.0
-    is_retired: bool = False  # label redoubt.dev/retired: retained after its shard was removed
+    is_retired: bool = False  # label redoubt.dev/retired: no member uses the volume again
+    replaced: str = ""  # annotation redoubt.dev/replaced
+    volume: str = ""  # The bound PersistentVolume.
+    selected_node: str = ""  # The node for which the volume was provisioned.
     class_name: str = ""  # spec.storageClassName, which Kubernetes fills in
     bootstrap: str = ""  # annotation redoubt.dev/bootstrapped-from, which earlier versions did not set
     metadata: CustomMetadata = field(default_factory=dict)  # Empty unless spec.objectMetadata was applied.
@@ -309,6 +314,8 @@ class MemberStatus:
     loading: bool = False
     terminating: bool = False
     data_lost: bool = False
+    marked_epoch: int = 0  # With the offset: the position of a write that this member has had.
+    marked_offset: int = 0
     boot_slots: int = 0
     uptime_ms: int = 0
     exports: int = 0  # The numbers of running slot migrations from and to this server.
@@ -325,7 +332,10 @@ class MemberStatus:
     # The key of an unfinished restore or migration, "none", or empty if not reported.
     bootstrap_marker: str = ""
     out_of_sync: str = ""  # The replicated command that this replica could not apply.
-    indexes_building: int = 0  # The search indexes that cannot answer queries yet.
+    indexes_building: int = 0  # The search indexes that are incomplete.
+    indexes_rebuilding: int = 0  # Those that the server builds from loaded data. 0 for an older server.
+    indexed_percent: int = -1  # Of the least complete index. -1 for an older server.
+    indexing_ms: int = -1  # How long the oldest build has run. -1 for an older server.
     databases: int = 0  # 0 from an older server, which also lacks `cluster-databases`.
     highest_database: int = 0  # The highest database that has keys.
     # Reported only during synchronous replication. See docs/decisions/0039.
@@ -545,6 +555,8 @@ class Observation:
     """The Pod uids behind each Service, by name. None if the cluster is Ready or the read is forbidden."""
     warnings: Mapping[str, str] = field(default_factory=dict)
     """The newest warning Event of each stuck Pod and volume, by uid."""
+    stranded: Mapping[str, str] = field(default_factory=dict)
+    """By claim uid: the deleted or out-of-service node to which the volume of a pending Pod is pinned."""
     foreign: tuple[ForeignObject, ...] = ()
     """Foreign objects that have a name the cluster needs. The lists above hold only owned objects."""
     archive: Seen[JobPod | None] = None

@@ -66,6 +66,7 @@ from redoubt_operator.observe.pod_warnings import warnings
 from redoubt_operator.observe.routes import observe_routes
 from redoubt_operator.observe.scrapes import Monitor
 from redoubt_operator.observe.secret_watch import SecretWatch
+from redoubt_operator.observe.stranded_volumes import stranded_volumes
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.expose import ExposeType, external_dns_names
 from redoubt_operator.resource.placement import DEFAULT_ZONE_LABEL
@@ -151,19 +152,17 @@ class Observer:
         )
         secret, record, user_secrets, connection = secrets
         further = _further_services(meta, spec, services)
-        tls = None if isinstance(spec, InvalidSpec) else spec.tls
-        outside = () if isinstance(spec, InvalidSpec) else external_dns_names(spec.expose)
-        found = await self.certificates.observe(meta, tls, pods, (*further, *outside))
+        tls, expose = (None, None) if isinstance(spec, InvalidSpec) else (spec.tls, spec.expose)
+        found = await self.certificates.observe(meta, tls, pods, (*further, *external_dns_names(expose)))
         passwords = self._passwords.read(key, secret, record, _secret_key(spec))
         keyring = self._passwords.keyring(key)
         if not isinstance(secret, Unknown):
             self._watch_secrets(key, user_secrets, {**found.versions, secret_name: version_of(secret)})
-        zone_label = DEFAULT_ZONE_LABEL if isinstance(spec, InvalidSpec) else spec.placement.zone_label
         shards = _shards(spec, manifest, pods, claims)
         wanted = names_wanted(meta.name, shards, (*further, *_external_services(meta, spec, shards)))
         listed = ((SERVICES, services), (CONFIG_MAPS, config_maps), (BUDGETS, budgets))
         nodes, asked, warned, endpoints, conflicts, own = await asyncio.gather(
-            self._nodes.observe(key, pods, zone_label),
+            self._nodes.observe(key, pods, _zone_label(spec)),
             self._members(meta, queries_for(spec, status, passwords), pods, keyring),
             warnings(self._kube, key.namespace, pods, claims),
             observe_endpoints(self._kube, manifest, pods, names_wanted(meta.name, 0, further)["Service"]),
@@ -187,6 +186,7 @@ class Observer:
             members=asked,
             endpoints=endpoints,
             warnings=warned,
+            stranded={} if isinstance(nodes, Unknown) else await stranded_volumes(self._kube, pods, claims),
             foreign=(*conflicts, *(one for _, rest in own for one in rest), *found.foreign, *foreign_routes),
             routes=routes,
             certificates=found.certificates,
@@ -194,8 +194,9 @@ class Observer:
             archive=await observe_archive(self._kube, meta, spec, status),
             status=status,
         )
-        seen = self._with_unknown_since(key, seen)
-        return ObservationResult(seen, keyring, self.certificates.last_mounted(key))
+        return ObservationResult(
+            self._with_unknown_since(key, seen), keyring, self.certificates.last_mounted(key)
+        )
 
     def _meta(self, manifest: Json, spec: ClusterSpec | InvalidSpec) -> ClusterMeta:
         domain = None if isinstance(spec, InvalidSpec) else spec.network.cluster_domain
@@ -296,6 +297,10 @@ class Observer:
         )
         self._unknown_since[key] = now
         return replace(seen, members=kept, **kinds)
+
+
+def _zone_label(spec: ClusterSpec | InvalidSpec) -> str:
+    return DEFAULT_ZONE_LABEL if isinstance(spec, InvalidSpec) else spec.placement.zone_label
 
 
 def _not_queried(pod: Pod, reason: str) -> Member:

@@ -22,6 +22,8 @@ from redoubt_operator.model.keyring import digest_of
 from redoubt_operator.model.names import (
     ANNOTATION_ATTEMPT,
     ANNOTATION_BOOTSTRAP,
+    ANNOTATION_IMAGE,
+    ANNOTATION_REPLACED,
     ANNOTATION_RESIZE,
     ANNOTATION_REVISION,
     ANNOTATION_TEMPLATE,
@@ -133,6 +135,8 @@ def pod(manifest: Manifest) -> Pod:
         role_label=labels.get(LABEL_ROLE, ""),
         revision=annotations.get(ANNOTATION_REVISION, ""),
         template=_number(annotations.get(ANNOTATION_TEMPLATE)) or 1,
+        image=annotations.get(ANNOTATION_IMAGE) or server.get("image", ""),
+        is_image_recorded=ANNOTATION_IMAGE in annotations,
         phase=PodPhase(status.get("phase", PodPhase.PENDING)),
         reason=status.get("reason", ""),
         message=status.get("message", ""),
@@ -252,7 +256,7 @@ def endpoints(slices: Iterable[Manifest]) -> frozenset[str]:
 def claim(manifest: Manifest) -> Claim:
     """Project a PersistentVolumeClaim."""
     metadata, spec, status = manifest["metadata"], manifest.get("spec") or {}, manifest.get("status") or {}
-    labels = metadata.get("labels") or {}
+    labels, annotations = metadata.get("labels") or {}, metadata.get("annotations") or {}
     return Claim(
         name=metadata["name"],
         uid=metadata["uid"],
@@ -267,7 +271,10 @@ def claim(manifest: Manifest) -> Claim:
         owner_uid=_owner_uid(metadata),
         created_at_s=seconds(metadata.get("creationTimestamp")) or 0.0,
         is_retired=LABEL_RETIRED in labels,
-        bootstrap=(metadata.get("annotations") or {}).get(ANNOTATION_BOOTSTRAP, ""),
+        replaced=annotations.get(ANNOTATION_REPLACED, ""),
+        volume=spec.get("volumeName", ""),
+        selected_node=annotations.get("volume.kubernetes.io/selected-node", ""),
+        bootstrap=annotations.get(ANNOTATION_BOOTSTRAP, ""),
         metadata=live_metadata(metadata),
     )
 

@@ -50,6 +50,7 @@ from redoubt_operator.plan.members.membership import (
     report_unjoined,
 )
 from redoubt_operator.plan.members.pod_repair import repair_pods
+from redoubt_operator.plan.members.volume_replacement import delete_replaced_volumes
 from redoubt_operator.plan.network.external_access import advertise_external_addresses
 from redoubt_operator.plan.network.sentinel import reconcile_sentinel_port
 from redoubt_operator.plan.network.services import reconcile_services
@@ -59,6 +60,7 @@ from redoubt_operator.plan.owned.name_conflicts import report_name_conflicts
 from redoubt_operator.plan.owned.object_metadata import reconcile_object_metadata
 from redoubt_operator.plan.owned.volumes import reconcile_volumes
 from redoubt_operator.plan.rollout.in_place_resize import resize_pods_in_place
+from redoubt_operator.plan.rollout.last_working_spec import WORKING_FIELD, last_working_spec, with_fallback
 from redoubt_operator.plan.rollout.maintenance import with_maintenance_window
 from redoubt_operator.plan.rollout.master_spread import spread_masters
 from redoubt_operator.plan.rollout.node_drain import move_masters_off_cordoned_nodes
@@ -104,6 +106,8 @@ def plan(
     view = build_view(effective, seen, seen.pods, seen.claims)
     draft = Draft(restore=bootstrap_status(spec, seen), ends_voting=step.ends_voting)
     view = with_maintenance_window(effective, view, draft, now_s)
+    working = last_working_spec(user_spec, effective, view, origin.text)
+    view = with_fallback(user_spec, effective, view, working, now_s)
     differences: tuple[Difference, ...] = ()
     is_paused = seen.meta.annotations.get(ANNOTATION_PAUSED) == "true"
     if not is_paused:
@@ -121,6 +125,8 @@ def plan(
     status, events = build_status(spec, view, draft, differences, is_paused, now_s)
     if text := origin.text or seen.status.get(STATUS_FIELD):
         status[STATUS_FIELD] = text
+    if working:
+        status[WORKING_FIELD] = working
     draft.actions.extend(events)
     return _with_status(draft, seen, status, not_ready_requeue_s(status["conditions"], view, now_s) or IDLE_S)
 
@@ -185,8 +191,9 @@ def _repair_shard(
     spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft, now_s: float, *, is_overridden: bool
 ) -> None:
     fence_old_leaders(view, shard, draft)
-    repair_pods(view, shard, draft, now_s)
+    repair_pods(spec, view, shard, draft, now_s)
     create_missing_pods(spec, view, shard, draft, now_s)
+    delete_replaced_volumes(spec, shard, draft)
     if is_overridden:
         resume_without_proof(view, shard, draft)
     elif shard.master is not None:

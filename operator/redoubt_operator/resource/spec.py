@@ -145,6 +145,13 @@ class Storage:
             "the claims and their data."
         ),
     )
+    auto_replace: bool = field(
+        default=True,
+        metadata=about(
+            "Replaces a member whose volume is on a lost node or has damaged files, if the master has the "
+            "data. `reclaim` applies to the old claim."
+        ),
+    )
 
 
 @dataclass(frozen=True, slots=True)

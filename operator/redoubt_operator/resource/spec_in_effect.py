@@ -34,8 +34,14 @@ def spec_in_effect(manifest: Mapping[str, Any]) -> tuple[ClusterSpec | InvalidSp
     if isinstance(spec, ClusterSpec):
         return spec, SpecOrigin(json.dumps(raw, sort_keys=True, separators=(",", ":")))
     text = (manifest.get("status") or {}).get(STATUS_FIELD, "")
+    last_valid = stored_spec(text)
+    return (spec, UNRECORDED) if last_valid is None else (last_valid, SpecOrigin(text, spec.messages))
+
+
+def stored_spec(text: str) -> ClusterSpec | None:
+    """Parse a spec from the status. Return None if the text is missing or invalid."""
     with suppress(ValueError):
         stored = json.loads(text)
-        if isinstance(stored, dict) and isinstance(last_valid := read_spec(stored), ClusterSpec):
-            return last_valid, SpecOrigin(text, spec.messages)
-    return spec, UNRECORDED
+        if isinstance(stored, dict) and isinstance(spec := read_spec(stored), ClusterSpec):
+            return spec
+    return None

@@ -7,6 +7,7 @@ from contextlib import closing
 
 import pytest
 
+from redoubt.persist.replay.errors import FILES_DAMAGED
 from testbed.processes import server_process, until
 
 pytestmark = pytest.mark.process
@@ -28,8 +29,9 @@ def assert_refused_without_loss(server, handicap, cause):
     complete = server.command
     script = f"import resource, sys, redoubt.launch; {handicap}; sys.exit(redoubt.launch.server())"
     server.command = [sys.executable, "-c", script, *complete[complete.index("--port") :]]
-    with pytest.raises(AssertionError, match=f"Fatal error loading the DB.*{cause}"):
+    with pytest.raises(AssertionError, match=f"Fatal error loading the DB.*{cause}") as refusal:
         server.start()
+    assert FILES_DAMAGED not in str(refusal.value)
     server.command = complete
     server.start()
     assert ask(server, "KEYS", "*") == [b"key"]

@@ -12,6 +12,7 @@ do not count, because a killed server leaves only its last save.
 from collections.abc import Iterable
 from typing import Final
 
+from redoubt_operator.model.names import LABEL_RETIRED
 from redoubt_operator.model.observation import Claim
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 
@@ -58,6 +59,21 @@ def deletion_hint(shard: Shard, unreachable: Iterable[Server], unmounted: Iterab
         for claim in unmounted
     ]
     return " ".join(advice[:NAMED_MAX])
+
+
+def retirement_hint(shard: Shard, server: Server, case: str) -> str:
+    """Return a hint that says how to give up the volume of a failing Pod, and what would be lost."""
+    pod, holder = server.pod, _member_with_all_data(shard)
+    command = (
+        f"`kubectl label pvc {pod.claim} {LABEL_RETIRED}=true`"
+        if pod.claim
+        else f"`kubectl delete pod {pod.name}`"
+    )
+    if holder is not None:
+        return f"{case}, run {command}. A new member then copies all data from Pod {holder.pod.name}."
+    return (
+        f"{case}, run {command}. Warning: shard {shard.index} then loses any data that only this volume has."
+    )
 
 
 def unreachable_members_hint(view: ClusterView) -> str:

@@ -11,6 +11,7 @@ matter:
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
+from typing import Final
 
 from redoubt_operator.model.observation import (
     Claim,
@@ -30,6 +31,9 @@ from redoubt_operator.model.sample import Sample
 from redoubt_operator.model.slot_migrations import MigrationJournal
 from redoubt_operator.model.slots import SlotRange
 from redoubt_operator.resource.spec import ClusterSpec
+
+# How long a drain waits for a replica's search indexes. Managed node pools force a drain after 15 minutes.
+INDEX_WAIT_S: Final = 600
 
 
 class ServerState(Enum):
@@ -132,6 +136,21 @@ class Server:
         return is_refused or (self.status is not None and self.status.busy)
 
     @property
+    def is_building_indexes(self) -> bool:
+        """Whether the server has its data, but still has to index the data before it can answer queries."""
+        status = self.status
+        has_data = status is not None and (status.synced or status.role is Role.MASTER)
+        return has_data and status is not None and status.indexes_building > 0
+
+    @property
+    def delays_drains(self) -> bool:
+        """Whether the server builds indexes, and has not yet done so for `INDEX_WAIT_S`."""
+        if self.status is None or not self.is_building_indexes:
+            return False
+        building_ms = self.status.indexing_ms if self.status.indexing_ms >= 0 else self.status.uptime_ms
+        return building_ms < INDEX_WAIT_S * 1000
+
+    @property
     def refuses_writes_for_disk(self) -> bool:
         """Whether writes fail with MISCONF. For an older server, only an AOF error is certain."""
         status = self.status
@@ -186,7 +205,7 @@ class Shard:
     index: int
     servers: tuple[Server, ...]
     claims: tuple[Claim, ...]  # Excludes retired volumes.
-    serials_retired: tuple[int, ...]  # Of volumes retained from an earlier shard with this index.
+    retired: tuple[Claim, ...]  # Replaced volumes, and those of an earlier shard with this index.
     foreign_pods: tuple[Pod, ...]  # Have the cluster's labels but belong to an earlier resource.
     slots: tuple[SlotRange, ...]  # Empty in a new or drained shard.
     awaits_initial_slots: bool  # `slots` is from the initial split and has never been assigned.
@@ -306,6 +325,16 @@ class Shard:
 
 
 @dataclass(frozen=True, slots=True)
+class Fallback:
+    """The last working Pod template, which is in use while a rolling update is halted."""
+
+    spec: ClusterSpec
+    revision: str
+    pods_failing: frozenset[str]  # Names of the updated Pods that cannot start or that crash.
+    shards: frozenset[int]  # The shards whose new Pods get this template.
+
+
+@dataclass(frozen=True, slots=True)
 class ClusterView:
     """The whole cluster as the planner sees it."""
 
@@ -326,6 +355,7 @@ class ClusterView:
     is_window_closed: bool = False  # Planned work waits for the maintenance window.
     next_window_at: str = ""  # Set while a valid maintenance window is closed.
     pods_deferred: frozenset[str] = frozenset()  # Names of Pods whose replacement waits for the window.
+    fallback: Fallback | None = None
 
     @property
     def servers(self) -> tuple[Server, ...]:
@@ -346,6 +376,20 @@ class ClusterView:
             return True
         statuses = (one.status for one in self.servers if one.shard == index)
         return any(status is not None and (status.exports or status.imports) for status in statuses)
+
+    def fallback_for(self, shard: int) -> Fallback | None:
+        """Return the template for a shard's new Pods, if that is not the template of the spec."""
+        return self.fallback if self.fallback is not None and shard in self.fallback.shards else None
+
+    def failing_members(self, shard: Shard) -> tuple[Server, ...]:
+        """Return the updated members of a shard for which other members must stand in."""
+        fallback = self.fallback_for(shard.index)
+        return tuple(one for one in shard.staying if fallback and one.pod.name in fallback.pods_failing)
+
+    def is_superseded(self, server: Server) -> bool:
+        """Return whether a Pod is outdated, and a new Pod in its place would have another revision."""
+        fallback = self.fallback_for(server.shard)
+        return server.pod.revision not in (self.revision, fallback and fallback.revision)
 
     def host(self, server: Server) -> HostNode | None:
         return None if self.nodes is None else self.nodes.get(server.pod.node)

@@ -31,7 +31,7 @@ from redoubt_operator.plan.core.slot_ownership import (
 )
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard, matches_storage
 from redoubt_operator.plan.manifests.pod_resources import fits_in_place
-from redoubt_operator.plan.manifests.pods import USERS_MOUNTED, revision
+from redoubt_operator.plan.manifests.pods import USERS_MOUNTED, revision, revision_with_image
 from redoubt_operator.resource.shard_count import shard_count, shards_recorded
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.topology import runs_other_topology
@@ -55,7 +55,7 @@ def build_view(
     rows = _recorded_shards(seen.status)
     members = {member.pod_uid: member for member in seen.members}
     servers = [
-        _server(pod, members.get(pod.uid), nodes, rows)
+        _server(_with_image_in_revision(spec, pod), members.get(pod.uid), nodes, rows)
         for pod in pods
         if pod.owner_uid == seen.meta.uid and pod.shard is not None and pod.serial is not None
     ]
@@ -102,6 +102,11 @@ def build_view(
         journal=read_journal(seen.status),
         was_planning=is_planning(seen.status),
     )
+
+
+def _with_image_in_revision(spec: ClusterSpec, pod: Pod) -> Pod:
+    whole = revision_with_image(spec, pod.revision, pod.image, is_recorded=pod.is_image_recorded)
+    return pod if whole == pod.revision else replace(pod, revision=whole)
 
 
 def _template_min(spec: ClusterSpec, seen: Observation) -> int:
@@ -193,11 +198,7 @@ def _shard(
         index=index,
         servers=tuple(servers),
         claims=mine,
-        serials_retired=tuple(
-            claim.serial
-            for claim in claims
-            if claim.is_retired and claim.shard == index and claim.serial is not None
-        ),
+        retired=tuple(claim for claim in claims if claim.shard == index and claim.is_retired),
         foreign_pods=foreign,
         slots=slots,
         awaits_initial_slots=awaits_initial_slots,

@@ -30,13 +30,12 @@ def lag_bytes(shard: Shard, server: Server) -> int:
 
 def caught_up_replicas(shard: Shard) -> tuple[Server, ...]:
     """Return the replicas that could take over now: synced, connected, indexed and within `LAG_BYTES_MAX`."""
-    current = (one for one in shard.healthy_replicas if lag_bytes(shard, one) <= LAG_BYTES_MAX)
-    return tuple(one for one in current if not is_building_indexes(one))
+    return tuple(one for one in current_replicas(shard) if not one.is_building_indexes)
 
 
-def is_building_indexes(server: Server) -> bool:
-    """Return whether a synced server still has to index its data before it can answer queries."""
-    return server.status is not None and server.status.synced and server.status.indexes_building > 0
+def current_replicas(shard: Shard) -> tuple[Server, ...]:
+    """Return the replicas that are caught up except for their indexes, for a switchover that cannot wait."""
+    return tuple(one for one in shard.healthy_replicas if lag_bytes(shard, one) <= LAG_BYTES_MAX)
 
 
 def why_not_caught_up(shard: Shard, server: Server) -> str:
@@ -54,7 +53,7 @@ def why_not_caught_up(shard: Shard, server: Server) -> str:
         return "has not completed its sync"
     if not status.link_up:
         return "has no replication link to its master"
-    if is_building_indexes(server):
+    if server.is_building_indexes:
         return "is building its search indexes"
     lag = lag_bytes(shard, server)
     return (
@@ -63,14 +62,15 @@ def why_not_caught_up(shard: Shard, server: Server) -> str:
 
 
 def best_candidate(view: ClusterView, among: Iterable[Server]) -> Server | None:
-    """Choose among caught-up replicas: fewest masters in the zone, then on the node, then the newest data."""
+    """Choose a replica: complete indexes, fewest masters in the zone and on the node, newest data."""
     masters = [shard.master for shard in view.shards if shard.master is not None]
     zones = Counter(zone_of(view, one) for one in masters)
     nodes = Counter(one.pod.node for one in masters)
 
-    def rank(server: Server) -> tuple[int, int, int, int]:
+    def rank(server: Server) -> tuple[bool, int, int, int, int]:
         offset = server.status.repl_offset if server.status is not None else 0
-        return (zones[zone_of(view, server)], nodes[server.pod.node], -offset, server.serial)
+        spread = zones[zone_of(view, server)], nodes[server.pod.node]
+        return (server.is_building_indexes, *spread, -offset, server.serial)
 
     return min(among, key=rank, default=None)
 

@@ -9,7 +9,7 @@ The servers elect a master by themselves. The operator adds what Kubernetes know
    operator promotes no replica. A refused connection is different: if the replicas have also lost their
    links, the process has exited, and the operator does not wait for the kubelet.
 3. No replica is synced. The operator waits until it has observed every possible copy, and then promotes the
-   newest, which may be the master that yielded.
+   newest, which may be the master that yielded. If that copy lacks writes, the status first records the loss.
 4. No member has data. The operator first records the loss in the status. The next reconcile restarts the
    shard empty.
 """
@@ -20,7 +20,7 @@ from redoubt_operator.model.actions import AssignMaster, ForceFailover, Forget
 from redoubt_operator.model.observation import CONNECTION_REFUSED, Phase, Unknown
 from redoubt_operator.plan.core.conditions import age_s, unavailable_s
 from redoubt_operator.plan.core.deletion_hints import deletion_hint, describe_copies
-from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
+from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.messages import counted, sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.failover.first_master import assign_slots, first_master
@@ -196,6 +196,13 @@ def promote_newest_copy(view: ClusterView, shard: Shard, draft: Draft) -> None:
             hint = f"To promote Pod {newest.pod.name} and lose the writes that it lacks, send it {TAKEOVER}."
             draft.block(Blocker("ReplicaOutOfSync", evidence, hint, shard.index, is_stalling=True))
             return
+        if not shard.loss_recorded and (witness := _member_with_lost_write(shard, newest)):
+            draft.losses[shard.index] = (
+                f"The newest copy of shard {shard.index} is on Pod {newest.pod.name}. It lacks writes that "
+                f"Pod {witness.pod.name} had received but not saved."
+            )
+            draft.requeue(SOON_S)
+            return
         because = (
             f"Promoting Pod {newest.pod.name}, which has the newest data, because shard {shard.index} has "
             "no master."
@@ -212,6 +219,20 @@ def promote_newest_copy(view: ClusterView, shard: Shard, draft: Draft) -> None:
         draft.losses[shard.index] = f"No member or volume of shard {shard.index} has a copy of its data."
         return
     _restart_empty(view, shard, draft)
+
+
+def _member_with_lost_write(shard: Shard, newest: Server) -> Server | None:
+    """Return another member that has marked a write beyond the newest copy. Each server checks its own mark.
+
+    Offsets alone cannot show a loss, because a master's pings advance them too.
+    """
+    copy = newest.data_version
+    assert copy is not None
+    marks = ((one, one.status) for one in shard.servers if one is not newest and one.status is not None)
+    ahead = (
+        one for one, mark in marks if (mark.marked_epoch, mark.marked_offset) > (copy.data_epoch, copy.offset)
+    )
+    return next(ahead, None)
 
 
 def _restart_empty(view: ClusterView, shard: Shard, draft: Draft) -> None:

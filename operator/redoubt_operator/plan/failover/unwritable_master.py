@@ -13,7 +13,7 @@ from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.failover.candidates import (
     best_candidate,
-    caught_up_replicas,
+    current_replicas,
     is_known_to_masters,
     switch_over,
 )
@@ -30,7 +30,7 @@ def leave_failed_disk(view: ClusterView, shard: Shard, draft: Draft) -> None:
     if master is None or master.status is None or not master.refuses_writes_for_disk:
         return
     evidence = f"Pod {master.pod.name} rejects writes with MISCONF: {master.status.write_error}"
-    able = [one for one in caught_up_replicas(shard) if _has_working_disk(one)]
+    able = [one for one in current_replicas(shard) if _has_working_disk(one)]
     candidate = best_candidate(view, (one for one in able if is_known_to_masters(view, one)))
     can_switch = candidate is not None and not view.is_moving(shard.index)
     if candidate is not None and can_switch and not draft.is_busy(shard.index):

@@ -75,6 +75,7 @@ def pod(
     # A single member without a volume would lose its keys at every scale-down of Cluster Autoscaler.
     safe = {SAFE_TO_EVICT: "true"} if claim_name or spec.replicas_per_shard else {}
     metadata["annotations"] = {**safe, **template.annotations, names.ANNOTATION_REVISION: revision(spec)}
+    metadata["annotations"][names.ANNOTATION_IMAGE] = image_of(spec, meta)
     if spec.tls.is_mounted:
         metadata["annotations"][names.ANNOTATION_METRICS_SCHEME] = "https"
     if mounts_record:
@@ -111,6 +112,23 @@ def revision(spec: ClusterSpec) -> str:
     written = {name: part for name, part in parts.items() if part}
     text = json.dumps(written, sort_keys=True, separators=(",", ":"), default=str)
     return hashlib.sha256(text.encode()).hexdigest()[:12]
+
+
+def image_of(spec: ClusterSpec, meta: ClusterMeta) -> str:
+    """Return the image of new Pods."""
+    return spec.image or meta.server_image or DEFAULT_IMAGE
+
+
+def revision_with_image(spec: ClusterSpec, hashed: str, image: str, *, is_recorded: bool = True) -> str:
+    """Return the revision of a Pod with this hash and image, for comparison with `revision(spec)`.
+
+    Released operators hash `DEFAULT_IMAGE` like an unset image, and another hash would restart their Pods.
+    If the spec names that image, the Pod's own image therefore decides. Unless the operator has recorded the
+    image, a webhook may have added a registry or a digest.
+    """
+    unqualified = image if is_recorded else image.partition("@")[0].rpartition("/")[2]
+    is_wanted = spec.image != DEFAULT_IMAGE or unqualified in ("", DEFAULT_IMAGE)
+    return hashed if is_wanted else f"{hashed} with image {image}"
 
 
 def _legacy_placement(placement: Placement) -> Placement:
@@ -182,7 +200,7 @@ def _mount_certificate(pod_spec: dict[str, Any], meta: ClusterMeta) -> None:
 def _container(spec: ClusterSpec, meta: ClusterMeta) -> dict[str, Any]:
     container: dict[str, Any] = {
         "name": names.CONTAINER,
-        "image": spec.image or meta.server_image or DEFAULT_IMAGE,
+        "image": image_of(spec, meta),
         "command": ["redoubt-server"],
         "args": [
             f"{AUTH_PATH}/{names.START_KEY}",

@@ -6,6 +6,7 @@ replicas that stay.
 
 A shard without replicas gets a temporary replica when its only Pod is outdated or on a cordoned node, so that
 a switchover can precede the deletion. A synchronous shard gets one if its writes need every replica.
+A member with the last working template stands in for each Pod that halts a rolling update.
 """
 
 from collections.abc import Iterable
@@ -38,7 +39,8 @@ def members_wanted(spec: ClusterSpec, view: ClusterView, shard: Shard) -> int:
 
 
 def _regular_members(spec: ClusterSpec, view: ClusterView, shard: Shard) -> int:
-    return spec.members_per_shard + int(_needs_temporary_replica(spec, view, shard))
+    temporary = int(_needs_temporary_replica(spec, view, shard))
+    return spec.members_per_shard + max(temporary, len(view.failing_members(shard)))
 
 
 def _needs_temporary_replica(spec: ClusterSpec, view: ClusterView, shard: Shard) -> bool:
@@ -114,8 +116,7 @@ def create_missing_pods(
         ),
         key=lambda claim: claim.serial if claim.serial is not None else 0,
     )
-    claimed = {claim.serial for claim in shard.claims if claim.serial is not None}
-    claimed |= set(shard.serials_retired)
+    claimed = {claim.serial for claim in (*shard.claims, *shard.retired) if claim.serial is not None}
     # A member beyond the regular count exists only to mount a volume. A new volume would raise that need.
     reusable = 0 if spec.storage is None else len(orphans)
     missing = min(missing, max(_regular_members(spec, view, shard) - len(present), reusable))
@@ -250,6 +251,9 @@ def _create(
     because: str,
     draft: Draft,
 ) -> None:
+    if fallback := view.fallback_for(shard.index):
+        spec = fallback.spec
+        because += " The Pod has the last working template, because the rolling update is halted."
     manifest = pods.pod(
         spec, view.seen.meta, shard.index, serial, claim_name, mounts_record=is_record_ours(view.seen)
     )

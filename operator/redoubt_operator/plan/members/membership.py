@@ -23,7 +23,7 @@ from redoubt_operator.resource import quantity
 from redoubt_operator.resource.spec import ClusterSpec
 
 LAGGING_ROLE: Final = "late-replica"
-"""The role label of a replica whose lag exceeds `maxReplicaLag`."""
+"""The role label of a replica that must get no reads, for example because it exceeds `maxReplicaLag`."""
 JOIN_TIMEOUT_S: Final = 15.0  # Joining takes a few reconciles, even on a busy node.
 LAG_CHECK_S: Final = 5.0  # Interval between checks of the replication lag.
 
@@ -113,7 +113,7 @@ def label_roles(spec: ClusterSpec, shard: Shard, draft: Draft) -> None:
     """Update the role labels of the Pods, by which the replicas Service selects."""
     for server in shard.servers:
         role = _role_label(shard, server)
-        if role == Role.REPLICA.value and (_is_lagging(spec, shard, server, draft) or server.is_busy):
+        if role == Role.REPLICA.value and (_is_lagging(spec, shard, server, draft) or _fails_reads(server)):
             role = LAGGING_ROLE
         if role and role != server.pod.role_label and not server.pod.is_terminating:
             labels: Mapping[str, str] = {names.LABEL_ROLE: role}
@@ -213,6 +213,14 @@ def _is_lagging(spec: ClusterSpec, shard: Shard, server: Server, draft: Draft) -
     return not is_linked or lag_bytes(shard, server) > (
         most // 2 if server.pod.role_label == LAGGING_ROLE else most
     )
+
+
+def _fails_reads(server: Server) -> bool:
+    """Return whether a script blocks a replica, or the replica rebuilds the indexes that clients query.
+
+    A new index does not count. All replicas build it at once, so the Service would lose all its endpoints.
+    """
+    return server.is_busy or (server.status is not None and server.status.indexes_rebuilding > 0)
 
 
 def _role_label(shard: Shard, server: Server) -> str:

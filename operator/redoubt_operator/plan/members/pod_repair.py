@@ -9,6 +9,7 @@ The operator deletes a Pod in these cases:
 - A replica cannot reconnect to its master, although other replicas can.
 
 These rules never delete a serving master or a volume. A Pod without a running process gets no grace period.
+volume_replacement.py handles the Pods that would fail again on the same volume.
 """
 
 from typing import Final
@@ -26,12 +27,14 @@ from redoubt_operator.model.observation import ContainerState, Termination, Unkn
 from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.plan.auth.passwords import is_wrong_password
 from redoubt_operator.plan.core.conditions import age_s
-from redoubt_operator.plan.core.deletion_hints import deletion_hint, describe_copies
+from redoubt_operator.plan.core.deletion_hints import deletion_hint, describe_copies, retirement_hint
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.messages import counted, sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.manifests.objects import AUTH_PATH
 from redoubt_operator.plan.manifests.pods import RECORD_MOUNTED
+from redoubt_operator.plan.members.volume_replacement import replace_failed_volume
+from redoubt_operator.resource.spec import ClusterSpec
 
 RAN_WELL_S: Final = 10.0  # A longer run is not a crash at startup. The kubelet's first back-off is 10 s.
 # A SIGKILL other than an OOM kill is not a crash if the server had started working. Replacing the Pod after a
@@ -58,14 +61,16 @@ STUCK: Final = frozenset(
 )
 
 
-def repair_pods(view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> None:
+def repair_pods(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> None:
     """Replace the broken Pods of a shard, and report the Pods that are stuck."""
     for server in shard.servers:
+        if replace_failed_volume(spec, view, shard, server, draft, now_s):
+            continue
         match server.state:
             case ServerState.LOST:
                 _delete_lost(view, server, draft)
             case ServerState.STARTING:
-                _report_stuck(view, server, draft, now_s)
+                _report_stuck(view, shard, server, draft, now_s)
             case ServerState.DEAD:
                 _end_back_off(view, shard, server, draft)
             case ServerState.UNREACHABLE:
@@ -99,7 +104,7 @@ def _delete_lost(view: ClusterView, server: Server, draft: Draft) -> None:
     draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
 
 
-def _report_stuck(view: ClusterView, server: Server, draft: Draft, now_s: float) -> None:
+def _report_stuck(view: ClusterView, shard: Shard, server: Server, draft: Draft, now_s: float) -> None:
     reason = stuck_reason(server)
     warning = view.seen.warnings.get(server.pod.uid, "")
     if volume := _volume_warning(view, server):
@@ -107,7 +112,7 @@ def _report_stuck(view: ClusterView, server: Server, draft: Draft, now_s: float)
     elif warning and is_unexplained(server.pod):
         reason = sentences(reason, warning)
     is_creating = not reason and server.pod.container.reason in CREATING
-    if is_creating and (warning or server.pod.revision != view.revision):
+    if is_creating and (warning or view.is_superseded(server)):
         # A missing Secret keeps a Pod in this state forever, and the kubelet reports the cause only in
         # Events. The Secret of the wanted revision may still appear. An outdated Pod has nothing to lose.
         reason = f"is waiting for its container to be created{f': {warning}' if warning else ''}"
@@ -119,7 +124,7 @@ def _report_stuck(view: ClusterView, server: Server, draft: Draft, now_s: float)
     if now_s - server.pod.created_at_s < STUCK_S:
         draft.requeue(WAITING_S)
         return
-    if server.pod.revision != view.revision:
+    if view.is_superseded(server):
         because = f"Deleted Pod {server.pod.name}, which has an outdated revision and {reason}"
         draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
         return
@@ -127,6 +132,8 @@ def _report_stuck(view: ClusterView, server: Server, draft: Draft, now_s: float)
         hint = "Check that kube-scheduler, or the scheduler in spec.podTemplate.schedulerName, is running."
     elif server.pod.unschedulable:
         hint = "Add node capacity, or change spec.placement, spec.resources or spec.storage."
+        if server.pod.claim and shard.was_formed:
+            hint += f" {retirement_hint(shard, server, 'If the volume is on a node that will not return')}"
     elif server.pod.sidecar_problem:
         hint = SIDECAR_HINT
     else:
@@ -236,7 +243,7 @@ def _replace_disconnected(
 
 def _changed_since_crash(view: ClusterView, server: Server) -> str:
     """Return a phrase that names what changed since the container last exited, or ""."""
-    if server.pod.revision != view.revision:
+    if view.is_superseded(server):
         return "the spec has changed"
     last, name = server.pod.container.last_termination, config_map_name(view.seen.meta.name)
     maps = () if isinstance(view.seen.config_maps, Unknown) else view.seen.config_maps
@@ -262,7 +269,7 @@ def _report_unreachable(view: ClusterView, shard: Shard, server: Server, draft: 
         return
     # A server that ever replied, or that other servers can reach, may hold a copy of the data.
     has_answered = bool(server.recorded_id) or _is_known_to_peers(view, server)
-    if server.pod.revision != view.revision and shard.has_proven_master and not has_answered:
+    if view.is_superseded(server) and shard.has_proven_master and not has_answered:
         because = f"Deleted Pod {server.pod.name}, which has an outdated revision and has never responded."
         draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
         return

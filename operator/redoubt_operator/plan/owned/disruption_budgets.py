@@ -2,7 +2,8 @@
 
 Node drains, autoscalers and the operator's own planned changes all evict through the budget, so they cannot
 remove the last copies together. One member may go while a replica can take over. Otherwise no member may go.
-A synchronous shard must also keep the replicas that its writes need.
+A synchronous shard must also keep the replicas that its writes need. A replica that builds search indexes
+can take over only after a bounded wait.
 
 The only member of a shard leaves a cordoned node through a temporary replica. If the operator cannot read
 Nodes, it cannot detect a drain. The budget then lets that member go, and its volume restores the keys.
@@ -39,11 +40,27 @@ def reconcile_disruption_budgets(spec: ClusterSpec, view: ClusterView, draft: Dr
 
 def available_min(spec: ClusterSpec, view: ClusterView, shard: Shard) -> int:
     """Return a shard's minAvailable, which allows one eviction only if a replica can take over."""
-    members = max(spec.members_per_shard, len(shard.staying))
+    replaced = [one for one in view.failing_members(shard) if not one.pod.is_ready]
+    members = max(spec.members_per_shard, len(shard.staying) - len(replaced))
     if members == 1 and _are_drains_unseen(view) and not view.is_moving(shard.index):
         return 0
     has_spare = len(shard.healthy_replicas) > shard.replicas_required
-    return members - 1 if shard.master is not None and has_spare else members
+    may_evict = shard.master is not None and has_spare and not _waits_for_indexes(view, shard)
+    return members - 1 if may_evict else members
+
+
+def _waits_for_indexes(view: ClusterView, shard: Shard) -> bool:
+    """Return whether an evicted master could hand over to a replica that cannot answer queries yet.
+
+    A drain that concerns only that replica need not wait for indexes that the eviction discards.
+    """
+
+    def is_drained(server: Server | None) -> bool:
+        host = None if server is None else view.host(server)
+        return host is not None and host.is_cordoned
+
+    building = [one for one in shard.healthy_replicas if one.delays_drains]
+    return bool(building) and (is_drained(shard.master) or not all(map(is_drained, building)))
 
 
 def allows_eviction(spec: ClusterSpec, view: ClusterView, shard: Shard) -> bool:

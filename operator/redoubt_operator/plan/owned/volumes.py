@@ -15,7 +15,7 @@ from redoubt_operator.resource.spec import ClusterSpec, Reclaim
 def reconcile_volumes(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
     """Patch each PersistentVolumeClaim whose owner or size differs from the spec."""
     for shard in view.shards:
-        for claim in shard.claims:
+        for claim in (*shard.claims, *(one for one in shard.retired if one.replaced)):
             _reconcile_claim(spec, view, claim, draft)
 
 
@@ -32,7 +32,7 @@ def _reconcile_claim(spec: ClusterSpec, view: ClusterView, claim: Claim, draft: 
         patch["metadata"] = {"ownerReferences": None}
         reasons.append("spec.storage.reclaim is Retain.")
     wanted, requested = quantity.bytes_of(spec.storage.size), quantity.bytes_of(claim.size_requested)
-    if wanted is not None and requested is not None and wanted > requested:
+    if wanted is not None and requested is not None and wanted > requested and not claim.is_retired:
         patch["spec"] = {"resources": {"requests": {"storage": spec.storage.size}}}
         reasons.append(f"Expanding the volume from {claim.size_requested} to {spec.storage.size}.")
     if patch:

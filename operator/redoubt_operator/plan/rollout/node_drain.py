@@ -3,15 +3,16 @@
 A drain cordons a node and then evicts its Pods. An evicted master would switch over at SIGTERM, but an
 earlier switchover costs the same and has more time. A master without replicas first gets a temporary replica
 (members/member_count.py). After the switchover, the old Pod is removed as surplus.
+A replica that builds search indexes takes over only after `INDEX_WAIT_S`.
 
 If the operator cannot read Nodes, only the switchover at SIGTERM remains, and `status.notes` says so.
 """
 
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
-from redoubt_operator.plan.core.view import ClusterView
+from redoubt_operator.plan.core.view import INDEX_WAIT_S, ClusterView, Server
 from redoubt_operator.plan.failover.candidates import (
     best_candidate,
-    caught_up_replicas,
+    current_replicas,
     is_known_to_masters,
     is_on_cordoned_node,
     switch_over,
@@ -27,7 +28,8 @@ def move_masters_off_cordoned_nodes(view: ClusterView, draft: Draft) -> None:
         draft.requeue(WAITING_S)
         if draft.is_busy(shard.index) or view.is_moving(shard.index):
             continue
-        candidates = [one for one in caught_up_replicas(shard) if not is_on_cordoned_node(view, one)]
+        elsewhere = [one for one in current_replicas(shard) if not is_on_cordoned_node(view, one)]
+        candidates = [one for one in elsewhere if not one.delays_drains]
         candidate = best_candidate(view, (one for one in candidates if is_known_to_masters(view, one)))
         if candidate is None and candidates:
             continue  # The replica is still meeting the masters, whose votes it needs.
@@ -38,14 +40,20 @@ def move_masters_off_cordoned_nodes(view: ClusterView, draft: Draft) -> None:
             )
             switch_over(shard, candidate, because, draft, is_leaving=True)
             continue
-        draft.block(
-            Blocker(
-                "DrainWaits",
-                f"Pod {master.pod.name}, the master of shard {shard.index}, is on cordoned node "
-                f"{master.pod.node}. No replica on another node is in sync.",
-                "The drain continues when a replica is in sync. Check that another node has capacity for "
-                "the replica.",
-                shard.index,
-                is_transient=True,
-            )
+        draft.block(_drain_waits(master, elsewhere))
+
+
+def _drain_waits(master: Server, building: list[Server]) -> Blocker:
+    evidence = (
+        f"Pod {master.pod.name}, the master of shard {master.shard}, is on cordoned node {master.pod.node}."
+    )
+    if building:
+        evidence += f" Pod {building[0].pod.name} is still building its search indexes."
+        hint = f"The drain continues when the indexes are built, or after {INDEX_WAIT_S // 60} minutes."
+    else:
+        evidence += " No replica on another node is in sync."
+        hint = (
+            "The drain continues when a replica is in sync. Check that another node has capacity for the "
+            "replica."
         )
+    return Blocker("DrainWaits", evidence, hint, master.shard, is_transient=not building)

@@ -9,6 +9,7 @@ of shards proceed in parallel, with one container start at a time on each node.
 
 An updated Pod that cannot start, crashes or never syncs halts the update, and a blocker names the Pod. After
 the user corrects or reverts the spec, members/pod_repair.py or `_never_synced_member` replaces only that Pod.
+Until then, last_working_spec.py restores the shard's redundancy.
 """
 
 from typing import Final
@@ -20,7 +21,6 @@ from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Sh
 from redoubt_operator.plan.failover.candidates import (
     best_candidate,
     caught_up_replicas,
-    is_building_indexes,
     is_known_to_masters,
     switch_over,
     why_not_caught_up,
@@ -201,7 +201,7 @@ def _halted_by(view: ClusterView, now_s: float) -> tuple[Server, str, bool] | No
                 return one, reason, True
             if one.pod.is_sidecar_unready:  # As a master, this Pod would get no traffic from the Services.
                 return one, "has a sidecar that is not ready", age_s >= NEVER_READY_S
-            if is_building_indexes(one):  # A large index takes long, and no change of the spec would help.
+            if one.is_building_indexes:  # A large index takes long, and no change of the spec would help.
                 continue
             if one not in ready and shard.master is not None and age_s >= NEVER_READY_S:
                 return one, f"{why_not_caught_up(shard, one)} after {int(NEVER_READY_S)} s", True
@@ -220,7 +220,7 @@ def _roll_halted(server: Server, reason: str) -> Blocker:
 
 
 def _roll_waits(shard: Shard, wanted: int, now_s: float) -> Blocker:
-    building_s = [now_s - one.pod.created_at_s for one in shard.servers if is_building_indexes(one)]
+    building_s = [now_s - one.pod.created_at_s for one in shard.servers if one.is_building_indexes]
     ready = caught_up_replicas(shard)
     lacking = (one for one in shard.servers if one is not shard.master and one not in ready)
     why = "".join(f" Pod {one.pod.name} {why_not_caught_up(shard, one)}." for one in lacking)

@@ -32,6 +32,7 @@ from redoubt_operator.plan.members.member_count import is_outdated, members_want
 from redoubt_operator.plan.network.endpoints import endpoints_requeue_s, missing_endpoints
 from redoubt_operator.plan.rollout.maintenance import deferred_work
 from redoubt_operator.plan.status.health_conditions import evicting, memory_healthy, persistence_healthy
+from redoubt_operator.plan.status.search_status import search_ready
 from redoubt_operator.resource.spec import ClusterSpec
 
 DIFFERENCES_MAX: Final = 10  # In ConfigApplied. A longer list would hide the first entries.
@@ -74,6 +75,7 @@ def cluster_conditions(
         _data_lost(view, draft, now_s),
         *restored,
         *durability,
+        *search_ready(view, draft),
     )
 
 

@@ -32,6 +32,7 @@ from redoubt_operator.plan.core.messages import abridged
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.durability.report import durability_events, durability_states
 from redoubt_operator.plan.failover.promotion import COPIES_NOT_SEEN, STARTUP_S
+from redoubt_operator.plan.members.volume_replacement import replaced_volumes
 from redoubt_operator.plan.network.external_access import external_address
 from redoubt_operator.plan.owned.api_errors import optional_secret_notes
 from redoubt_operator.plan.owned.name_conflicts import primary_service_note
@@ -113,7 +114,17 @@ def build_status(
         status["figuresChangedAt"] = rfc3339(now_s)
     elif "figuresChangedAt" in seen.status:
         status["figuresChangedAt"] = seen.status["figuresChangedAt"]
-    further = {
+    status |= _optional_fields(spec, view, draft, rows, now_s)
+    events = (*status_events(view, conditions, blockers, draft), *durability_events(spec, view, draft))
+    return status, (*events, *warning_events(view, status))
+
+
+def _optional_fields(
+    spec: ClusterSpec, view: ClusterView, draft: Draft, rows: list[Any], now_s: float
+) -> dict[str, Any]:
+    """Return the status fields that are present only if they have a value."""
+    seen = view.seen
+    fields = {
         "openSlots": [dict(row) for row in draft.open_slots],
         "memory": memory_column(rows),
         "unknownDirectives": list(unknown_directives(spec, view)),
@@ -128,11 +139,10 @@ def build_status(
         "maintenance": describe_maintenance(spec, view, draft),
         "lastSwitchover": draft.switchover or seen.status.get("lastSwitchover"),
         "lastDataLossOverride": draft.override or seen.status.get("lastDataLossOverride"),
+        "replacedVolumes": replaced_volumes(view),
         "lastFailover": _last_failover(seen),
     }
-    status |= {name: value for name, value in further.items() if value}
-    events = (*status_events(view, conditions, blockers, draft), *durability_events(spec, view, draft))
-    return status, (*events, *warning_events(view, status))
+    return {name: value for name, value in fields.items() if value}
 
 
 def _notes(spec: ClusterSpec, view: ClusterView) -> list[str]:
@@ -268,6 +278,8 @@ def _summary(conditions: tuple[Condition, ...], blockers: list[Blocker], is_paus
     )
     if ready.status == "True" and has_work:
         return by_type["Reconciling"].message
+    if ready.status == "True" and "SearchReady" in by_type and by_type["SearchReady"].status == "False":
+        return by_type["SearchReady"].message
     return ready.message
 
 

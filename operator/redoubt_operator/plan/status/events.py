@@ -26,6 +26,7 @@ TRANSITIONS: Final[dict[tuple[str, str], tuple[Kind, str]]] = {
     ("Evicting", "False"): ("Normal", "EvictionEnded"),
     ("PersistenceHealthy", "False"): ("Warning", "PersistenceFails"),
     ("PersistenceHealthy", "True"): ("Normal", "PersistenceRecovered"),
+    ("SearchReady", "True"): ("Normal", "IndexesBuilt"),
     ("DurabilityHealthy", "True"): ("Normal", "DurabilityHealthy"),
     ("ConfigApplied", "True"): ("Normal", "ConfigApplied"),
     ("PasswordApplied", "True"): ("Normal", "PasswordApplied"),

@@ -15,6 +15,7 @@ from redoubt_operator.model.observation import Observation, Phase, Role, Unknown
 from redoubt_operator.model.slots import format_slots
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
+from redoubt_operator.plan.status.search_status import indexed_percent
 
 METRICS_PERIOD_S: Final = 30.0
 METRICS_STEP: Final = 5  # Percentage points.
@@ -144,6 +145,8 @@ def _member(shard: Shard, server: Server, old: Mapping[str, Any]) -> dict[str, A
         member["restarts"] = old["restarts"]
     if server.status is not None and server.status.data_lost:
         member["resumedEmpty"] = True
+    if (percent := indexed_percent(server)) is not None:
+        member["indexedPercent"] = percent
     if server.status is not None and server.status.diverged:
         member["divergedCopy"] = server.status.diverged
     return member

@@ -90,15 +90,34 @@ def status_schema() -> Schema:
                 "description": "Likely mistakes in the spec, each with its fix.",
                 "items": {"type": "string"},
             },
-            "lastValidSpec": text(
-                "The last valid spec as JSON, which stays in effect while `spec` is invalid."
-            ),
+            **_stored_spec_schemas(),
+            "replacedVolumes": _replaced_volumes_schema(),
             "maintenance": _maintenance_schema(),
             "lastFailover": _last_failover_schema(),
             "lastSwitchover": _last_switchover_schema(),
             "lastDataLossOverride": _last_override_schema(),
         }
     )
+
+
+def _stored_spec_schemas() -> Schema:
+    return {
+        "lastValidSpec": text("The last valid spec as JSON, which stays in effect while `spec` is invalid."),
+        "lastWorkingSpec": text(
+            "The spec before a rolling update as JSON. New Pods use its template if the update halts."
+        ),
+    }
+
+
+def _replaced_volumes_schema() -> Schema:
+    properties = {
+        "claim": text("Name of the old PersistentVolumeClaim."),
+        "shard": _count("Index of the shard."),
+        "reason": text("Reason: NodeLost or FilesDamaged."),
+        "at": text("Time of the replacement."),
+    }
+    row = {"type": "object", "properties": properties}
+    return {"type": "array", "description": "Most recent automatic volume replacements.", "items": row}
 
 
 def _maintenance_schema() -> Schema:
@@ -384,6 +403,7 @@ def _shard_schema() -> Schema:
             "hitRate": number("Keyspace hit rate in percent."),
             "evictedPerSecond": number("Keys evicted per second."),
             "keys": number("Number of keys."),
+            "indexedPercent": number("Progress of the search indexes. Present only during a build."),
             "resumedEmpty": {
                 "type": "boolean",
                 "description": "Whether the member restarted with missing data.",

@@ -126,7 +126,7 @@ class AofLoader(FileJob):
             try:
                 self._take(data)
             except CorruptFile as corrupt:
-                self.fail(str(corrupt))
+                self.fail(corrupt)
 
     def done(self, error: str, now_ms: int) -> None:
         """Finish the current file and start the next."""
@@ -141,7 +141,7 @@ class AofLoader(FileJob):
         try:
             self._end_file()
         except CorruptFile as corrupt:
-            self.fail(str(corrupt))
+            self.fail(corrupt)
             return
         self._next_file(now_ms)
 
@@ -157,7 +157,7 @@ class AofLoader(FileJob):
             text = b"".join(self._manifest_text)
             self.manifest = read_manifest(self.files.manifest_path(), self.manifest.file_name, text)
         except CorruptFile as corrupt:
-            self.fail(str(corrupt))
+            self.fail(corrupt)
             return
         self._names = [f"{self.files.directory()}/{name}" for name in self.manifest.file_names()]
         if self.manifest.increments:
@@ -301,7 +301,7 @@ class AofLoader(FileJob):
         """Record the stream's selected database."""
         self._fields[b"repl-stream-db"] = b"%d" % database
 
-    def fail(self, reason: str) -> None:
+    def fail(self, reason: str | CorruptFile) -> None:
         """Exit, so that a partial dataset cannot overwrite the files."""
         self.has_failed = True
         self.state.effects.append(exit_after_load(reason))
@@ -319,7 +319,7 @@ class AofLoader(FileJob):
                 self._take(data)
             self._end_file()
         except CorruptFile as corrupt:
-            self.fail(str(corrupt))
+            self.fail(corrupt)
             return
         self.state.set_gate(GATE_LOADING, False)
         self.on_loaded_legacy(self, now_ms)

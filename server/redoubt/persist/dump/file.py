@@ -282,7 +282,7 @@ class Load(FileJob):
         try:
             self.reader.take(data)
         except CorruptFile as corrupt:
-            self.fail(str(corrupt))
+            self.fail(corrupt)
 
     def done(self, error: str, now_ms: int) -> None:
         """Finish the load. A missing file is an empty dataset, and any other error exits the process."""
@@ -295,7 +295,7 @@ class Load(FileJob):
             try:
                 self.reader.finish()
             except CorruptFile as corrupt:
-                self.fail(str(corrupt))
+                self.fail(corrupt)
                 return
             problem = self.dump.state.scripting.install_libraries(self.loader.functions)
             problem = problem or self.dump.state.search.install_catalog(self.loader.catalog)
@@ -306,7 +306,7 @@ class Load(FileJob):
             log.info("DB loaded from disk: %d keys in %d ms", count, now_ms - self.started_ms)
         self.dump.loaded(self.loader, now_ms)
 
-    def fail(self, reason: str) -> None:
+    def fail(self, reason: str | CorruptFile) -> None:
         """Exit, so that a partial dataset cannot overwrite the file."""
         self.has_failed = True
         self.dump.state.effects.append(exit_after_load(reason))

@@ -14,12 +14,15 @@ from redoubt.command_table.declare import TABLE, find
 from redoubt.command_table.renaming import with_original_name
 from redoubt.data.vectors.libraries import NO_LIBRARY
 from redoubt.interfaces import Exit
+from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue
 from redoubt.resp.replies import ErrorReply
 
 log = logging.getLogger("redoubt")
 
 # The RDB auxiliary field that marks the dataset of an out-of-sync replica.
 OUT_OF_SYNC_FIELD: Final = b"redoubt-out-of-sync"
+# Ends the last log line if the content of a file is invalid. The operator then replaces the volume.
+FILES_DAMAGED: Final = "[FilesDamaged]"
 # Descriptions appear in INFO and in the log, and both of their parts come from another server.
 NAME_BYTES_MAX: Final = 40
 ERROR_BYTES_MAX: Final = 160
@@ -46,10 +49,14 @@ def is_local_fault(error: bytes) -> bool:
     return error.startswith(b"OOM ") or b": OOM " in error or NO_LIBRARY in error
 
 
-def exit_after_load(reason: str) -> Exit:
+def exit_after_load(cause: str | CorruptFile) -> Exit:
     """Log why the files cannot be loaded, and return the effect that ends the process."""
-    log.critical("Fatal error loading the DB, check server logs. Exiting. %s", reason)
-    return Exit(1, "" if is_local_fault(reason.encode(errors="replace")) else reason)
+    reason = str(cause)
+    is_local = is_local_fault(reason.encode(errors="replace"))
+    is_damage = isinstance(cause, CorruptFile) and not isinstance(cause, UnsupportedValue) and not is_local
+    code = f" {FILES_DAMAGED}" if is_damage else ""
+    log.critical("Fatal error loading the DB, check server logs. Exiting. %s%s", reason, code)
+    return Exit(1, "" if is_local else reason)
 
 
 def is_index_change(name: bytes) -> bool:
