@@ -11,6 +11,7 @@ from devcluster.deployment import is_established
 from devcluster.pytest_plugin import new_namespace
 from redoubt_operator.model.names import GROUP
 from redoubt_operator.resource.codegen.crd import crd
+from redoubt_operator.resource.reserved_directives import RESERVED
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
 from tests.charts.installation import CLUSTER_CHART, Installed, Json
 
@@ -95,6 +96,17 @@ def test_the_chart_passes_unquoted_values_on(bare: Installed, apply: Apply) -> N
 def test_a_mistake_is_refused_in_a_new_resource(apply: Apply, spec: str, error: str) -> None:
     with pytest.raises(RuntimeError, match=error):
         apply(manifest("new", spec))
+
+
+@pytest.mark.parametrize("version", ["v1alpha1", "v1beta1"])
+def test_every_reserved_directive_is_refused_by_name(apply: Apply, version: str) -> None:
+    texts = [
+        manifest(name, f"config: {{{name}: x, hz: 10, {RESERVED[-1]}: x}}", version) for name in RESERVED[:-1]
+    ]
+    texts.append(manifest("last", f"config: {{{RESERVED[-1]}: x}}", version))
+    with pytest.raises(RuntimeError) as refusal:
+        apply("\n---\n".join(texts))
+    assert [name for name in RESERVED if f": {name} is managed" not in str(refusal.value)] == []
 
 
 @pytest.mark.parametrize(

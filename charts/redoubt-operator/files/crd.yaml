@@ -72,159 +72,72 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: RedoubtCluster is a Redis-compatible cluster that the operator manages.
         required:
         - spec
         x-kubernetes-validations:
-        - rule: has(self.status) || !(has(self.spec.resources) && has(self.spec.resources.requests)) ||
-            !(has(self.spec.resources.requests.memroy) || has(self.spec.resources.requests.memeory) ||
-            has(self.spec.resources.requests.memoy) || has(self.spec.resources.requests.mem) || has(self.spec.resources.requests.Memory)
-            || has(self.spec.resources.requests.cpus) || has(self.spec.resources.requests.CPU))
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?resources.?requests[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.requests
-        - rule: '!(has(self.spec.resources) && has(self.spec.resources.requests)) || !(has(self.spec.resources.requests.memroy)
-            || has(self.spec.resources.requests.memeory) || has(self.spec.resources.requests.memoy) ||
-            has(self.spec.resources.requests.mem) || has(self.spec.resources.requests.Memory) || has(self.spec.resources.requests.cpus)
-            || has(self.spec.resources.requests.CPU)) || has(oldSelf.spec.resources) && has(oldSelf.spec.resources.requests)
-            && (!has(self.spec.resources.requests.memroy) || has(oldSelf.spec.resources.requests.memroy)
-            && self.spec.resources.requests.memroy == oldSelf.spec.resources.requests.memroy) && (!has(self.spec.resources.requests.memeory)
-            || has(oldSelf.spec.resources.requests.memeory) && self.spec.resources.requests.memeory ==
-            oldSelf.spec.resources.requests.memeory) && (!has(self.spec.resources.requests.memoy) || has(oldSelf.spec.resources.requests.memoy)
-            && self.spec.resources.requests.memoy == oldSelf.spec.resources.requests.memoy) && (!has(self.spec.resources.requests.mem)
-            || has(oldSelf.spec.resources.requests.mem) && self.spec.resources.requests.mem == oldSelf.spec.resources.requests.mem)
-            && (!has(self.spec.resources.requests.Memory) || has(oldSelf.spec.resources.requests.Memory)
-            && self.spec.resources.requests.Memory == oldSelf.spec.resources.requests.Memory) && (!has(self.spec.resources.requests.cpus)
-            || has(oldSelf.spec.resources.requests.cpus) && self.spec.resources.requests.cpus == oldSelf.spec.resources.requests.cpus)
-            && (!has(self.spec.resources.requests.CPU) || has(oldSelf.spec.resources.requests.CPU) &&
-            self.spec.resources.requests.CPU == oldSelf.spec.resources.requests.CPU)'
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?resources.?requests[?n]
+            in [optional.none(), dyn(oldSelf.spec).?resources.?requests[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.requests
-        - rule: has(self.status) || !(has(self.spec.resources) && has(self.spec.resources.requests)) ||
-            !(has(self.spec.resources.requests.memory) && type(self.spec.resources.requests.memory) ==
-            string && self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$'))
+        - rule: has(self.status) || type(dyn(self.spec).?resources.?requests.?memory.orValue(0)) != string
+            || !self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.requests
-        - rule: '!(has(self.spec.resources) && has(self.spec.resources.requests)) || !(has(self.spec.resources.requests.memory)
-            && type(self.spec.resources.requests.memory) == string && self.spec.resources.requests.memory.matches(''^[0-9.]{1,7}m$''))
-            || has(oldSelf.spec.resources) && has(oldSelf.spec.resources.requests) && (!has(self.spec.resources.requests.memory)
-            || has(oldSelf.spec.resources.requests.memory) && self.spec.resources.requests.memory == oldSelf.spec.resources.requests.memory)'
+        - rule: type(dyn(self.spec).?resources.?requests.?memory.orValue(0)) != string || !self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
+            || dyn(self.spec).?resources.?requests.?memory in [dyn(oldSelf.spec).?resources.?requests.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.requests
-        - rule: has(self.status) || !(has(self.spec.resources) && has(self.spec.resources.limits)) ||
-            !(has(self.spec.resources.limits.memroy) || has(self.spec.resources.limits.memeory) || has(self.spec.resources.limits.memoy)
-            || has(self.spec.resources.limits.mem) || has(self.spec.resources.limits.Memory) || has(self.spec.resources.limits.cpus)
-            || has(self.spec.resources.limits.CPU))
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?resources.?limits[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.limits
-        - rule: '!(has(self.spec.resources) && has(self.spec.resources.limits)) || !(has(self.spec.resources.limits.memroy)
-            || has(self.spec.resources.limits.memeory) || has(self.spec.resources.limits.memoy) || has(self.spec.resources.limits.mem)
-            || has(self.spec.resources.limits.Memory) || has(self.spec.resources.limits.cpus) || has(self.spec.resources.limits.CPU))
-            || has(oldSelf.spec.resources) && has(oldSelf.spec.resources.limits) && (!has(self.spec.resources.limits.memroy)
-            || has(oldSelf.spec.resources.limits.memroy) && self.spec.resources.limits.memroy == oldSelf.spec.resources.limits.memroy)
-            && (!has(self.spec.resources.limits.memeory) || has(oldSelf.spec.resources.limits.memeory)
-            && self.spec.resources.limits.memeory == oldSelf.spec.resources.limits.memeory) && (!has(self.spec.resources.limits.memoy)
-            || has(oldSelf.spec.resources.limits.memoy) && self.spec.resources.limits.memoy == oldSelf.spec.resources.limits.memoy)
-            && (!has(self.spec.resources.limits.mem) || has(oldSelf.spec.resources.limits.mem) && self.spec.resources.limits.mem
-            == oldSelf.spec.resources.limits.mem) && (!has(self.spec.resources.limits.Memory) || has(oldSelf.spec.resources.limits.Memory)
-            && self.spec.resources.limits.Memory == oldSelf.spec.resources.limits.Memory) && (!has(self.spec.resources.limits.cpus)
-            || has(oldSelf.spec.resources.limits.cpus) && self.spec.resources.limits.cpus == oldSelf.spec.resources.limits.cpus)
-            && (!has(self.spec.resources.limits.CPU) || has(oldSelf.spec.resources.limits.CPU) && self.spec.resources.limits.CPU
-            == oldSelf.spec.resources.limits.CPU)'
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?resources.?limits[?n]
+            in [optional.none(), dyn(oldSelf.spec).?resources.?limits[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.limits
-        - rule: has(self.status) || !(has(self.spec.resources) && has(self.spec.resources.limits)) ||
-            !(has(self.spec.resources.limits.memory) && type(self.spec.resources.limits.memory) == string
-            && self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$'))
+        - rule: has(self.status) || type(dyn(self.spec).?resources.?limits.?memory.orValue(0)) != string
+            || !self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.limits
-        - rule: '!(has(self.spec.resources) && has(self.spec.resources.limits)) || !(has(self.spec.resources.limits.memory)
-            && type(self.spec.resources.limits.memory) == string && self.spec.resources.limits.memory.matches(''^[0-9.]{1,7}m$''))
-            || has(oldSelf.spec.resources) && has(oldSelf.spec.resources.limits) && (!has(self.spec.resources.limits.memory)
-            || has(oldSelf.spec.resources.limits.memory) && self.spec.resources.limits.memory == oldSelf.spec.resources.limits.memory)'
+        - rule: type(dyn(self.spec).?resources.?limits.?memory.orValue(0)) != string || !self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+            || dyn(self.spec).?resources.?limits.?memory in [dyn(oldSelf.spec).?resources.?limits.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.limits
-        - rule: has(self.status) || !(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources)
-            && has(self.spec.podTemplate.resources.requests)) || !(has(self.spec.podTemplate.resources.requests.memroy)
-            || has(self.spec.podTemplate.resources.requests.memeory) || has(self.spec.podTemplate.resources.requests.memoy)
-            || has(self.spec.podTemplate.resources.requests.mem) || has(self.spec.podTemplate.resources.requests.Memory)
-            || has(self.spec.podTemplate.resources.requests.cpus) || has(self.spec.podTemplate.resources.requests.CPU))
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?podTemplate.?resources.?requests[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: '!(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources) && has(self.spec.podTemplate.resources.requests))
-            || !(has(self.spec.podTemplate.resources.requests.memroy) || has(self.spec.podTemplate.resources.requests.memeory)
-            || has(self.spec.podTemplate.resources.requests.memoy) || has(self.spec.podTemplate.resources.requests.mem)
-            || has(self.spec.podTemplate.resources.requests.Memory) || has(self.spec.podTemplate.resources.requests.cpus)
-            || has(self.spec.podTemplate.resources.requests.CPU)) || has(oldSelf.spec.podTemplate) &&
-            has(oldSelf.spec.podTemplate.resources) && has(oldSelf.spec.podTemplate.resources.requests)
-            && (!has(self.spec.podTemplate.resources.requests.memroy) || has(oldSelf.spec.podTemplate.resources.requests.memroy)
-            && self.spec.podTemplate.resources.requests.memroy == oldSelf.spec.podTemplate.resources.requests.memroy)
-            && (!has(self.spec.podTemplate.resources.requests.memeory) || has(oldSelf.spec.podTemplate.resources.requests.memeory)
-            && self.spec.podTemplate.resources.requests.memeory == oldSelf.spec.podTemplate.resources.requests.memeory)
-            && (!has(self.spec.podTemplate.resources.requests.memoy) || has(oldSelf.spec.podTemplate.resources.requests.memoy)
-            && self.spec.podTemplate.resources.requests.memoy == oldSelf.spec.podTemplate.resources.requests.memoy)
-            && (!has(self.spec.podTemplate.resources.requests.mem) || has(oldSelf.spec.podTemplate.resources.requests.mem)
-            && self.spec.podTemplate.resources.requests.mem == oldSelf.spec.podTemplate.resources.requests.mem)
-            && (!has(self.spec.podTemplate.resources.requests.Memory) || has(oldSelf.spec.podTemplate.resources.requests.Memory)
-            && self.spec.podTemplate.resources.requests.Memory == oldSelf.spec.podTemplate.resources.requests.Memory)
-            && (!has(self.spec.podTemplate.resources.requests.cpus) || has(oldSelf.spec.podTemplate.resources.requests.cpus)
-            && self.spec.podTemplate.resources.requests.cpus == oldSelf.spec.podTemplate.resources.requests.cpus)
-            && (!has(self.spec.podTemplate.resources.requests.CPU) || has(oldSelf.spec.podTemplate.resources.requests.CPU)
-            && self.spec.podTemplate.resources.requests.CPU == oldSelf.spec.podTemplate.resources.requests.CPU)'
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?podTemplate.?resources.?requests[?n]
+            in [optional.none(), dyn(oldSelf.spec).?podTemplate.?resources.?requests[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: has(self.status) || !(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources)
-            && has(self.spec.podTemplate.resources.requests)) || !(has(self.spec.podTemplate.resources.requests.memory)
-            && type(self.spec.podTemplate.resources.requests.memory) == string && self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$'))
+        - rule: has(self.status) || type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0))
+            != string || !self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: '!(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources) && has(self.spec.podTemplate.resources.requests))
-            || !(has(self.spec.podTemplate.resources.requests.memory) && type(self.spec.podTemplate.resources.requests.memory)
-            == string && self.spec.podTemplate.resources.requests.memory.matches(''^[0-9.]{1,7}m$''))
-            || has(oldSelf.spec.podTemplate) && has(oldSelf.spec.podTemplate.resources) && has(oldSelf.spec.podTemplate.resources.requests)
-            && (!has(self.spec.podTemplate.resources.requests.memory) || has(oldSelf.spec.podTemplate.resources.requests.memory)
-            && self.spec.podTemplate.resources.requests.memory == oldSelf.spec.podTemplate.resources.requests.memory)'
+        - rule: type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0)) != string ||
+            !self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$') || dyn(self.spec).?podTemplate.?resources.?requests.?memory
+            in [dyn(oldSelf.spec).?podTemplate.?resources.?requests.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: has(self.status) || !(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources)
-            && has(self.spec.podTemplate.resources.limits)) || !(has(self.spec.podTemplate.resources.limits.memroy)
-            || has(self.spec.podTemplate.resources.limits.memeory) || has(self.spec.podTemplate.resources.limits.memoy)
-            || has(self.spec.podTemplate.resources.limits.mem) || has(self.spec.podTemplate.resources.limits.Memory)
-            || has(self.spec.podTemplate.resources.limits.cpus) || has(self.spec.podTemplate.resources.limits.CPU))
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?podTemplate.?resources.?limits[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: '!(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources) && has(self.spec.podTemplate.resources.limits))
-            || !(has(self.spec.podTemplate.resources.limits.memroy) || has(self.spec.podTemplate.resources.limits.memeory)
-            || has(self.spec.podTemplate.resources.limits.memoy) || has(self.spec.podTemplate.resources.limits.mem)
-            || has(self.spec.podTemplate.resources.limits.Memory) || has(self.spec.podTemplate.resources.limits.cpus)
-            || has(self.spec.podTemplate.resources.limits.CPU)) || has(oldSelf.spec.podTemplate) && has(oldSelf.spec.podTemplate.resources)
-            && has(oldSelf.spec.podTemplate.resources.limits) && (!has(self.spec.podTemplate.resources.limits.memroy)
-            || has(oldSelf.spec.podTemplate.resources.limits.memroy) && self.spec.podTemplate.resources.limits.memroy
-            == oldSelf.spec.podTemplate.resources.limits.memroy) && (!has(self.spec.podTemplate.resources.limits.memeory)
-            || has(oldSelf.spec.podTemplate.resources.limits.memeory) && self.spec.podTemplate.resources.limits.memeory
-            == oldSelf.spec.podTemplate.resources.limits.memeory) && (!has(self.spec.podTemplate.resources.limits.memoy)
-            || has(oldSelf.spec.podTemplate.resources.limits.memoy) && self.spec.podTemplate.resources.limits.memoy
-            == oldSelf.spec.podTemplate.resources.limits.memoy) && (!has(self.spec.podTemplate.resources.limits.mem)
-            || has(oldSelf.spec.podTemplate.resources.limits.mem) && self.spec.podTemplate.resources.limits.mem
-            == oldSelf.spec.podTemplate.resources.limits.mem) && (!has(self.spec.podTemplate.resources.limits.Memory)
-            || has(oldSelf.spec.podTemplate.resources.limits.Memory) && self.spec.podTemplate.resources.limits.Memory
-            == oldSelf.spec.podTemplate.resources.limits.Memory) && (!has(self.spec.podTemplate.resources.limits.cpus)
-            || has(oldSelf.spec.podTemplate.resources.limits.cpus) && self.spec.podTemplate.resources.limits.cpus
-            == oldSelf.spec.podTemplate.resources.limits.cpus) && (!has(self.spec.podTemplate.resources.limits.CPU)
-            || has(oldSelf.spec.podTemplate.resources.limits.CPU) && self.spec.podTemplate.resources.limits.CPU
-            == oldSelf.spec.podTemplate.resources.limits.CPU)'
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?podTemplate.?resources.?limits[?n]
+            in [optional.none(), dyn(oldSelf.spec).?podTemplate.?resources.?limits[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: has(self.status) || !(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources)
-            && has(self.spec.podTemplate.resources.limits)) || !(has(self.spec.podTemplate.resources.limits.memory)
-            && type(self.spec.podTemplate.resources.limits.memory) == string && self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$'))
+        - rule: has(self.status) || type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0))
+            != string || !self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: '!(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources) && has(self.spec.podTemplate.resources.limits))
-            || !(has(self.spec.podTemplate.resources.limits.memory) && type(self.spec.podTemplate.resources.limits.memory)
-            == string && self.spec.podTemplate.resources.limits.memory.matches(''^[0-9.]{1,7}m$'')) ||
-            has(oldSelf.spec.podTemplate) && has(oldSelf.spec.podTemplate.resources) && has(oldSelf.spec.podTemplate.resources.limits)
-            && (!has(self.spec.podTemplate.resources.limits.memory) || has(oldSelf.spec.podTemplate.resources.limits.memory)
-            && self.spec.podTemplate.resources.limits.memory == oldSelf.spec.podTemplate.resources.limits.memory)'
+        - rule: type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0)) != string || !self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+            || dyn(self.spec).?podTemplate.?resources.?limits.?memory in [dyn(oldSelf.spec).?podTemplate.?resources.?limits.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.limits
         properties:
@@ -247,14 +160,8 @@ spec:
                 enum:
                 - Cluster
                 - Replicated
-                description: '`Cluster` distributes the hash slots across shards and requires cluster-aware
-                  clients. `Replicated` runs one master with replicas and works with any Redis client.
-                  Changing the topology causes a rolling update. Defaults to `Cluster`.'
               hibernate:
                 type: boolean
-                description: 'Hibernates the cluster: the operator saves the data, stops all Pods and
-                  keeps the volumes. Set `false` to resume. Requires `storage` and persistence. Defaults
-                  to `false`.'
               hibernationSchedule:
                 type: object
                 properties:
@@ -262,31 +169,22 @@ spec:
                     type: string
                     minLength: 1
                     maxLength: 200
-                    description: Schedule for hibernating, in five-field cron format. For example, `0
-                      20 * * 1-5` stops all Pods at 20:00 on weekdays.
                   wake:
                     type: string
                     minLength: 1
                     maxLength: 200
-                    description: Schedule for resuming, in five-field cron format.
                   timeZone:
                     type: string
                     minLength: 1
                     maxLength: 100
-                    description: IANA time zone of both schedules, such as `Europe/Berlin`. Defaults to
-                      `UTC`.
                 required:
                 - sleep
                 - wake
-                description: Schedule for automatic hibernation and resumption.
               shards:
                 type: integer
                 format: int32
                 minimum: 1
                 maximum: 100
-                description: Number of shards, each with one master. Changing the number reshards the
-                  cluster online. Scale-in drains and removes the highest-numbered shards. In the Replicated
-                  topology, the value must be 1 or unset. Defaults to `3`.
               autoscaling:
                 type: object
                 properties:
@@ -295,8 +193,6 @@ spec:
                     enum:
                     - Apply
                     - Recommend
-                    description: '`Apply` scales the cluster. `Recommend` only reports a recommendation
-                      in `status.autoscaling`. Defaults to `Apply`.'
                   memory:
                     type: object
                     properties:
@@ -307,7 +203,6 @@ spec:
                           message: must be a number with an optional unit such as Mi, Gi, M or G. Write
                             1Gi or 1G instead of 1GB
                         maxLength: 32
-                        description: Lower bound of the memory limit.
                       max:
                         type: string
                         x-kubernetes-validations:
@@ -315,14 +210,9 @@ spec:
                           message: must be a number with an optional unit such as Mi, Gi, M or G. Write
                             1Gi or 1G instead of 1GB
                         maxLength: 32
-                        description: Upper bound of the memory limit.
                     required:
                     - min
                     - max
-                    description: Bounds for vertical scaling of `spec.resources.limits.memory`, which
-                      must be set. An increase resizes the Pods in place on Kubernetes 1.33 or later.
-                      A decrease, or an increase that Kubernetes cannot apply in place, causes a rolling
-                      update. If unset, the memory limit is not autoscaled.
                   shards:
                     type: object
                     properties:
@@ -331,61 +221,44 @@ spec:
                         format: int32
                         minimum: 1
                         maximum: 100
-                        description: Lower bound of the shard count.
                       max:
                         type: integer
                         format: int32
                         minimum: 1
                         maximum: 100
-                        description: Upper bound of the shard count.
                     required:
                     - min
                     - max
-                    description: Bounds for horizontal scaling. The operator adds shards when the memory
-                      limit cannot grow further or a master exceeds `commandsPerSecond`. Not allowed in
-                      the Replicated topology. If unset, the shard count is not autoscaled.
                   commandsPerSecond:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 100000000
-                    description: Throughput threshold per master. The operator adds shards when a master
-                      exceeds the threshold. If unset, throughput does not trigger scaling.
                   evictionsPerSecond:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 100000000
-                    description: Eviction rate threshold per member. The operator adds memory, and then
-                      shards, when a member exceeds the threshold. With an `allkeys-*` eviction policy,
-                      only this field and `commandsPerSecond` trigger a scale-up.
                   scaleDownDelay:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'Stabilization window: how long a smaller size must have been sufficient
-                      before the operator scales down by one step. Defaults to `10m`.'
                   calmFor:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'Deprecated: use `scaleDownDelay`.'
                 x-kubernetes-validations:
                 - rule: '!has(self.scaleDownDelay) || !has(self.calmFor)'
                   message: calmFor is the deprecated name of scaleDownDelay, so set only scaleDownDelay
-                description: Autoscaling of the memory limit and the shard count. Set `memory`, `shards`
-                  or both.
               replicasPerShard:
                 type: integer
                 format: int32
                 minimum: 0
                 maximum: 5
-                description: Number of replicas for each master. High availability requires at least 1.
-                  Defaults to `1`.
               durability:
                 type: object
                 properties:
@@ -394,28 +267,17 @@ spec:
                     enum:
                     - Asynchronous
                     - Synchronous
-                    description: '`Synchronous` acknowledges a write after replicas have confirmed the
-                      write, and promotes only a member that has every acknowledged write. `Asynchronous`
-                      ignores the other settings. Defaults to `Asynchronous`.'
                   replicas:
                     type: integer
                     format: int32
                     minimum: 1
-                    description: Number of replicas that must confirm each write. At most `replicasPerShard`.
-                      Defaults to `1`.
                   whenUnavailable:
                     type: string
                     enum:
                     - Block
                     - Degrade
-                    description: Behavior of a shard with too few replicas. `Block` rejects writes with
-                      NOREPLICAS. `Degrade` acknowledges writes with fewer copies. Defaults to `Block`.
                   fsync:
                     type: boolean
-                    description: 'Also waits until the master and the confirming replicas have fsynced
-                      the write. Requires `storage`, `persistence.mode: aof` and `persistence.fsync: always`.
-                      Defaults to `false`.'
-                description: Synchronous replication. Changes apply without a restart.
               maxReplicaLag:
                 type: string
                 x-kubernetes-validations:
@@ -423,15 +285,10 @@ spec:
                   message: must be a number with an optional unit such as Mi, Gi, M or G. Write 1Gi or
                     1G instead of 1GB
                 maxLength: 32
-                description: Maximum replication lag in bytes, such as `16Mi`, for a replica to receive
-                  traffic from the Service `<cluster>-replicas`. If unset, lag is not limited.
               image:
                 type: string
                 minLength: 1
                 maxLength: 500
-                description: Container image of the server. Changing the image causes a rolling update.
-                  If unset, new Pods use the operator's default image (`REDOUBT_SERVER_IMAGE`) and running
-                  Pods keep their image.
               resources:
                 type: object
                 properties:
@@ -447,43 +304,32 @@ spec:
                         maxItems: 0
                         minProperties: 1
                         maxProperties: 0
-                        description: CPU cores, such as `0.5` or `500m`.
                       memory:
                         x-kubernetes-int-or-string: true
-                        description: Memory, such as `512Mi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number with an optional unit such as Mi, Gi, M or G. Write
                             1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
-                        description: Local ephemeral storage, such as `1Gi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number with an optional unit such as Mi, Gi, M or G. Write
                             1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
                       memeory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
                       memoy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
                       mem:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
                       Memory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
                       cpus:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
                       CPU:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
-                    description: CPU and memory requests.
                   limits:
                     type: object
                     maxProperties: 10
@@ -496,47 +342,32 @@ spec:
                         maxItems: 0
                         minProperties: 1
                         maxProperties: 0
-                        description: CPU cores, such as `0.5` or `500m`.
                       memory:
                         x-kubernetes-int-or-string: true
-                        description: Memory, such as `512Mi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number with an optional unit such as Mi, Gi, M or G. Write
                             1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
-                        description: Local ephemeral storage, such as `1Gi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number with an optional unit such as Mi, Gi, M or G. Write
                             1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
                       memeory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
                       memoy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
                       mem:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
                       Memory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
                       cpus:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
                       CPU:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
-                    description: CPU and memory limits. A server's `maxmemory` derives from its memory
-                      limit.
-                description: Compute resources of the `server` container. CPU changes and memory increases
-                  resize the Pods in place on Kubernetes 1.33 or later. A memory decrease, or a change
-                  that Kubernetes cannot apply in place, causes a rolling update.
               memory:
                 type: object
                 properties:
@@ -545,9 +376,6 @@ spec:
                     format: int32
                     minimum: 10
                     maximum: 90
-                    description: '`maxmemory` as a percentage of the container''s memory limit. If unset,
-                      the operator computes `maxmemory` by subtracting headroom for the process, buffers
-                      and snapshots.'
                   evictionPolicy:
                     type: string
                     enum:
@@ -561,9 +389,6 @@ spec:
                     - volatile-ttl
                     - allkeys-lrm
                     - volatile-lrm
-                    description: Eviction policy (`maxmemory-policy`) that applies when a server reaches
-                      `maxmemory`. Defaults to `noeviction`.
-                description: '`maxmemory` and eviction policy. Changes apply without a restart.'
               storage:
                 type: object
                 properties:
@@ -574,30 +399,18 @@ spec:
                       message: must be a number with an optional unit such as Mi, Gi, M or G. Write 1Gi
                         or 1G instead of 1GB
                     maxLength: 32
-                    description: Size of each PersistentVolumeClaim. You can increase the size but not
-                      decrease it.
                   className:
                     type: string
                     maxLength: 253
-                    description: Name of the StorageClass. If unset, the default StorageClass is used.
-                      Changing this field replaces the members in a rolling update.
                   reclaim:
                     type: string
                     enum:
                     - Retain
                     - Delete
-                    description: Retention policy for PersistentVolumeClaims when the RedoubtCluster is
-                      deleted. `Retain` keeps the claims, and a new RedoubtCluster with the same name
-                      adopts the claims. `Delete` deletes the claims and their data. Defaults to `Retain`.
                   autoReplace:
                     type: boolean
-                    description: Replaces a member whose volume is on a lost node or has damaged files,
-                      if the master has the data. `reclaim` applies to the old claim. Defaults to `true`.
                 required:
                 - size
-                description: Persistent storage, with one PersistentVolumeClaim for each member. If unset,
-                  a member's data is lost with its Pod. Adding storage replaces the members in a rolling
-                  update. Storage cannot be removed.
                 x-kubernetes-validations:
                 - rule: '!isQuantity(self.size) || !quantity(self.size).isLessThan(quantity(oldSelf.size))'
                   message: storage.size cannot be decreased
@@ -611,20 +424,12 @@ spec:
                     - none
                     - rdb
                     - aof
-                    description: '`none` disables persistence. `rdb` writes RDB snapshots at shutdown
-                      and at the save points in `config.save` (by default `3600 1 300 100 60 10000`).
-                      `aof` adds an append-only file (AOF). Changes apply without a restart. If unset,
-                      the mode is `rdb` with `storage` and `none` without. Without `storage`, the files
-                      are lost with the Pod.'
                   fsync:
                     type: string
                     enum:
                     - always
                     - everysec
                     - 'no'
-                    description: AOF fsync policy (`appendfsync`). Applies only in mode `aof`. Defaults
-                      to `everysec`.
-                description: RDB and AOF persistence in `/data`.
               config:
                 type: object
                 maxProperties: 100
@@ -636,53 +441,36 @@ spec:
                   minProperties: 1
                   maxProperties: 0
                   maxLength: 1000
-                description: Additional `redis.conf` directives. Most directives apply without a restart.
-                  Directives that the operator manages are rejected.
               auth:
                 type: object
                 properties:
                   enabled:
                     type: boolean
-                    description: Whether the `default` user needs a password. With `false`, every client
-                      that reaches the cluster has all permissions. The operator and the members keep
-                      using the password. Defaults to `true`.
                   secretName:
                     type: string
                     minLength: 1
                     maxLength: 253
-                    description: Name of a Secret that holds the password of the `default` user. If unset,
-                      the operator generates the Secret `<cluster>-auth`.
                   secretKey:
                     type: string
                     minLength: 1
                     maxLength: 253
-                    description: Key of the password in the Secret `secretName`. Defaults to `password`.
                   keepPreviousFor:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: Grace period during which the previous password stays valid after a rotation.
-                      Set `0` to revoke a leaked password immediately. Defaults to `1h`.
                   rotateEvery:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: Interval for automatic rotation of the generated password in `<cluster>-auth`,
-                      such as `90d`. Must be at least `1m`. The operator never rotates a Secret that you
-                      created. If unset, automatic rotation is off.
                   defaultUser:
                     type: string
                     enum:
                     - Enabled
                     - Disabled
-                    description: Whether clients can authenticate as the `default` user. With `Disabled`,
-                      clients must use an ACL user from `spec.users`. The operator and the members then
-                      use dedicated ACL users with the `spec.auth` password. Defaults to `Enabled`.
-                description: Password authentication and password rotation for the `default` user.
                 x-kubernetes-validations:
                 - rule: '!has(self.secretKey) || self.secretKey == ''password'' || has(self.secretName)'
                   message: secretKey requires secretName, because the generated Secret uses the key password
@@ -698,17 +486,10 @@ spec:
                     - 'Off'
                     - Allowed
                     - Required
-                    description: '`Allowed` accepts TLS and plaintext on the client and metrics ports,
-                      and encrypts traffic between members. `Required` accepts only TLS. `Off` disables
-                      TLS and needs quotes in YAML. You must set `mode` if you set any other `tls` field.
-                      Defaults to `Off`.'
                   certificateSecretName:
                     type: string
                     minLength: 1
                     maxLength: 253
-                    description: Name of a `kubernetes.io/tls` Secret with `tls.crt`, `tls.key` and `ca.crt`
-                      for the members. If neither this field nor `issuerRef` is set, the operator issues
-                      a certificate from a self-signed CA.
                   issuerRef:
                     type: object
                     properties:
@@ -716,27 +497,19 @@ spec:
                         type: string
                         minLength: 1
                         maxLength: 253
-                        description: Name of the issuer.
                       kind:
                         type: string
                         minLength: 1
                         maxLength: 63
-                        description: 'Kind of the issuer: `Issuer` (in the cluster''s namespace), `ClusterIssuer`,
-                          or an external issuer kind in `group`. Defaults to `Issuer`.'
                       group:
                         type: string
                         minLength: 1
                         maxLength: 253
-                        description: API group of the issuer. Defaults to `cert-manager.io`.
                     required:
                     - name
-                    description: cert-manager issuer for the members' certificate. Mutually exclusive
-                      with `certificateSecretName`.
                   commonName:
                     type: string
                     maxLength: 64
-                    description: Common name to request from `issuerRef`. An empty string requests none.
-                      If unset, a new Certificate uses the name of the cluster.
                   keyType:
                     type: string
                     enum:
@@ -745,18 +518,12 @@ spec:
                     - RSA-4096
                     - ECDSA-256
                     - ECDSA-384
-                    description: Algorithm and size of the private key for `issuerRef`. If unset, a new
-                      Certificate uses `RSA-2048`.
                   clientAuthentication:
                     type: string
                     enum:
                     - None
                     - Optional
                     - Required
-                    description: Client certificate authentication (mTLS). `Required` makes TLS clients
-                      present a certificate signed by `ca.crt`. `Optional` verifies a certificate only
-                      if the client presents one. Clients still need a password. Defaults to `None`.
-                description: TLS and mTLS for client, replication, cluster bus and metrics traffic.
                 x-kubernetes-validations:
                 - rule: has(self.mode) || (!has(self.certificateSecretName) && !has(self.issuerRef) &&
                     !has(self.clientAuthentication))
@@ -775,24 +542,16 @@ spec:
                     - LoadBalancer
                     - HostPort
                     - Gateway
-                    description: How external clients reach the members. `NodePort` and `LoadBalancer`
-                      create a Service for each member. `HostPort` opens a port on each member's node
-                      without a Service. `Gateway` routes by TLS hostname (SNI) through a shared Gateway.
                   nodeAddress:
                     type: string
                     enum:
                     - InternalIP
                     - ExternalIP
-                    description: Node address type to advertise to external clients with `NodePort` and
-                      `HostPort`. `ExternalIP` requires the operator's optional permission to read Nodes.
-                      Defaults to `InternalIP`.
                   hostPort:
                     type: integer
                     format: int32
                     minimum: 1024
                     maximum: 60000
-                    description: First port of the host port range. Required with type `HostPort`. Each
-                      shard uses 16 ports. Changing this field causes a rolling update.
                   gateway:
                     type: object
                     properties:
@@ -800,57 +559,44 @@ spec:
                         type: string
                         minLength: 1
                         maxLength: 253
-                        description: Name of the Gateway. The Gateway needs a TLS listener in Passthrough
-                          mode.
                       domain:
                         type: string
                         minLength: 3
                         maxLength: 200
-                        description: DNS domain for the members' hostnames, such as `redis.example.com`.
-                          A wildcard DNS record for the domain must point to the Gateway.
                       namespace:
                         type: string
                         minLength: 1
                         maxLength: 63
-                        description: Namespace of the Gateway. If unset, the cluster's namespace is used.
                       sectionName:
                         type: string
                         minLength: 1
                         maxLength: 253
-                        description: Name of the listener to attach to, if the Gateway has several listeners.
                       port:
                         type: integer
                         format: int32
                         minimum: 1
                         maximum: 65535
-                        description: Port of the listener. Defaults to `6379`.
                     required:
                     - name
                     - domain
-                    description: Gateway API settings. Required with type `Gateway`.
                   annotations:
                     type: object
                     maxProperties: 100
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Annotations for the external Services, such as cloud load balancer settings.
                   loadBalancerClass:
                     type: string
                     minLength: 1
                     maxLength: 253
-                    description: '`loadBalancerClass` of the external Services.'
                   sourceRanges:
                     type: array
                     maxItems: 100
                     items:
                       type: string
                       maxLength: 50
-                    description: CIDR ranges that may connect with type `LoadBalancer`, such as `10.0.0.0/8`.
                 required:
                 - type
-                description: External access for clients outside Kubernetes. If unset, the operator creates
-                  only in-cluster Services.
               users:
                 type: array
                 maxItems: 100
@@ -860,8 +606,6 @@ spec:
                     name:
                       type: string
                       maxLength: 128
-                      description: Name of the ACL user. The name must not contain whitespace, and `default`
-                        is reserved.
                       x-kubernetes-validations:
                       - rule: self != 'default'
                         message: the name default is reserved, so use spec.auth to configure the default
@@ -874,16 +618,12 @@ spec:
                       type: string
                       minLength: 1
                       maxLength: 253
-                      description: Name of the Secret with the user's passwords. Every value in the Secret
-                        is a valid password, so old and new passwords can overlap during a rotation.
                     acl:
                       type: array
                       maxItems: 100
                       items:
                         type: string
                         maxLength: 256
-                      description: ACL rules in `ACL SETUSER` syntax, such as `~app:*` and `+@read`. Password
-                        rules, `on`, `off` and `reset` are not allowed. A user without rules has no permissions.
                       x-kubernetes-validations:
                       - rule: '!self.exists(rule, rule.matches(''^([<>#!]|(?i:nopass|resetpass)$)''))'
                         message: password rules are not allowed, so use passwordSecretName
@@ -896,8 +636,6 @@ spec:
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - name
-                description: ACL users in addition to `default`. The operator applies changes to every
-                  member without a restart.
               userPolicy:
                 type: object
                 properties:
@@ -908,8 +646,6 @@ spec:
                       type: string
                       maxLength: 63
                       pattern: ^(\*|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
-                    description: Namespaces whose RedoubtUsers the cluster accepts. `*` allows every namespace,
-                      and an empty list allows none. If unset, only the cluster's own namespace is allowed.
                   keys:
                     type: array
                     maxItems: 100
@@ -917,9 +653,6 @@ spec:
                       type: string
                       maxLength: 128
                       pattern: ^[!#-\[\]-~]+$
-                    description: Key patterns that a user may request. `app:*` also allows narrower patterns
-                      such as `app:cart:*`. `$(NAMESPACE)` stands for the user's namespace. Defaults to
-                      `[*]`.
                   channels:
                     type: array
                     maxItems: 100
@@ -927,8 +660,6 @@ spec:
                       type: string
                       maxLength: 128
                       pattern: ^[!#-\[\]-~]+$
-                    description: Pub/Sub channel patterns that a user may request. If unset, the patterns
-                      in `keys` apply.
                   commands:
                     type: array
                     maxItems: 100
@@ -936,9 +667,6 @@ spec:
                       type: string
                       maxLength: 40
                       pattern: ^(@[a-z]+|[a-z][-a-z0-9_.]*(\|[-a-z0-9_]+)?)$
-                    description: Commands and categories that a user may request, in lowercase. `@all`
-                      allows any request. A command that both this list and the user name is exempt from
-                      denied categories. Defaults to `[@all, info]`.
                   deniedCommands:
                     type: array
                     maxItems: 32
@@ -946,10 +674,6 @@ spec:
                       type: string
                       maxLength: 40
                       pattern: ^(@[a-z]+|[a-z][-a-z0-9_.]*(\|[-a-z0-9_]+)?)$
-                    description: Commands and categories that are removed from every user, in lowercase.
-                      `@admin` is always removed. Defaults to `[@dangerous, function]`.
-                description: Namespaces that may create RedoubtUsers, and the maximum permissions of those
-                  users.
               placement:
                 type: object
                 properties:
@@ -959,13 +683,10 @@ spec:
                     - Preferred
                     - Required
                     - None
-                    description: Node anti-affinity between the members of a shard. `spread.nodes` takes
-                      precedence. Defaults to `Preferred`.
                   zoneKey:
                     type: string
                     minLength: 1
                     maxLength: 317
-                    description: Node label that identifies the zone. If unset, the label is `topology.kubernetes.io/zone`.
                   spread:
                     type: object
                     properties:
@@ -975,28 +696,17 @@ spec:
                         - Required
                         - Preferred
                         - 'Off'
-                        description: Node anti-affinity between the members of a shard. With `Required`,
-                          a Pod stays Pending if no separate node is available. If unset, `placement.antiAffinity`
-                          applies.
                       zones:
                         type: string
                         enum:
                         - Required
                         - Preferred
                         - 'Off'
-                        description: Zone spreading of the members of a shard. With `Required`, a Pod
-                          stays Pending if no suitable zone is available. If unset, the value is `Preferred`
-                          when `placement.zoneKey` is set, and otherwise `Off`.
                       masters:
                         type: string
                         enum:
                         - Preferred
                         - 'Off'
-                        description: '`Preferred` balances masters across zones and then across nodes.
-                          The operator performs one switchover at a time while the cluster is otherwise
-                          stable. `Off` disables balancing. Defaults to `Preferred`.'
-                    description: Spreading of members and masters across nodes and zones.
-                description: Anti-affinity and zone spreading of the Pods.
               update:
                 type: object
                 properties:
@@ -1005,36 +715,27 @@ spec:
                     format: int32
                     minimum: 1
                     maximum: 100
-                    description: Maximum number of shards that a rolling update processes in parallel,
-                      after the first updated Pod is healthy. Each replaced Pod can cost its master a
-                      full sync. Defaults to `4`.
                   shardsAtOnce:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 100
-                    description: 'Deprecated: use `maxConcurrentShards`.'
                   maxConcurrentMigrations:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 100
-                    description: Maximum number of slot migrations that run in parallel during resharding.
-                      A shard sends slots to one other shard at a time. Each migration uses CPU and memory
-                      on both masters. Defaults to `2`.
                   movesAtOnce:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 100
-                    description: 'Deprecated: use `maxConcurrentMigrations`.'
                 x-kubernetes-validations:
                 - rule: '!has(self.maxConcurrentShards) || !has(self.shardsAtOnce)'
                   message: shardsAtOnce is the deprecated name of maxConcurrentShards, so set only maxConcurrentShards
                 - rule: '!has(self.maxConcurrentMigrations) || !has(self.movesAtOnce)'
                   message: movesAtOnce is the deprecated name of maxConcurrentMigrations, so set only
                     maxConcurrentMigrations
-                description: Concurrency limits for rolling updates and resharding.
               maintenanceWindow:
                 type: object
                 properties:
@@ -1042,24 +743,18 @@ spec:
                     type: string
                     minLength: 1
                     maxLength: 200
-                    description: Start of each window, in five-field cron format. For example, `0 2 *
-                      * SUN` is 02:00 on Sundays.
                   duration:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: Length of each window, from `1m` to `31d`. Defaults to `1h`.
                   timeZone:
                     type: string
                     minLength: 1
                     maxLength: 100
-                    description: IANA time zone of `schedule`, such as `Europe/Berlin`. Defaults to `UTC`.
                 required:
                 - schedule
-                description: Recurring period in which planned rolling updates and rebalancing start.
-                  Repairs never wait. If unset, planned work starts immediately.
               podTemplate:
                 type: object
                 properties:
@@ -1075,7 +770,6 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -1084,20 +778,16 @@ spec:
                         ports:
                           type: array
                           maxItems: 20
-                          description: Ports of the container.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
                               containerPort:
                                 type: integer
-                                description: Port number.
                                 x-kubernetes-validations:
                                 - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: Containers to run as native sidecars, which start before and stop after
-                      the main container.
                   initContainers:
                     type: array
                     maxItems: 10
@@ -1110,7 +800,6 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -1119,19 +808,16 @@ spec:
                         ports:
                           type: array
                           maxItems: 20
-                          description: Ports of the container.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
                               containerPort:
                                 type: integer
-                                description: Port number.
                                 x-kubernetes-validations:
                                 - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: Init containers, which run in order before the sidecars.
                   volumes:
                     type: array
                     maxItems: 30
@@ -1144,14 +830,12 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
                             message: the name is reserved for a volume of the operator, so choose another
                               name
                             messageExpression: self + ' is reserved for a volume of the operator, so choose
                               another name'
-                    description: Additional Pod volumes.
                   volumeMounts:
                     type: array
                     maxItems: 30
@@ -1164,14 +848,12 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
                             message: the mountPath would hide files that Redoubt needs, so choose another
                               path
                             messageExpression: self + ' would hide files that Redoubt needs, so choose
                               another path'
-                    description: Additional volume mounts of the main container.
                   env:
                     type: array
                     maxItems: 100
@@ -1184,27 +866,22 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
                             message: the name is set by the operator, so remove the variable
                             messageExpression: self + ' is set by the operator, so remove the variable'
-                    description: Additional environment variables of the main container.
                   securityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Fields that override the Pod's default security context.
                   containerSecurityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Fields that override the main container's default security context.
                   labels:
                     type: object
                     maxProperties: 100
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Additional Pod labels. The prefix `redoubt.dev/` is reserved.
                     x-kubernetes-validations:
                     - rule: self.all(name, !name.startsWith('redoubt.dev/'))
                       message: the prefix redoubt.dev/ is reserved
@@ -1214,7 +891,6 @@ spec:
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Additional Pod annotations. The prefix `redoubt.dev/` is reserved.
                     x-kubernetes-validations:
                     - rule: self.all(name, !name.startsWith('redoubt.dev/'))
                       message: the prefix redoubt.dev/ is reserved
@@ -1224,72 +900,55 @@ spec:
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Node labels that a node must have to run the Pods.
                   tolerations:
                     type: array
                     maxItems: 50
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Tolerations of the Pods.
                   affinity:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Affinity rules of the Pods. A `podAntiAffinity` replaces the anti-affinity
-                      that `placement` generates.
                   topologySpreadConstraints:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Topology spread constraints to add to the constraints that `placement`
-                      generates.
                   imagePullSecrets:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: References to Secrets for pulling images.
                   imagePullPolicy:
                     type: string
                     enum:
                     - Always
                     - IfNotPresent
                     - Never
-                    description: Image pull policy of the main container.
                   priorityClassName:
                     type: string
                     maxLength: 253
-                    description: Name of the Pods' PriorityClass.
                   serviceAccountName:
                     type: string
                     maxLength: 253
-                    description: Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.
                   schedulerName:
                     type: string
                     maxLength: 253
-                    description: Name of the scheduler for the Pods.
                   runtimeClassName:
                     type: string
                     maxLength: 253
-                    description: Name of the Pods' RuntimeClass.
                   user:
                     type: string
                     enum:
                     - Image
                     - Platform
-                    description: Source of the user and group IDs. `Image` runs as UID and GID 10001.
-                      `Platform` leaves the IDs to an admission controller, such as OpenShift's restricted-v2
-                      SCC. Defaults to `Image`.
                   terminationGracePeriodSeconds:
                     type: integer
                     format: int32
                     minimum: 5
                     maximum: 3600
-                    description: Seconds allowed after SIGTERM, in which a member switches over and saves
-                      its final snapshot. Defaults to `30` for members and `10` for job Pods.
                   resources:
                     type: object
                     properties:
@@ -1305,43 +964,32 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: CPU cores, such as `0.5` or `500m`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: Memory, such as `512Mi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number with an optional unit such as Mi, Gi, M or G.
                                 Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: Local ephemeral storage, such as `1Gi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number with an optional unit such as Mi, Gi, M or G.
                                 Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           memeory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           memoy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           mem:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           Memory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           cpus:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           CPU:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
-                        description: CPU and memory requests.
                       limits:
                         type: object
                         maxProperties: 10
@@ -1354,48 +1002,32 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: CPU cores, such as `0.5` or `500m`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: Memory, such as `512Mi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number with an optional unit such as Mi, Gi, M or G.
                                 Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: Local ephemeral storage, such as `1Gi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number with an optional unit such as Mi, Gi, M or G.
                                 Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           memeory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           memoy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           mem:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           Memory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           cpus:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           CPU:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
-                        description: CPU and memory limits. A server's `maxmemory` derives from its memory
-                          limit.
-                    description: Requests and limits that override `spec.resources` or the defaults of
-                      a job Pod.
-                description: Settings that the operator merges into every member's Pod. Changes cause
-                  a rolling update.
               jobPodTemplate:
                 type: object
                 properties:
@@ -1411,7 +1043,6 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -1420,20 +1051,16 @@ spec:
                         ports:
                           type: array
                           maxItems: 20
-                          description: Ports of the container.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
                               containerPort:
                                 type: integer
-                                description: Port number.
                                 x-kubernetes-validations:
                                 - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: Containers to run as native sidecars, which start before and stop after
-                      the main container.
                   initContainers:
                     type: array
                     maxItems: 10
@@ -1446,7 +1073,6 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -1455,19 +1081,16 @@ spec:
                         ports:
                           type: array
                           maxItems: 20
-                          description: Ports of the container.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
                               containerPort:
                                 type: integer
-                                description: Port number.
                                 x-kubernetes-validations:
                                 - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: Init containers, which run in order before the sidecars.
                   volumes:
                     type: array
                     maxItems: 30
@@ -1480,14 +1103,12 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
                             message: the name is reserved for a volume of the operator, so choose another
                               name
                             messageExpression: self + ' is reserved for a volume of the operator, so choose
                               another name'
-                    description: Additional Pod volumes.
                   volumeMounts:
                     type: array
                     maxItems: 30
@@ -1500,14 +1121,12 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
                             message: the mountPath would hide files that Redoubt needs, so choose another
                               path
                             messageExpression: self + ' would hide files that Redoubt needs, so choose
                               another path'
-                    description: Additional volume mounts of the main container.
                   env:
                     type: array
                     maxItems: 100
@@ -1520,27 +1139,22 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
                             message: the name is set by the operator, so remove the variable
                             messageExpression: self + ' is set by the operator, so remove the variable'
-                    description: Additional environment variables of the main container.
                   securityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Fields that override the Pod's default security context.
                   containerSecurityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Fields that override the main container's default security context.
                   labels:
                     type: object
                     maxProperties: 100
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Additional Pod labels. The prefix `redoubt.dev/` is reserved.
                     x-kubernetes-validations:
                     - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                         'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -1552,7 +1166,6 @@ spec:
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Additional Pod annotations. The prefix `redoubt.dev/` is reserved.
                     x-kubernetes-validations:
                     - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                         'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -1564,72 +1177,55 @@ spec:
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Node labels that a node must have to run the Pods.
                   tolerations:
                     type: array
                     maxItems: 50
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Tolerations of the Pods.
                   affinity:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Affinity rules of the Pods. A `podAntiAffinity` replaces the anti-affinity
-                      that `placement` generates.
                   topologySpreadConstraints:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Topology spread constraints to add to the constraints that `placement`
-                      generates.
                   imagePullSecrets:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: References to Secrets for pulling images.
                   imagePullPolicy:
                     type: string
                     enum:
                     - Always
                     - IfNotPresent
                     - Never
-                    description: Image pull policy of the main container.
                   priorityClassName:
                     type: string
                     maxLength: 253
-                    description: Name of the Pods' PriorityClass.
                   serviceAccountName:
                     type: string
                     maxLength: 253
-                    description: Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.
                   schedulerName:
                     type: string
                     maxLength: 253
-                    description: Name of the scheduler for the Pods.
                   runtimeClassName:
                     type: string
                     maxLength: 253
-                    description: Name of the Pods' RuntimeClass.
                   user:
                     type: string
                     enum:
                     - Image
                     - Platform
-                    description: Source of the user and group IDs. `Image` runs as UID and GID 10001.
-                      `Platform` leaves the IDs to an admission controller, such as OpenShift's restricted-v2
-                      SCC. Defaults to `Image`.
                   terminationGracePeriodSeconds:
                     type: integer
                     format: int32
                     minimum: 5
                     maximum: 3600
-                    description: Seconds allowed after SIGTERM, in which a member switches over and saves
-                      its final snapshot. Defaults to `30` for members and `10` for job Pods.
                   resources:
                     type: object
                     properties:
@@ -1645,43 +1241,32 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: CPU cores, such as `0.5` or `500m`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: Memory, such as `512Mi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number with an optional unit such as Mi, Gi, M or G.
                                 Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: Local ephemeral storage, such as `1Gi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number with an optional unit such as Mi, Gi, M or G.
                                 Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           memeory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           memoy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           mem:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           Memory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           cpus:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           CPU:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
-                        description: CPU and memory requests.
                       limits:
                         type: object
                         maxProperties: 10
@@ -1694,49 +1279,32 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: CPU cores, such as `0.5` or `500m`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: Memory, such as `512Mi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number with an optional unit such as Mi, Gi, M or G.
                                 Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: Local ephemeral storage, such as `1Gi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number with an optional unit such as Mi, Gi, M or G.
                                 Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           memeory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           memoy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           mem:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           Memory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           cpus:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
                           CPU:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
-                        description: CPU and memory limits. A server's `maxmemory` derives from its memory
-                          limit.
-                    description: Requests and limits that override `spec.resources` or the defaults of
-                      a job Pod.
-                description: Settings for backup, archive, restore and migration Pods. These Pods inherit
-                  the metadata, node selector, tolerations, priority class, ServiceAccount and security
-                  contexts of `podTemplate`.
               objectMetadata:
                 type: object
                 properties:
@@ -1749,7 +1317,6 @@ spec:
                         additionalProperties:
                           type: string
                           maxLength: 63
-                        description: Additional labels.
                         x-kubernetes-validations:
                         - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                             'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -1761,13 +1328,11 @@ spec:
                         additionalProperties:
                           type: string
                           maxLength: 1000
-                        description: Additional annotations.
                         x-kubernetes-validations:
                         - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                             'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
                           message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
                             and managed-by are reserved
-                    description: Metadata of every Service. `expose.annotations` takes precedence.
                   persistentVolumeClaims:
                     type: object
                     properties:
@@ -1777,7 +1342,6 @@ spec:
                         additionalProperties:
                           type: string
                           maxLength: 63
-                        description: Additional labels.
                         x-kubernetes-validations:
                         - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                             'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -1789,13 +1353,11 @@ spec:
                         additionalProperties:
                           type: string
                           maxLength: 1000
-                        description: Additional annotations.
                         x-kubernetes-validations:
                         - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                             'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
                           message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
                             and managed-by are reserved
-                    description: Metadata of every PersistentVolumeClaim.
                   secrets:
                     type: object
                     properties:
@@ -1805,7 +1367,6 @@ spec:
                         additionalProperties:
                           type: string
                           maxLength: 63
-                        description: Additional labels.
                         x-kubernetes-validations:
                         - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                             'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -1817,15 +1378,11 @@ spec:
                         additionalProperties:
                           type: string
                           maxLength: 1000
-                        description: Additional annotations.
                         x-kubernetes-validations:
                         - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                             'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
                           message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
                             and managed-by are reserved
-                    description: Metadata of every generated Secret. Secrets that you provide are not
-                      changed.
-                description: Labels and annotations for Services, PersistentVolumeClaims and Secrets.
               network:
                 type: object
                 properties:
@@ -1835,8 +1392,6 @@ spec:
                     - SingleStack
                     - PreferDualStack
                     - RequireDualStack
-                    description: IP family policy of every Service. Enabling dual-stack causes a rolling
-                      update.
                   ipFamilies:
                     type: array
                     maxItems: 2
@@ -1846,23 +1401,16 @@ spec:
                       enum:
                       - IPv4
                       - IPv6
-                    description: IP families of every Service, in order. Setting this field causes a rolling
-                      update. Kubernetes cannot change the first family of an existing Service.
                   appProtocol:
                     type: string
                     minLength: 1
                     maxLength: 253
-                    description: '`appProtocol` of the client and Sentinel ports of every Service, such
-                      as `tcp`.'
                   clusterDomain:
                     type: string
                     maxLength: 128
-                    description: DNS domain of the Kubernetes cluster, for the names in certificates.
-                      If unset, the operator detects the domain from its own DNS search list.
                     x-kubernetes-validations:
                     - rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                       message: expected a domain such as cluster.local
-                description: IP families, `appProtocol` and the cluster domain.
               monitor:
                 type: object
                 properties:
@@ -1871,9 +1419,6 @@ spec:
                     format: int32
                     minimum: 1
                     maximum: 300
-                    description: Interval in seconds at which the operator scrapes each member. Defaults
-                      to `5`.
-                description: Settings for the operator's own scraping of member metrics.
               bootstrap:
                 type: object
                 properties:
@@ -1884,20 +1429,14 @@ spec:
                         type: string
                         minLength: 1
                         maxLength: 200
-                        description: Name of the backup in the store. Optional if `time` is set.
                       time:
                         type: string
                         minLength: 1
                         maxLength: 64
-                        description: Target time for point-in-time recovery from an archive, such as `2026-01-31T14:05:00Z`,
-                          or `latest` for the newest recoverable time. A time without a zone is UTC.
                       source:
                         type: string
                         minLength: 1
                         maxLength: 200
-                        description: 'Source identity of the archive: `NAMESPACE/NAME` of a RedoubtCluster,
-                          or the `--source` of `redoubt-backup archive`. Required with `time` if several
-                          sources share the prefix.'
                       store:
                         type: object
                         properties:
@@ -1908,14 +1447,10 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: Name of the bucket.
                               credentialsSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
-                                  and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore
-                                  Pods receive the credentials. Set one of this field, `role` and `workloadIdentity`.
                               role:
                                 type: object
                                 properties:
@@ -1923,24 +1458,17 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 500
-                                    description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
                                   serviceAccountName:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: Name of the ServiceAccount whose token may assume the
-                                      role.
                                   tokenEndpoint:
                                     type: string
                                     minLength: 1
                                     maxLength: 500
-                                    description: URL of the STS endpoint, as `https://HOST[:PORT]`. If
-                                      unset, AWS STS is used.
                                 required:
                                 - arn
                                 - serviceAccountName
-                                description: IAM role to assume with a ServiceAccount token (web identity),
-                                  instead of static credentials.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -1948,50 +1476,36 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: Name of the ServiceAccount that is bound to the cloud
-                                      identity.
                                 required:
                                 - serviceAccountName
-                                description: Authenticates with EKS Pod Identity or IRSA instead of a
-                                  Secret.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: Key prefix (directory) for all objects.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
-                                  unset, Amazon S3 is used.
                               region:
                                 type: string
                                 minLength: 1
                                 maxLength: 100
-                                description: Region of the bucket. Defaults to `us-east-1`.
                               virtualHosted:
                                 type: boolean
-                                description: Uses virtual-hosted-style URLs with `endpoint`, which put
-                                  the bucket name in the hostname. Defaults to `false`.
                               caSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                                  certificate. If unset, the system CA bundle is used.
                               authoritiesSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: 'Deprecated: use `caSecretName`.'
                             required:
                             - bucket
                             x-kubernetes-validations:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: Amazon S3 or S3-compatible bucket.
                           gcs:
                             type: object
                             properties:
@@ -1999,14 +1513,10 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: Name of the bucket.
                               credentialsSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry
-                                  holds a service account key in JSON format. Only backup, archive and
-                                  restore Pods receive the credentials.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -2014,41 +1524,30 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: Name of the ServiceAccount that is bound to the cloud
-                                      identity.
                                 required:
                                 - serviceAccountName
-                                description: Authenticates with Workload Identity Federation for GKE instead
-                                  of a Secret.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: Key prefix (directory) for all objects.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
-                                  unset, Google Cloud Storage is used.
                               caSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                                  certificate. If unset, the system CA bundle is used.
                               authoritiesSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: 'Deprecated: use `caSecretName`.'
                             required:
                             - bucket
                             x-kubernetes-validations:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: Google Cloud Storage bucket.
                           azure:
                             type: object
                             properties:
@@ -2056,14 +1555,10 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: Name of the container.
                               credentialsSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either
-                                  `AZURE_STORAGE_ACCOUNT_KEY` or `AZURE_STORAGE_SAS_TOKEN`. Only backup,
-                                  archive and restore Pods receive the credentials.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -2071,54 +1566,39 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: Name of the ServiceAccount that is bound to the cloud
-                                      identity.
                                   storageAccount:
                                     type: string
                                     minLength: 1
                                     maxLength: 63
-                                    description: Name of the storage account.
                                 required:
                                 - serviceAccountName
                                 - storageAccount
-                                description: Authenticates with Microsoft Entra Workload ID instead of
-                                  a Secret.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: Key prefix (directory) for all objects.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
-                                  unset, `<account>.blob.core.windows.net` is used.
                               caSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                                  certificate. If unset, the system CA bundle is used.
                               authoritiesSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: 'Deprecated: use `caSecretName`.'
                             required:
                             - container
                             x-kubernetes-validations:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: Azure Blob Storage container.
                           claimName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: Name of a PersistentVolumeClaim to use instead of an object store.
-                              Backup, archive and restore Pods mount the volume.
-                        description: Object store or volume to restore from.
                         x-kubernetes-validations:
                         - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
                             one).size() == 1'
@@ -2136,12 +1616,8 @@ spec:
                         type: string
                         minLength: 1
                         maxLength: 253
-                        description: Name of a Secret whose `key` entry holds the private key that decrypts
-                          the backup.
                     required:
                     - store
-                    description: Restores a backup or a point in time. The shard count can differ from
-                      that of the backup. The cluster becomes Ready when the restore is complete.
                     x-kubernetes-validations:
                     - rule: has(self.name) || has(self.time)
                       message: 'bootstrap.backup: expected a name, a time or both'
@@ -2154,23 +1630,18 @@ spec:
                         items:
                           type: string
                           maxLength: 300
-                        description: '`HOST:PORT` addresses of a standalone server, of cluster nodes,
-                          or of Sentinels.'
                       masterName:
                         type: string
                         minLength: 1
                         maxLength: 200
-                        description: Master name to look up if `addresses` lists Sentinels.
                       username:
                         type: string
                         minLength: 1
                         maxLength: 200
-                        description: ACL user to authenticate as. If unset, the user is `default`.
                       passwordSecretName:
                         type: string
                         minLength: 1
                         maxLength: 253
-                        description: Name of a Secret whose `password` entry holds the source's password.
                       databases:
                         type: array
                         maxItems: 100
@@ -2178,9 +1649,6 @@ spec:
                           type: integer
                           format: int32
                           minimum: 0
-                        description: Numbers of the databases to migrate. If unset, all databases are
-                          migrated. The Cluster topology needs `cluster-databases` for databases other
-                          than 0.
                       tls:
                         type: object
                         properties:
@@ -2188,32 +1656,20 @@ spec:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: Name of a Secret whose `ca.crt` entry verifies the source's certificate.
-                              If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: 'Deprecated: use `caSecretName`.'
                           certificateSecretName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: Name of a `kubernetes.io/tls` Secret with the client certificate,
-                              if the source requires mTLS.
                         x-kubernetes-validations:
                         - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
-                        description: Enables TLS for connections to the source. Set `{}` to use the system
-                          CA bundle.
                     required:
                     - addresses
-                    description: Migrates from a running Redis, Valkey or Redoubt. The operator copies
-                      the data and replicates new writes until you run `kubectl redoubt cutover`. The
-                      cluster becomes Ready after the cutover.
-                description: Initial data of a new cluster, from a backup or a running server. If unset,
-                  the cluster starts empty. This field is immutable.
                 x-kubernetes-validations:
                 - rule: '!has(self.backup) || !has(self.replicaOf)'
                   message: 'bootstrap: expected one of backup and replicaOf'
@@ -2230,14 +1686,10 @@ spec:
                             type: string
                             minLength: 1
                             maxLength: 255
-                            description: Name of the bucket.
                           credentialsSecretName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
-                              and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore Pods
-                              receive the credentials. Set one of this field, `role` and `workloadIdentity`.
                           role:
                             type: object
                             properties:
@@ -2245,23 +1697,17 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
                               serviceAccountName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of the ServiceAccount whose token may assume the role.
                               tokenEndpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: URL of the STS endpoint, as `https://HOST[:PORT]`. If unset,
-                                  AWS STS is used.
                             required:
                             - arn
                             - serviceAccountName
-                            description: IAM role to assume with a ServiceAccount token (web identity),
-                              instead of static credentials.
                           workloadIdentity:
                             type: object
                             properties:
@@ -2269,48 +1715,36 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of the ServiceAccount that is bound to the cloud identity.
                             required:
                             - serviceAccountName
-                            description: Authenticates with EKS Pod Identity or IRSA instead of a Secret.
                           prefix:
                             type: string
                             minLength: 1
                             maxLength: 500
-                            description: Key prefix (directory) for all objects.
                           endpoint:
                             type: string
                             minLength: 1
                             maxLength: 500
-                            description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If unset,
-                              Amazon S3 is used.
                           region:
                             type: string
                             minLength: 1
                             maxLength: 100
-                            description: Region of the bucket. Defaults to `us-east-1`.
                           virtualHosted:
                             type: boolean
-                            description: Uses virtual-hosted-style URLs with `endpoint`, which put the
-                              bucket name in the hostname. Defaults to `false`.
                           caSecretName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                              certificate. If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: 'Deprecated: use `caSecretName`.'
                         required:
                         - bucket
                         x-kubernetes-validations:
                         - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
-                        description: Amazon S3 or S3-compatible bucket.
                       gcs:
                         type: object
                         properties:
@@ -2318,14 +1752,10 @@ spec:
                             type: string
                             minLength: 1
                             maxLength: 255
-                            description: Name of the bucket.
                           credentialsSecretName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry holds
-                              a service account key in JSON format. Only backup, archive and restore Pods
-                              receive the credentials.
                           workloadIdentity:
                             type: object
                             properties:
@@ -2333,40 +1763,30 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of the ServiceAccount that is bound to the cloud identity.
                             required:
                             - serviceAccountName
-                            description: Authenticates with Workload Identity Federation for GKE instead
-                              of a Secret.
                           prefix:
                             type: string
                             minLength: 1
                             maxLength: 500
-                            description: Key prefix (directory) for all objects.
                           endpoint:
                             type: string
                             minLength: 1
                             maxLength: 500
-                            description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If unset,
-                              Google Cloud Storage is used.
                           caSecretName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                              certificate. If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: 'Deprecated: use `caSecretName`.'
                         required:
                         - bucket
                         x-kubernetes-validations:
                         - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
-                        description: Google Cloud Storage bucket.
                       azure:
                         type: object
                         properties:
@@ -2374,14 +1794,10 @@ spec:
                             type: string
                             minLength: 1
                             maxLength: 255
-                            description: Name of the container.
                           credentialsSecretName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either
-                              `AZURE_STORAGE_ACCOUNT_KEY` or `AZURE_STORAGE_SAS_TOKEN`. Only backup, archive
-                              and restore Pods receive the credentials.
                           workloadIdentity:
                             type: object
                             properties:
@@ -2389,53 +1805,39 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of the ServiceAccount that is bound to the cloud identity.
                               storageAccount:
                                 type: string
                                 minLength: 1
                                 maxLength: 63
-                                description: Name of the storage account.
                             required:
                             - serviceAccountName
                             - storageAccount
-                            description: Authenticates with Microsoft Entra Workload ID instead of a Secret.
                           prefix:
                             type: string
                             minLength: 1
                             maxLength: 500
-                            description: Key prefix (directory) for all objects.
                           endpoint:
                             type: string
                             minLength: 1
                             maxLength: 500
-                            description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If unset,
-                              `<account>.blob.core.windows.net` is used.
                           caSecretName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                              certificate. If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: 'Deprecated: use `caSecretName`.'
                         required:
                         - container
                         x-kubernetes-validations:
                         - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
-                        description: Azure Blob Storage container.
                       claimName:
                         type: string
                         minLength: 1
                         maxLength: 253
-                        description: Name of a PersistentVolumeClaim to use instead of an object store.
-                          Backup, archive and restore Pods mount the volume.
-                    description: Object store or volume that holds the archive. Several clusters can share
-                      a prefix.
                     x-kubernetes-validations:
                     - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
                         one).size() == 1'
@@ -2453,60 +1855,43 @@ spec:
                     type: string
                     minLength: 1
                     maxLength: 253
-                    description: Name of a Secret whose `key` entry holds the output of `redoubt-backup
-                      key`. The public key is sufficient. If unset, the archive is not encrypted.
                   uploadInterval:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'Interval between uploads of new writes. This interval sets the recovery
-                      point objective (RPO): losing the whole cluster loses the writes since the last
-                      upload. Defaults to `5s`.'
                   every:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'Deprecated: use `uploadInterval`.'
                   baseBackupInterval:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: Interval between base backups. Must be longer than `uploadInterval`.
-                      A restore replays all writes since the preceding base backup. Defaults to `1d`.
                   anew:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'Deprecated: use `baseBackupInterval`.'
                   keep:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 1000
-                    description: Retention period as a multiple of `baseBackupInterval`. Ignored if `retention`
-                      is set. Defaults to `7`.
                   retention:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'Retention period: how far back a restore must be possible, such as `30d`.
-                      Older timelines of this cluster are deleted. If unset, the period is `keep` times
-                      `baseBackupInterval`.'
                   pruneUnidentified:
                     type: boolean
-                    description: Also applies the retention period to timelines without a source identity.
-                      Enable this field only if no other cluster has archived to the same prefix. Otherwise
-                      the other cluster's timelines are deleted, too. Defaults to `false`.
                 required:
                 - store
                 x-kubernetes-validations:
@@ -2514,8 +1899,6 @@ spec:
                   message: every is the deprecated name of uploadInterval, so set only uploadInterval
                 - rule: '!has(self.baseBackupInterval) || !has(self.anew)'
                   message: anew is the deprecated name of baseBackupInterval, so set only baseBackupInterval
-                description: Continuous archiving of all writes, for point-in-time recovery (PITR).
-            description: Desired state of the cluster.
             x-kubernetes-validations:
             - rule: has(self.storage) || !has(oldSelf.storage)
               message: storage cannot be removed from an existing cluster
@@ -2546,134 +1929,29 @@ spec:
             - rule: '!has(self.expose) || self.expose.type != ''HostPort'' || !has(self.topology) || self.topology
                 != ''Replicated'''
               message: type HostPort is not supported in the Replicated topology
-            - rule: '!dyn(self).?config[?''aclfile''].hasValue()'
-              message: aclfile is managed by the operator and cannot be set in config
+            - rule: '[''aclfile'', ''appendfsync'', ''appendonly'', ''await-role'', ''bind'', ''bind-source-addr'',
+                ''cluster-allow-replica-migration'', ''cluster-announce-bus-port'', ''cluster-announce-hostname'',
+                ''cluster-announce-ip'', ''cluster-announce-port'', ''cluster-announce-tls-port'', ''cluster-config-file'',
+                ''cluster-enabled'', ''cluster-node-timeout'', ''cluster-port'', ''cluster-replica-no-failover'',
+                ''cluster-replica-validity-factor'', ''cluster-slave-no-failover'', ''cluster-slave-validity-factor'',
+                ''daemonize'', ''dir'', ''include'', ''masterauth'', ''masterauth-file'', ''masteruser'',
+                ''maxmemory'', ''maxmemory-policy'', ''metrics-port'', ''pidfile'', ''port'', ''protected-mode'',
+                ''repl-backlog-ttl'', ''repl-diskless-sync-delay'', ''replica-announce-ip'', ''replica-announce-port'',
+                ''replicaof'', ''requirepass'', ''requirepass-file'', ''slaveof'', ''unixsocket'', ''user''].filter(name,
+                dyn(self).?config[?name].hasValue()).size() == 0'
+              message: a directive is managed by the operator and cannot be set in config
               fieldPath: .config
-            - rule: '!dyn(self).?config[?''appendfsync''].hasValue()'
-              message: appendfsync is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''appendonly''].hasValue()'
-              message: appendonly is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''await-role''].hasValue()'
-              message: await-role is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''bind''].hasValue()'
-              message: bind is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''bind-source-addr''].hasValue()'
-              message: bind-source-addr is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-allow-replica-migration''].hasValue()'
-              message: cluster-allow-replica-migration is managed by the operator and cannot be set in
-                config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-announce-bus-port''].hasValue()'
-              message: cluster-announce-bus-port is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-announce-hostname''].hasValue()'
-              message: cluster-announce-hostname is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-announce-ip''].hasValue()'
-              message: cluster-announce-ip is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-announce-port''].hasValue()'
-              message: cluster-announce-port is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-announce-tls-port''].hasValue()'
-              message: cluster-announce-tls-port is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-config-file''].hasValue()'
-              message: cluster-config-file is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-enabled''].hasValue()'
-              message: cluster-enabled is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-node-timeout''].hasValue()'
-              message: cluster-node-timeout is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-port''].hasValue()'
-              message: cluster-port is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-replica-no-failover''].hasValue()'
-              message: cluster-replica-no-failover is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-replica-validity-factor''].hasValue()'
-              message: cluster-replica-validity-factor is managed by the operator and cannot be set in
-                config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-slave-no-failover''].hasValue()'
-              message: cluster-slave-no-failover is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-slave-validity-factor''].hasValue()'
-              message: cluster-slave-validity-factor is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''daemonize''].hasValue()'
-              message: daemonize is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''dir''].hasValue()'
-              message: dir is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''include''].hasValue()'
-              message: include is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''masterauth''].hasValue()'
-              message: masterauth is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''masterauth-file''].hasValue()'
-              message: masterauth-file is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''masteruser''].hasValue()'
-              message: masteruser is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''maxmemory''].hasValue()'
-              message: maxmemory is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''maxmemory-policy''].hasValue()'
-              message: maxmemory-policy is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''metrics-port''].hasValue()'
-              message: metrics-port is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''pidfile''].hasValue()'
-              message: pidfile is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''port''].hasValue()'
-              message: port is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''protected-mode''].hasValue()'
-              message: protected-mode is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''repl-backlog-ttl''].hasValue()'
-              message: repl-backlog-ttl is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''repl-diskless-sync-delay''].hasValue()'
-              message: repl-diskless-sync-delay is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''replica-announce-ip''].hasValue()'
-              message: replica-announce-ip is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''replica-announce-port''].hasValue()'
-              message: replica-announce-port is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''replicaof''].hasValue()'
-              message: replicaof is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''requirepass''].hasValue()'
-              message: requirepass is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''requirepass-file''].hasValue()'
-              message: requirepass-file is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''slaveof''].hasValue()'
-              message: slaveof is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''unixsocket''].hasValue()'
-              message: unixsocket is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''user''].hasValue()'
-              message: user is managed by the operator and cannot be set in config
-              fieldPath: .config
+              messageExpression: '[''aclfile'', ''appendfsync'', ''appendonly'', ''await-role'', ''bind'',
+                ''bind-source-addr'', ''cluster-allow-replica-migration'', ''cluster-announce-bus-port'',
+                ''cluster-announce-hostname'', ''cluster-announce-ip'', ''cluster-announce-port'', ''cluster-announce-tls-port'',
+                ''cluster-config-file'', ''cluster-enabled'', ''cluster-node-timeout'', ''cluster-port'',
+                ''cluster-replica-no-failover'', ''cluster-replica-validity-factor'', ''cluster-slave-no-failover'',
+                ''cluster-slave-validity-factor'', ''daemonize'', ''dir'', ''include'', ''masterauth'',
+                ''masterauth-file'', ''masteruser'', ''maxmemory'', ''maxmemory-policy'', ''metrics-port'',
+                ''pidfile'', ''port'', ''protected-mode'', ''repl-backlog-ttl'', ''repl-diskless-sync-delay'',
+                ''replica-announce-ip'', ''replica-announce-port'', ''replicaof'', ''requirepass'', ''requirepass-file'',
+                ''slaveof'', ''unixsocket'', ''user''].filter(name, dyn(self).?config[?name].hasValue())[0]
+                + '' is managed by the operator and cannot be set in config'''
             - rule: '!has(self.durability) || has(self.durability.mode) || !(has(self.durability.replicas)
                 || has(self.durability.whenUnavailable) || has(self.durability.fsync))'
               message: durability.mode is required with other durability settings
@@ -2689,247 +1967,173 @@ spec:
               message: durability.mode Synchronous does not allow replica-read-only in config
           status:
             type: object
-            description: Observed state. Only the operator writes the status.
             default:
               observedGeneration: -1
             properties:
               observedGeneration:
                 type: integer
                 format: int64
-                description: Most recent `metadata.generation` that the operator has reconciled, or -1
-                  before the first reconcile.
               phase:
                 type: string
-                description: 'Lifecycle phase: Creating, Running, Updating, FailingOver, Degraded, Hibernating,
-                  Hibernated, Waking, Paused or Invalid.'
               message:
                 type: string
-                description: Human-readable summary of the current state.
               topology:
                 type: string
-                description: 'Topology currently in effect: Cluster or Replicated.'
               currentShards:
                 type: integer
                 format: int32
-                description: Current number of shards, including shards that are being removed.
               targetShards:
                 type: integer
                 format: int32
-                description: Number of shards after the migrations in `moves` complete.
               moves:
                 type: array
-                description: Slot migrations of the current resharding or rebalance, with one entry for
-                  each pair of shards.
                 items:
                   type: object
                   properties:
                     from:
                       type: integer
                       format: int32
-                      description: Source shard.
                     to:
                       type: integer
                       format: int32
-                      description: Target shard.
                     slots:
                       type: string
-                      description: Slot ranges to migrate.
                     count:
                       type: integer
                       format: int64
-                      description: Number of slots.
                     keys:
                       type: integer
                       format: int64
-                      description: Number of keys in the slots when the migration was planned.
                     state:
                       type: string
-                      description: 'State: Waiting, Moving or Moved.'
                     failures:
                       type: integer
                       format: int64
-                      description: Number of failed attempts.
                     message:
                       type: string
-                      description: Error of the last failed attempt.
                     retryAt:
                       type: string
-                      description: Time of the next attempt.
               restore:
                 type: object
-                description: Progress of the restore or migration in `spec.bootstrap`.
                 properties:
                   phase:
                     type: string
-                    description: 'Phase: Pending, Running, Complete or Failed.'
                   attempts:
                     type: integer
                     format: int32
-                    description: Number of attempts.
                   reason:
                     type: string
-                    description: Machine-readable reason for the current phase.
                   message:
                     type: string
-                    description: Human-readable summary of the current state.
                   startedAt:
                     type: string
-                    description: Start time of the first attempt.
                   finishedAt:
                     type: string
-                    description: Time of completion or final failure.
                   retryAt:
                     type: string
-                    description: Time of the next attempt.
               archive:
                 type: object
-                description: State of the archive Pod.
                 properties:
                   phase:
                     type: string
-                    description: 'Phase: Pending, Running, Complete or Failed.'
                   attempts:
                     type: integer
                     format: int32
-                    description: Number of attempts.
                   reason:
                     type: string
-                    description: Machine-readable reason for the current phase.
                   message:
                     type: string
-                    description: Human-readable summary of the current state.
                   startedAt:
                     type: string
-                    description: Start time of the first attempt.
                   finishedAt:
                     type: string
-                    description: Time of completion or final failure.
                   retryAt:
                     type: string
-                    description: Time of the next attempt.
                   warning:
                     type: string
-                    description: Problem that does not stop archiving, such as a denied delete request.
               archivedUntil:
                 type: string
-                description: Newest recoverable time in the archive. Updated once a minute.
               recoverable:
                 type: object
-                description: Recovery window of the archive. Updated once a minute.
                 properties:
                   source:
                     type: string
-                    description: Source identity of the archive, for use in `spec.bootstrap.backup.source`.
                   store:
                     type: string
-                    description: Store that holds the archive.
                   ranges:
                     type: array
-                    description: The newest 20 recoverable ranges, oldest first. Both ends are recoverable.
                     items:
                       type: object
                       properties:
                         from:
                           type: string
-                          description: Start time.
                         until:
                           type: string
-                          description: End time.
                   gaps:
                     type: array
-                    description: Unrecoverable periods between the ranges.
                     items:
                       type: object
                       properties:
                         from:
                           type: string
-                          description: Start time.
                         until:
                           type: string
-                          description: End time.
                   unidentifiedUntil:
                     type: string
-                    description: Latest time that timelines without a source identity may cover.
               openSlots:
                 type: array
-                description: Slots that a manual `CLUSTER SETSLOT` left in the importing or migrating
-                  state.
                 items:
                   type: object
                   properties:
                     pod:
                       type: string
-                      description: Pod of the master on which the slot is open.
                     slot:
                       type: integer
                       format: int32
-                      description: Slot number.
                     since:
                       type: string
-                      description: Time when the operator first observed the open slot.
               lastRebalance:
                 type: object
-                description: Most recent request through the `redoubt.dev/rebalance` annotation.
                 properties:
                   request:
                     type: string
-                    description: Value of the annotation.
                   result:
                     type: string
-                    description: 'Result: Deferred, Accepted, Done or Refused.'
                   message:
                     type: string
-                    description: Human-readable details of the result.
                   at:
                     type: string
-                    description: Time when `result` last changed.
               autoscaling:
                 type: object
-                description: State of the autoscaler.
                 properties:
                   shards:
                     type: integer
                     format: int32
-                    description: Shard count in effect.
                   memory:
                     type: string
-                    description: Memory limit in effect for each member.
                   message:
                     type: string
-                    description: Reason for the last scaling step, or the recommendation in mode `Recommend`.
                   changedAt:
                     type: string
-                    description: Time of the last scaling step.
                   calmSince:
                     type: string
-                    description: Start of the current `scaleDownDelay` window.
                   askedFor:
                     type: string
-                    description: Size that the spec requests. When the requested size changes, autoscaling
-                      restarts from the new size.
               externalAddress:
                 type: string
-                description: '`HOST:PORT` seed address for external clients. Present only with `spec.expose`.'
               selector:
                 type: string
-                description: Label selector of the master Pods, for the scale subresource.
               members:
                 type: string
-                description: Number of serving masters and of in-sync replicas, such as `3/3`.
               slots:
                 type: integer
                 format: int32
-                description: Number of served hash slots, out of 16384.
               memory:
                 type: string
-                description: Highest `maxmemory` usage of any member, such as `41%`.
               figuresChangedAt:
                 type: string
-                description: Time when the member metrics in `shards` were last updated.
               conditions:
                 type: array
-                description: Conditions of the cluster. Ready, Reconciling and Stalled follow the kstatus
-                  conventions.
                 items:
                   type: object
                   required:
@@ -2941,310 +2145,218 @@ spec:
                   properties:
                     type:
                       type: string
-                      description: Type of the condition.
                     status:
                       type: string
-                      description: Status of the condition.
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                     reason:
                       type: string
-                      description: Machine-readable reason for the status.
                     message:
                       type: string
-                      description: Human-readable details.
                     observedGeneration:
                       type: integer
                       format: int64
-                      description: '`metadata.generation` on which the condition is based.'
                     lastTransitionTime:
                       type: string
-                      description: Time when `status` last changed.
                       format: date-time
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - type
               shards:
                 type: array
-                description: State of each shard. Member metrics are updated only after a significant
-                  change, and at most every 30 seconds.
                 items:
                   type: object
                   properties:
                     shard:
                       type: integer
                       format: int32
-                      description: Index of the shard.
                     state:
                       type: string
-                      description: 'State: Serving, ClusterDown, NoMaster, Forming, Joining, Draining,
-                        Leaving or Hibernated.'
                     slots:
                       type: string
-                      description: Slot ranges that the shard owns.
                     master:
                       type: string
-                      description: Pod of the master, or of the last master if the shard has no master.
                     durability:
                       type: string
-                      description: 'Current guarantee: Synchronous, Pending, Asynchronous, Degraded or
-                        Blocked. Present only with `spec.durability.mode: Synchronous`.'
                     dataLost:
                       type: boolean
-                      description: Whether all copies of the shard's data are lost. The operator then
-                        recreates the shard empty.
                     members:
                       type: array
-                      description: State of each member of the shard.
                       items:
                         type: object
                         properties:
                           pod:
                             type: string
-                            description: Name of the Pod.
                           state:
                             type: string
-                            description: State of the member. A healthy master is Serving and a healthy
-                              replica is InSync. Other states include Syncing, Loading, LinkDown, Astray
-                              (not replicating from the shard's master), Awaiting (no role yet), Yielding
-                              (restarted master that waits for a failover) and Terminating.
                           role:
                             type: string
-                            description: 'Role: `master` or `replica`.'
                           node:
                             type: string
-                            description: Name of the Kubernetes node.
                           nodeId:
                             type: string
-                            description: Cluster node ID, as in `CLUSTER MYID`.
                           restarts:
                             type: integer
                             format: int64
-                            description: Last observed restart count of the container.
                           memory:
                             type: integer
                             format: int64
-                            description: Used memory as a percentage of `maxmemory`.
                           memoryUsed:
                             type: string
-                            description: Used memory, such as `40Mi`.
                           hitRate:
                             type: integer
                             format: int64
-                            description: Keyspace hit rate in percent.
                           evictedPerSecond:
                             type: integer
                             format: int64
-                            description: Keys evicted per second.
                           keys:
                             type: integer
                             format: int64
-                            description: Number of keys.
                           indexedPercent:
                             type: integer
                             format: int64
-                            description: Progress of the search indexes. Present only during a build.
                           resumedEmpty:
                             type: boolean
-                            description: Whether the member restarted with missing data.
                           divergedCopy:
                             type: string
-                            description: File that preserves a former master's data, including writes
-                              lost in a failover.
               blockers:
                 type: array
-                description: Problems that prevent the operator from making progress.
                 items:
                   type: object
                   properties:
                     reason:
                       type: string
-                      description: Machine-readable reason.
                     evidence:
                       type: string
-                      description: Human-readable description of the problem.
                     hint:
                       type: string
-                      description: Suggested action.
                     shard:
                       type: integer
                       format: int32
-                      description: Index of the affected shard.
               auth:
                 type: object
-                description: Password of the `default` user that is in effect on every member.
                 properties:
                   secretName:
                     type: string
-                    description: Name of the Secret that holds the password.
                   resourceVersion:
                     type: string
-                    description: '`resourceVersion` of the Secret that is in effect.'
                   previousValidUntil:
                     type: string
-                    description: Time when the previous password expires.
                   nextChangeAt:
                     type: string
-                    description: Time of the next automatic rotation. Present only with `spec.auth.rotateEvery`.
               users:
                 type: array
-                description: ACL users from `spec.users` that the operator has applied.
                 items:
                   type: object
                   properties:
                     name:
                       type: string
-                      description: Name of the ACL user.
                     secretName:
                       type: string
-                      description: Name of the Secret that holds the user's passwords.
                     resourceVersion:
                       type: string
-                      description: '`resourceVersion` of the Secret that is in effect on every member.'
               originalDirectives:
                 type: object
-                description: Values that directives return to when you remove them from `spec.config`.
                 additionalProperties:
                   type: string
               unknownDirectives:
                 type: array
-                description: Directives in `spec.config` that are ignored because the server does not
-                  support them or the operator withholds them.
                 items:
                   type: string
               refusedDirectives:
                 type: array
-                description: Directives in `spec.config` whose value a server rejected. The operator omits
-                  these directives from `redis.conf`.
                 items:
                   type: object
                   properties:
                     directive:
                       type: string
-                      description: Name of the directive.
                     value:
                       type: string
-                      description: Rejected value.
                     message:
                       type: string
-                      description: Error that the server returned.
               notes:
                 type: array
-                description: Non-blocking limitations, such as a missing optional permission.
                 items:
                   type: string
               warnings:
                 type: array
-                description: Likely mistakes in the spec, each with its fix.
                 items:
                   type: string
               lastValidSpec:
                 type: string
-                description: The last valid spec as JSON, which stays in effect while `spec` is invalid.
               lastWorkingSpec:
                 type: string
-                description: The spec before a rolling update as JSON. New Pods use its template if the
-                  update halts.
               replacedVolumes:
                 type: array
-                description: Most recent automatic volume replacements.
                 items:
                   type: object
                   properties:
                     claim:
                       type: string
-                      description: Name of the old PersistentVolumeClaim.
                     shard:
                       type: integer
                       format: int32
-                      description: Index of the shard.
                     reason:
                       type: string
-                      description: 'Reason: NodeLost or FilesDamaged.'
                     at:
                       type: string
-                      description: Time of the replacement.
               maintenance:
                 type: object
-                description: State of `spec.maintenanceWindow`.
                 properties:
                   nextWindowAt:
                     type: string
-                    description: Time when the next window opens. Absent while a window is open.
                   message:
                     type: string
-                    description: The work that waits for the next window.
                   updating:
                     type: boolean
-                    description: Whether a rolling update has started.
               lastFailover:
                 type: object
-                description: Most recent change of master, by failover or switchover.
                 properties:
                   shard:
                     type: integer
                     format: int32
-                    description: Index of the shard.
                   at:
                     type: string
-                    description: Time when the new master started serving.
                   from:
                     type: string
-                    description: Pod of the old master.
                   to:
                     type: string
-                    description: Pod of the new master.
                   unavailableSeconds:
                     type: string
-                    description: Measured time in seconds without a serving master.
               lastSwitchover:
                 type: object
-                description: Most recent request through the `redoubt.dev/switchover` annotation.
                 properties:
                   request:
                     type: string
-                    description: Value of the annotation.
                   result:
                     type: string
-                    description: 'Result: Accepted, Done, Refused or Failed.'
                   message:
                     type: string
-                    description: Human-readable details of the result.
                   at:
                     type: string
-                    description: Time when `result` last changed.
                   shard:
                     type: integer
                     format: int32
-                    description: Index of the shard.
                   from:
                     type: string
-                    description: Pod that was the master at the time of the request.
                   to:
                     type: string
-                    description: Pod selected for promotion.
               lastDataLossOverride:
                 type: object
-                description: Most recent request through the `redoubt.dev/accept-data-loss` annotation.
                 properties:
                   request:
                     type: string
-                    description: Value of the annotation.
                   result:
                     type: string
-                    description: 'Result: Accepted, Done, Refused or Failed.'
                   message:
                     type: string
-                    description: Human-readable details of the result.
                   at:
                     type: string
-                    description: Time when `result` last changed.
                   shard:
                     type: integer
                     format: int32
-                    description: Index of the shard.
   - name: v1beta1
     served: true
     storage: false
@@ -3303,155 +2415,69 @@ spec:
         required:
         - spec
         x-kubernetes-validations:
-        - rule: has(self.status) || !(has(self.spec.resources) && has(self.spec.resources.requests)) ||
-            !(has(self.spec.resources.requests.memroy) || has(self.spec.resources.requests.memeory) ||
-            has(self.spec.resources.requests.memoy) || has(self.spec.resources.requests.mem) || has(self.spec.resources.requests.Memory)
-            || has(self.spec.resources.requests.cpus) || has(self.spec.resources.requests.CPU))
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?resources.?requests[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.requests
-        - rule: '!(has(self.spec.resources) && has(self.spec.resources.requests)) || !(has(self.spec.resources.requests.memroy)
-            || has(self.spec.resources.requests.memeory) || has(self.spec.resources.requests.memoy) ||
-            has(self.spec.resources.requests.mem) || has(self.spec.resources.requests.Memory) || has(self.spec.resources.requests.cpus)
-            || has(self.spec.resources.requests.CPU)) || has(oldSelf.spec.resources) && has(oldSelf.spec.resources.requests)
-            && (!has(self.spec.resources.requests.memroy) || has(oldSelf.spec.resources.requests.memroy)
-            && self.spec.resources.requests.memroy == oldSelf.spec.resources.requests.memroy) && (!has(self.spec.resources.requests.memeory)
-            || has(oldSelf.spec.resources.requests.memeory) && self.spec.resources.requests.memeory ==
-            oldSelf.spec.resources.requests.memeory) && (!has(self.spec.resources.requests.memoy) || has(oldSelf.spec.resources.requests.memoy)
-            && self.spec.resources.requests.memoy == oldSelf.spec.resources.requests.memoy) && (!has(self.spec.resources.requests.mem)
-            || has(oldSelf.spec.resources.requests.mem) && self.spec.resources.requests.mem == oldSelf.spec.resources.requests.mem)
-            && (!has(self.spec.resources.requests.Memory) || has(oldSelf.spec.resources.requests.Memory)
-            && self.spec.resources.requests.Memory == oldSelf.spec.resources.requests.Memory) && (!has(self.spec.resources.requests.cpus)
-            || has(oldSelf.spec.resources.requests.cpus) && self.spec.resources.requests.cpus == oldSelf.spec.resources.requests.cpus)
-            && (!has(self.spec.resources.requests.CPU) || has(oldSelf.spec.resources.requests.CPU) &&
-            self.spec.resources.requests.CPU == oldSelf.spec.resources.requests.CPU)'
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?resources.?requests[?n]
+            in [optional.none(), dyn(oldSelf.spec).?resources.?requests[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.requests
-        - rule: has(self.status) || !(has(self.spec.resources) && has(self.spec.resources.requests)) ||
-            !(has(self.spec.resources.requests.memory) && type(self.spec.resources.requests.memory) ==
-            string && self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$'))
+        - rule: has(self.status) || type(dyn(self.spec).?resources.?requests.?memory.orValue(0)) != string
+            || !self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.requests
-        - rule: '!(has(self.spec.resources) && has(self.spec.resources.requests)) || !(has(self.spec.resources.requests.memory)
-            && type(self.spec.resources.requests.memory) == string && self.spec.resources.requests.memory.matches(''^[0-9.]{1,7}m$''))
-            || has(oldSelf.spec.resources) && has(oldSelf.spec.resources.requests) && (!has(self.spec.resources.requests.memory)
-            || has(oldSelf.spec.resources.requests.memory) && self.spec.resources.requests.memory == oldSelf.spec.resources.requests.memory)'
+        - rule: type(dyn(self.spec).?resources.?requests.?memory.orValue(0)) != string || !self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
+            || dyn(self.spec).?resources.?requests.?memory in [dyn(oldSelf.spec).?resources.?requests.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.requests
-        - rule: has(self.status) || !(has(self.spec.resources) && has(self.spec.resources.limits)) ||
-            !(has(self.spec.resources.limits.memroy) || has(self.spec.resources.limits.memeory) || has(self.spec.resources.limits.memoy)
-            || has(self.spec.resources.limits.mem) || has(self.spec.resources.limits.Memory) || has(self.spec.resources.limits.cpus)
-            || has(self.spec.resources.limits.CPU))
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?resources.?limits[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.limits
-        - rule: '!(has(self.spec.resources) && has(self.spec.resources.limits)) || !(has(self.spec.resources.limits.memroy)
-            || has(self.spec.resources.limits.memeory) || has(self.spec.resources.limits.memoy) || has(self.spec.resources.limits.mem)
-            || has(self.spec.resources.limits.Memory) || has(self.spec.resources.limits.cpus) || has(self.spec.resources.limits.CPU))
-            || has(oldSelf.spec.resources) && has(oldSelf.spec.resources.limits) && (!has(self.spec.resources.limits.memroy)
-            || has(oldSelf.spec.resources.limits.memroy) && self.spec.resources.limits.memroy == oldSelf.spec.resources.limits.memroy)
-            && (!has(self.spec.resources.limits.memeory) || has(oldSelf.spec.resources.limits.memeory)
-            && self.spec.resources.limits.memeory == oldSelf.spec.resources.limits.memeory) && (!has(self.spec.resources.limits.memoy)
-            || has(oldSelf.spec.resources.limits.memoy) && self.spec.resources.limits.memoy == oldSelf.spec.resources.limits.memoy)
-            && (!has(self.spec.resources.limits.mem) || has(oldSelf.spec.resources.limits.mem) && self.spec.resources.limits.mem
-            == oldSelf.spec.resources.limits.mem) && (!has(self.spec.resources.limits.Memory) || has(oldSelf.spec.resources.limits.Memory)
-            && self.spec.resources.limits.Memory == oldSelf.spec.resources.limits.Memory) && (!has(self.spec.resources.limits.cpus)
-            || has(oldSelf.spec.resources.limits.cpus) && self.spec.resources.limits.cpus == oldSelf.spec.resources.limits.cpus)
-            && (!has(self.spec.resources.limits.CPU) || has(oldSelf.spec.resources.limits.CPU) && self.spec.resources.limits.CPU
-            == oldSelf.spec.resources.limits.CPU)'
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?resources.?limits[?n]
+            in [optional.none(), dyn(oldSelf.spec).?resources.?limits[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.limits
-        - rule: has(self.status) || !(has(self.spec.resources) && has(self.spec.resources.limits)) ||
-            !(has(self.spec.resources.limits.memory) && type(self.spec.resources.limits.memory) == string
-            && self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$'))
+        - rule: has(self.status) || type(dyn(self.spec).?resources.?limits.?memory.orValue(0)) != string
+            || !self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.limits
-        - rule: '!(has(self.spec.resources) && has(self.spec.resources.limits)) || !(has(self.spec.resources.limits.memory)
-            && type(self.spec.resources.limits.memory) == string && self.spec.resources.limits.memory.matches(''^[0-9.]{1,7}m$''))
-            || has(oldSelf.spec.resources) && has(oldSelf.spec.resources.limits) && (!has(self.spec.resources.limits.memory)
-            || has(oldSelf.spec.resources.limits.memory) && self.spec.resources.limits.memory == oldSelf.spec.resources.limits.memory)'
+        - rule: type(dyn(self.spec).?resources.?limits.?memory.orValue(0)) != string || !self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+            || dyn(self.spec).?resources.?limits.?memory in [dyn(oldSelf.spec).?resources.?limits.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.limits
-        - rule: has(self.status) || !(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources)
-            && has(self.spec.podTemplate.resources.requests)) || !(has(self.spec.podTemplate.resources.requests.memroy)
-            || has(self.spec.podTemplate.resources.requests.memeory) || has(self.spec.podTemplate.resources.requests.memoy)
-            || has(self.spec.podTemplate.resources.requests.mem) || has(self.spec.podTemplate.resources.requests.Memory)
-            || has(self.spec.podTemplate.resources.requests.cpus) || has(self.spec.podTemplate.resources.requests.CPU))
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?podTemplate.?resources.?requests[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: '!(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources) && has(self.spec.podTemplate.resources.requests))
-            || !(has(self.spec.podTemplate.resources.requests.memroy) || has(self.spec.podTemplate.resources.requests.memeory)
-            || has(self.spec.podTemplate.resources.requests.memoy) || has(self.spec.podTemplate.resources.requests.mem)
-            || has(self.spec.podTemplate.resources.requests.Memory) || has(self.spec.podTemplate.resources.requests.cpus)
-            || has(self.spec.podTemplate.resources.requests.CPU)) || has(oldSelf.spec.podTemplate) &&
-            has(oldSelf.spec.podTemplate.resources) && has(oldSelf.spec.podTemplate.resources.requests)
-            && (!has(self.spec.podTemplate.resources.requests.memroy) || has(oldSelf.spec.podTemplate.resources.requests.memroy)
-            && self.spec.podTemplate.resources.requests.memroy == oldSelf.spec.podTemplate.resources.requests.memroy)
-            && (!has(self.spec.podTemplate.resources.requests.memeory) || has(oldSelf.spec.podTemplate.resources.requests.memeory)
-            && self.spec.podTemplate.resources.requests.memeory == oldSelf.spec.podTemplate.resources.requests.memeory)
-            && (!has(self.spec.podTemplate.resources.requests.memoy) || has(oldSelf.spec.podTemplate.resources.requests.memoy)
-            && self.spec.podTemplate.resources.requests.memoy == oldSelf.spec.podTemplate.resources.requests.memoy)
-            && (!has(self.spec.podTemplate.resources.requests.mem) || has(oldSelf.spec.podTemplate.resources.requests.mem)
-            && self.spec.podTemplate.resources.requests.mem == oldSelf.spec.podTemplate.resources.requests.mem)
-            && (!has(self.spec.podTemplate.resources.requests.Memory) || has(oldSelf.spec.podTemplate.resources.requests.Memory)
-            && self.spec.podTemplate.resources.requests.Memory == oldSelf.spec.podTemplate.resources.requests.Memory)
-            && (!has(self.spec.podTemplate.resources.requests.cpus) || has(oldSelf.spec.podTemplate.resources.requests.cpus)
-            && self.spec.podTemplate.resources.requests.cpus == oldSelf.spec.podTemplate.resources.requests.cpus)
-            && (!has(self.spec.podTemplate.resources.requests.CPU) || has(oldSelf.spec.podTemplate.resources.requests.CPU)
-            && self.spec.podTemplate.resources.requests.CPU == oldSelf.spec.podTemplate.resources.requests.CPU)'
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?podTemplate.?resources.?requests[?n]
+            in [optional.none(), dyn(oldSelf.spec).?podTemplate.?resources.?requests[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: has(self.status) || !(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources)
-            && has(self.spec.podTemplate.resources.requests)) || !(has(self.spec.podTemplate.resources.requests.memory)
-            && type(self.spec.podTemplate.resources.requests.memory) == string && self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$'))
+        - rule: has(self.status) || type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0))
+            != string || !self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: '!(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources) && has(self.spec.podTemplate.resources.requests))
-            || !(has(self.spec.podTemplate.resources.requests.memory) && type(self.spec.podTemplate.resources.requests.memory)
-            == string && self.spec.podTemplate.resources.requests.memory.matches(''^[0-9.]{1,7}m$''))
-            || has(oldSelf.spec.podTemplate) && has(oldSelf.spec.podTemplate.resources) && has(oldSelf.spec.podTemplate.resources.requests)
-            && (!has(self.spec.podTemplate.resources.requests.memory) || has(oldSelf.spec.podTemplate.resources.requests.memory)
-            && self.spec.podTemplate.resources.requests.memory == oldSelf.spec.podTemplate.resources.requests.memory)'
+        - rule: type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0)) != string ||
+            !self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$') || dyn(self.spec).?podTemplate.?resources.?requests.?memory
+            in [dyn(oldSelf.spec).?podTemplate.?resources.?requests.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: has(self.status) || !(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources)
-            && has(self.spec.podTemplate.resources.limits)) || !(has(self.spec.podTemplate.resources.limits.memroy)
-            || has(self.spec.podTemplate.resources.limits.memeory) || has(self.spec.podTemplate.resources.limits.memoy)
-            || has(self.spec.podTemplate.resources.limits.mem) || has(self.spec.podTemplate.resources.limits.Memory)
-            || has(self.spec.podTemplate.resources.limits.cpus) || has(self.spec.podTemplate.resources.limits.CPU))
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?podTemplate.?resources.?limits[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: '!(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources) && has(self.spec.podTemplate.resources.limits))
-            || !(has(self.spec.podTemplate.resources.limits.memroy) || has(self.spec.podTemplate.resources.limits.memeory)
-            || has(self.spec.podTemplate.resources.limits.memoy) || has(self.spec.podTemplate.resources.limits.mem)
-            || has(self.spec.podTemplate.resources.limits.Memory) || has(self.spec.podTemplate.resources.limits.cpus)
-            || has(self.spec.podTemplate.resources.limits.CPU)) || has(oldSelf.spec.podTemplate) && has(oldSelf.spec.podTemplate.resources)
-            && has(oldSelf.spec.podTemplate.resources.limits) && (!has(self.spec.podTemplate.resources.limits.memroy)
-            || has(oldSelf.spec.podTemplate.resources.limits.memroy) && self.spec.podTemplate.resources.limits.memroy
-            == oldSelf.spec.podTemplate.resources.limits.memroy) && (!has(self.spec.podTemplate.resources.limits.memeory)
-            || has(oldSelf.spec.podTemplate.resources.limits.memeory) && self.spec.podTemplate.resources.limits.memeory
-            == oldSelf.spec.podTemplate.resources.limits.memeory) && (!has(self.spec.podTemplate.resources.limits.memoy)
-            || has(oldSelf.spec.podTemplate.resources.limits.memoy) && self.spec.podTemplate.resources.limits.memoy
-            == oldSelf.spec.podTemplate.resources.limits.memoy) && (!has(self.spec.podTemplate.resources.limits.mem)
-            || has(oldSelf.spec.podTemplate.resources.limits.mem) && self.spec.podTemplate.resources.limits.mem
-            == oldSelf.spec.podTemplate.resources.limits.mem) && (!has(self.spec.podTemplate.resources.limits.Memory)
-            || has(oldSelf.spec.podTemplate.resources.limits.Memory) && self.spec.podTemplate.resources.limits.Memory
-            == oldSelf.spec.podTemplate.resources.limits.Memory) && (!has(self.spec.podTemplate.resources.limits.cpus)
-            || has(oldSelf.spec.podTemplate.resources.limits.cpus) && self.spec.podTemplate.resources.limits.cpus
-            == oldSelf.spec.podTemplate.resources.limits.cpus) && (!has(self.spec.podTemplate.resources.limits.CPU)
-            || has(oldSelf.spec.podTemplate.resources.limits.CPU) && self.spec.podTemplate.resources.limits.CPU
-            == oldSelf.spec.podTemplate.resources.limits.CPU)'
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?podTemplate.?resources.?limits[?n]
+            in [optional.none(), dyn(oldSelf.spec).?podTemplate.?resources.?limits[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: has(self.status) || !(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources)
-            && has(self.spec.podTemplate.resources.limits)) || !(has(self.spec.podTemplate.resources.limits.memory)
-            && type(self.spec.podTemplate.resources.limits.memory) == string && self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$'))
+        - rule: has(self.status) || type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0))
+            != string || !self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: '!(has(self.spec.podTemplate) && has(self.spec.podTemplate.resources) && has(self.spec.podTemplate.resources.limits))
-            || !(has(self.spec.podTemplate.resources.limits.memory) && type(self.spec.podTemplate.resources.limits.memory)
-            == string && self.spec.podTemplate.resources.limits.memory.matches(''^[0-9.]{1,7}m$'')) ||
-            has(oldSelf.spec.podTemplate) && has(oldSelf.spec.podTemplate.resources) && has(oldSelf.spec.podTemplate.resources.limits)
-            && (!has(self.spec.podTemplate.resources.limits.memory) || has(oldSelf.spec.podTemplate.resources.limits.memory)
-            && self.spec.podTemplate.resources.limits.memory == oldSelf.spec.podTemplate.resources.limits.memory)'
+        - rule: type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0)) != string || !self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+            || dyn(self.spec).?podTemplate.?resources.?limits.?memory in [dyn(oldSelf.spec).?podTemplate.?resources.?limits.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.limits
         properties:
@@ -4638,7 +3664,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: See podTemplate.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -4647,20 +3673,19 @@ spec:
                         ports:
                           type: array
                           maxItems: 20
-                          description: Ports of the container.
+                          description: See podTemplate.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
                               containerPort:
                                 type: integer
-                                description: Port number.
+                                description: See podTemplate.
                                 x-kubernetes-validations:
                                 - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: Containers to run as native sidecars, which start before and stop after
-                      the main container.
+                    description: See podTemplate.
                   initContainers:
                     type: array
                     maxItems: 10
@@ -4673,7 +3698,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: See podTemplate.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -4682,19 +3707,19 @@ spec:
                         ports:
                           type: array
                           maxItems: 20
-                          description: Ports of the container.
+                          description: See podTemplate.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
                               containerPort:
                                 type: integer
-                                description: Port number.
+                                description: See podTemplate.
                                 x-kubernetes-validations:
                                 - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: Init containers, which run in order before the sidecars.
+                    description: See podTemplate.
                   volumes:
                     type: array
                     maxItems: 30
@@ -4707,14 +3732,14 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: See podTemplate.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
                             message: the name is reserved for a volume of the operator, so choose another
                               name
                             messageExpression: self + ' is reserved for a volume of the operator, so choose
                               another name'
-                    description: Additional Pod volumes.
+                    description: See podTemplate.
                   volumeMounts:
                     type: array
                     maxItems: 30
@@ -4727,14 +3752,14 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: See podTemplate.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
                             message: the mountPath would hide files that Redoubt needs, so choose another
                               path
                             messageExpression: self + ' would hide files that Redoubt needs, so choose
                               another path'
-                    description: Additional volume mounts of the main container.
+                    description: See podTemplate.
                   env:
                     type: array
                     maxItems: 100
@@ -4747,27 +3772,27 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: See podTemplate.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
                             message: the name is set by the operator, so remove the variable
                             messageExpression: self + ' is set by the operator, so remove the variable'
-                    description: Additional environment variables of the main container.
+                    description: See podTemplate.
                   securityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Fields that override the Pod's default security context.
+                    description: See podTemplate.
                   containerSecurityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Fields that override the main container's default security context.
+                    description: See podTemplate.
                   labels:
                     type: object
                     maxProperties: 100
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Additional Pod labels. The prefix `redoubt.dev/` is reserved.
+                    description: See podTemplate.
                     x-kubernetes-validations:
                     - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                         'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -4779,7 +3804,7 @@ spec:
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Additional Pod annotations. The prefix `redoubt.dev/` is reserved.
+                    description: See podTemplate.
                     x-kubernetes-validations:
                     - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                         'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -4791,72 +3816,67 @@ spec:
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Node labels that a node must have to run the Pods.
+                    description: See podTemplate.
                   tolerations:
                     type: array
                     maxItems: 50
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Tolerations of the Pods.
+                    description: See podTemplate.
                   affinity:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Affinity rules of the Pods. A `podAntiAffinity` replaces the anti-affinity
-                      that `placement` generates.
+                    description: See podTemplate.
                   topologySpreadConstraints:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Topology spread constraints to add to the constraints that `placement`
-                      generates.
+                    description: See podTemplate.
                   imagePullSecrets:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: References to Secrets for pulling images.
+                    description: See podTemplate.
                   imagePullPolicy:
                     type: string
                     enum:
                     - Always
                     - IfNotPresent
                     - Never
-                    description: Image pull policy of the main container.
+                    description: See podTemplate.
                   priorityClassName:
                     type: string
                     maxLength: 253
-                    description: Name of the Pods' PriorityClass.
+                    description: See podTemplate.
                   serviceAccountName:
                     type: string
                     maxLength: 253
-                    description: Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.
+                    description: See podTemplate.
                   schedulerName:
                     type: string
                     maxLength: 253
-                    description: Name of the scheduler for the Pods.
+                    description: See podTemplate.
                   runtimeClassName:
                     type: string
                     maxLength: 253
-                    description: Name of the Pods' RuntimeClass.
+                    description: See podTemplate.
                   user:
                     type: string
                     enum:
                     - Image
                     - Platform
-                    description: Source of the user and group IDs. `Image` runs as UID and GID 10001.
-                      `Platform` leaves the IDs to an admission controller, such as OpenShift's restricted-v2
-                      SCC. Defaults to `Image`.
+                    description: See podTemplate.
                   terminationGracePeriodSeconds:
                     type: integer
                     format: int32
                     minimum: 5
                     maximum: 3600
-                    description: Seconds allowed after SIGTERM, in which a member switches over and saves
-                      its final snapshot. Defaults to `30` for members and `10` for job Pods.
+                    description: See podTemplate.
                   resources:
                     type: object
                     properties:
@@ -4872,43 +3892,43 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: CPU cores, such as `0.5` or `500m`.
+                            description: See podTemplate.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: Memory, such as `512Mi`.
+                            description: See podTemplate.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number with an optional unit such as Mi, Gi, M or G.
                                 Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: Local ephemeral storage, such as `1Gi`.
+                            description: See podTemplate.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number with an optional unit such as Mi, Gi, M or G.
                                 Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: See podTemplate.
                           memeory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: See podTemplate.
                           memoy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: See podTemplate.
                           mem:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: See podTemplate.
                           Memory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: See podTemplate.
                           cpus:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: See podTemplate.
                           CPU:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
-                        description: CPU and memory requests.
+                            description: See podTemplate.
+                        description: See podTemplate.
                       limits:
                         type: object
                         maxProperties: 10
@@ -4921,46 +3941,44 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: CPU cores, such as `0.5` or `500m`.
+                            description: See podTemplate.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: Memory, such as `512Mi`.
+                            description: See podTemplate.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number with an optional unit such as Mi, Gi, M or G.
                                 Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: Local ephemeral storage, such as `1Gi`.
+                            description: See podTemplate.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number with an optional unit such as Mi, Gi, M or G.
                                 Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: See podTemplate.
                           memeory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: See podTemplate.
                           memoy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: See podTemplate.
                           mem:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: See podTemplate.
                           Memory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: See podTemplate.
                           cpus:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: See podTemplate.
                           CPU:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
-                        description: CPU and memory limits. A server's `maxmemory` derives from its memory
-                          limit.
-                    description: Requests and limits that override `spec.resources` or the defaults of
-                      a job Pod.
+                            description: See podTemplate.
+                        description: See podTemplate.
+                    description: See podTemplate.
                 description: Settings for backup, archive, restore and migration Pods. These Pods inherit
                   the metadata, node selector, tolerations, priority class, ServiceAccount and security
                   contexts of `podTemplate`.
@@ -5135,14 +4153,12 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: Name of the bucket.
+                                description: See archive.store.
                               credentialsSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
-                                  and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore
-                                  Pods receive the credentials. Set one of this field, `role` and `workloadIdentity`.
+                                description: See archive.store.
                               role:
                                 type: object
                                 properties:
@@ -5150,24 +4166,21 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 500
-                                    description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
+                                    description: See archive.store.
                                   serviceAccountName:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: Name of the ServiceAccount whose token may assume the
-                                      role.
+                                    description: See archive.store.
                                   tokenEndpoint:
                                     type: string
                                     minLength: 1
                                     maxLength: 500
-                                    description: URL of the STS endpoint, as `https://HOST[:PORT]`. If
-                                      unset, AWS STS is used.
+                                    description: See archive.store.
                                 required:
                                 - arn
                                 - serviceAccountName
-                                description: IAM role to assume with a ServiceAccount token (web identity),
-                                  instead of static credentials.
+                                description: See archive.store.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -5175,50 +4188,45 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: Name of the ServiceAccount that is bound to the cloud
-                                      identity.
+                                    description: See archive.store.
                                 required:
                                 - serviceAccountName
-                                description: Authenticates with EKS Pod Identity or IRSA instead of a
-                                  Secret.
+                                description: See archive.store.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: Key prefix (directory) for all objects.
+                                description: See archive.store.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
-                                  unset, Amazon S3 is used.
+                                description: See archive.store.
                               region:
                                 type: string
                                 minLength: 1
                                 maxLength: 100
-                                description: Region of the bucket. Defaults to `us-east-1`.
+                                description: See archive.store.
                               virtualHosted:
                                 type: boolean
-                                description: Uses virtual-hosted-style URLs with `endpoint`, which put
-                                  the bucket name in the hostname. Defaults to `false`.
+                                description: See archive.store.
                               caSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                                  certificate. If unset, the system CA bundle is used.
+                                description: See archive.store.
                               authoritiesSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: 'Deprecated: use `caSecretName`.'
+                                description: See archive.store.
                             required:
                             - bucket
                             x-kubernetes-validations:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: Amazon S3 or S3-compatible bucket.
+                            description: See archive.store.
                           gcs:
                             type: object
                             properties:
@@ -5226,14 +4234,12 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: Name of the bucket.
+                                description: See archive.store.
                               credentialsSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry
-                                  holds a service account key in JSON format. Only backup, archive and
-                                  restore Pods receive the credentials.
+                                description: See archive.store.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -5241,41 +4247,37 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: Name of the ServiceAccount that is bound to the cloud
-                                      identity.
+                                    description: See archive.store.
                                 required:
                                 - serviceAccountName
-                                description: Authenticates with Workload Identity Federation for GKE instead
-                                  of a Secret.
+                                description: See archive.store.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: Key prefix (directory) for all objects.
+                                description: See archive.store.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
-                                  unset, Google Cloud Storage is used.
+                                description: See archive.store.
                               caSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                                  certificate. If unset, the system CA bundle is used.
+                                description: See archive.store.
                               authoritiesSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: 'Deprecated: use `caSecretName`.'
+                                description: See archive.store.
                             required:
                             - bucket
                             x-kubernetes-validations:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: Google Cloud Storage bucket.
+                            description: See archive.store.
                           azure:
                             type: object
                             properties:
@@ -5283,14 +4285,12 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: Name of the container.
+                                description: See archive.store.
                               credentialsSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either
-                                  `AZURE_STORAGE_ACCOUNT_KEY` or `AZURE_STORAGE_SAS_TOKEN`. Only backup,
-                                  archive and restore Pods receive the credentials.
+                                description: See archive.store.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -5298,53 +4298,48 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: Name of the ServiceAccount that is bound to the cloud
-                                      identity.
+                                    description: See archive.store.
                                   storageAccount:
                                     type: string
                                     minLength: 1
                                     maxLength: 63
-                                    description: Name of the storage account.
+                                    description: See archive.store.
                                 required:
                                 - serviceAccountName
                                 - storageAccount
-                                description: Authenticates with Microsoft Entra Workload ID instead of
-                                  a Secret.
+                                description: See archive.store.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: Key prefix (directory) for all objects.
+                                description: See archive.store.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
-                                  unset, `<account>.blob.core.windows.net` is used.
+                                description: See archive.store.
                               caSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                                  certificate. If unset, the system CA bundle is used.
+                                description: See archive.store.
                               authoritiesSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: 'Deprecated: use `caSecretName`.'
+                                description: See archive.store.
                             required:
                             - container
                             x-kubernetes-validations:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: Azure Blob Storage container.
+                            description: See archive.store.
                           claimName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: Name of a PersistentVolumeClaim to use instead of an object store.
-                              Backup, archive and restore Pods mount the volume.
+                            description: See archive.store.
                         description: Object store or volume to restore from.
                         x-kubernetes-validations:
                         - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
@@ -5773,134 +4768,29 @@ spec:
             - rule: '!has(self.expose) || self.expose.type != ''HostPort'' || !has(self.topology) || self.topology
                 != ''Replicated'''
               message: type HostPort is not supported in the Replicated topology
-            - rule: '!dyn(self).?config[?''aclfile''].hasValue()'
-              message: aclfile is managed by the operator and cannot be set in config
+            - rule: '[''aclfile'', ''appendfsync'', ''appendonly'', ''await-role'', ''bind'', ''bind-source-addr'',
+                ''cluster-allow-replica-migration'', ''cluster-announce-bus-port'', ''cluster-announce-hostname'',
+                ''cluster-announce-ip'', ''cluster-announce-port'', ''cluster-announce-tls-port'', ''cluster-config-file'',
+                ''cluster-enabled'', ''cluster-node-timeout'', ''cluster-port'', ''cluster-replica-no-failover'',
+                ''cluster-replica-validity-factor'', ''cluster-slave-no-failover'', ''cluster-slave-validity-factor'',
+                ''daemonize'', ''dir'', ''include'', ''masterauth'', ''masterauth-file'', ''masteruser'',
+                ''maxmemory'', ''maxmemory-policy'', ''metrics-port'', ''pidfile'', ''port'', ''protected-mode'',
+                ''repl-backlog-ttl'', ''repl-diskless-sync-delay'', ''replica-announce-ip'', ''replica-announce-port'',
+                ''replicaof'', ''requirepass'', ''requirepass-file'', ''slaveof'', ''unixsocket'', ''user''].filter(name,
+                dyn(self).?config[?name].hasValue()).size() == 0'
+              message: a directive is managed by the operator and cannot be set in config
               fieldPath: .config
-            - rule: '!dyn(self).?config[?''appendfsync''].hasValue()'
-              message: appendfsync is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''appendonly''].hasValue()'
-              message: appendonly is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''await-role''].hasValue()'
-              message: await-role is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''bind''].hasValue()'
-              message: bind is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''bind-source-addr''].hasValue()'
-              message: bind-source-addr is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-allow-replica-migration''].hasValue()'
-              message: cluster-allow-replica-migration is managed by the operator and cannot be set in
-                config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-announce-bus-port''].hasValue()'
-              message: cluster-announce-bus-port is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-announce-hostname''].hasValue()'
-              message: cluster-announce-hostname is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-announce-ip''].hasValue()'
-              message: cluster-announce-ip is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-announce-port''].hasValue()'
-              message: cluster-announce-port is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-announce-tls-port''].hasValue()'
-              message: cluster-announce-tls-port is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-config-file''].hasValue()'
-              message: cluster-config-file is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-enabled''].hasValue()'
-              message: cluster-enabled is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-node-timeout''].hasValue()'
-              message: cluster-node-timeout is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-port''].hasValue()'
-              message: cluster-port is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-replica-no-failover''].hasValue()'
-              message: cluster-replica-no-failover is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-replica-validity-factor''].hasValue()'
-              message: cluster-replica-validity-factor is managed by the operator and cannot be set in
-                config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-slave-no-failover''].hasValue()'
-              message: cluster-slave-no-failover is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''cluster-slave-validity-factor''].hasValue()'
-              message: cluster-slave-validity-factor is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''daemonize''].hasValue()'
-              message: daemonize is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''dir''].hasValue()'
-              message: dir is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''include''].hasValue()'
-              message: include is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''masterauth''].hasValue()'
-              message: masterauth is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''masterauth-file''].hasValue()'
-              message: masterauth-file is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''masteruser''].hasValue()'
-              message: masteruser is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''maxmemory''].hasValue()'
-              message: maxmemory is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''maxmemory-policy''].hasValue()'
-              message: maxmemory-policy is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''metrics-port''].hasValue()'
-              message: metrics-port is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''pidfile''].hasValue()'
-              message: pidfile is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''port''].hasValue()'
-              message: port is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''protected-mode''].hasValue()'
-              message: protected-mode is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''repl-backlog-ttl''].hasValue()'
-              message: repl-backlog-ttl is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''repl-diskless-sync-delay''].hasValue()'
-              message: repl-diskless-sync-delay is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''replica-announce-ip''].hasValue()'
-              message: replica-announce-ip is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''replica-announce-port''].hasValue()'
-              message: replica-announce-port is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''replicaof''].hasValue()'
-              message: replicaof is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''requirepass''].hasValue()'
-              message: requirepass is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''requirepass-file''].hasValue()'
-              message: requirepass-file is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''slaveof''].hasValue()'
-              message: slaveof is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''unixsocket''].hasValue()'
-              message: unixsocket is managed by the operator and cannot be set in config
-              fieldPath: .config
-            - rule: '!dyn(self).?config[?''user''].hasValue()'
-              message: user is managed by the operator and cannot be set in config
-              fieldPath: .config
+              messageExpression: '[''aclfile'', ''appendfsync'', ''appendonly'', ''await-role'', ''bind'',
+                ''bind-source-addr'', ''cluster-allow-replica-migration'', ''cluster-announce-bus-port'',
+                ''cluster-announce-hostname'', ''cluster-announce-ip'', ''cluster-announce-port'', ''cluster-announce-tls-port'',
+                ''cluster-config-file'', ''cluster-enabled'', ''cluster-node-timeout'', ''cluster-port'',
+                ''cluster-replica-no-failover'', ''cluster-replica-validity-factor'', ''cluster-slave-no-failover'',
+                ''cluster-slave-validity-factor'', ''daemonize'', ''dir'', ''include'', ''masterauth'',
+                ''masterauth-file'', ''masteruser'', ''maxmemory'', ''maxmemory-policy'', ''metrics-port'',
+                ''pidfile'', ''port'', ''protected-mode'', ''repl-backlog-ttl'', ''repl-diskless-sync-delay'',
+                ''replica-announce-ip'', ''replica-announce-port'', ''replicaof'', ''requirepass'', ''requirepass-file'',
+                ''slaveof'', ''unixsocket'', ''user''].filter(name, dyn(self).?config[?name].hasValue())[0]
+                + '' is managed by the operator and cannot be set in config'''
             - rule: '!has(self.durability) || has(self.durability.mode) || !(has(self.durability.replicas)
                 || has(self.durability.whenUnavailable) || has(self.durability.fsync))'
               message: durability.mode is required with other durability settings

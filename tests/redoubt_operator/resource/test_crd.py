@@ -13,7 +13,6 @@ from redoubt_operator.resource.codegen.backup_crds import backup_crds
 from redoubt_operator.resource.codegen.crd import crd, print_crd
 from redoubt_operator.resource.codegen.generated import generated
 from redoubt_operator.resource.parsing import camel, spec_fields
-from redoubt_operator.resource.reserved_directives import RESERVED
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec, read_spec
 from tests.redoubt_operator.world import running
 
@@ -21,7 +20,7 @@ ROOT = Path(__file__).resolve().parents[3]
 
 
 def version():
-    return crd()["spec"]["versions"][0]
+    return crd()["spec"]["versions"][-1]
 
 
 def schema_of(part):
@@ -44,6 +43,8 @@ def test_what_the_charts_take_from_the_fields_is_current():
 def test_all_versions_have_one_schema_so_that_nothing_is_lost_between_them():
     old, new = crd()["spec"]["versions"]
     assert (old["name"], old["storage"], new["name"], new["storage"]) == ("v1alpha1", True, "v1beta1", False)
+    for node in nodes([old, new]):
+        node.pop("description", None)
     differing = {"name": "", "storage": None}
     assert {**old, **differing} == {**new, **differing}
     assert crd()["spec"]["conversion"] == {"strategy": "None"}
@@ -73,21 +74,16 @@ def test_every_field_of_the_spec_is_in_the_schema():
 
 def test_every_field_is_described():
     for definition in (crd(), *backup_crds()):
-        parts = definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]
+        parts = definition["spec"]["versions"][-1]["schema"]["openAPIV3Schema"]["properties"]
         for node in nodes([parts["spec"], parts["status"]]):
             for name, field in node.get("properties", {}).items():
                 assert field.get("description"), name
 
 
-def test_the_crd_fits_the_annotation_of_a_client_side_apply():
-    assert len(json.dumps(crd(), separators=(",", ":"))) < 256 * 1024
-
-
-def test_every_reserved_directive_has_its_rule():
-    rules = schema_of("spec")["x-kubernetes-validations"]
-    assert {f"!dyn(self).?config[?'{name}'].hasValue()" for name in RESERVED} <= {
-        rule["rule"] for rule in rules
-    }
+def test_the_crd_takes_less_than_60_percent_of_the_annotation_of_a_client_side_apply():
+    text = json.dumps(crd(), separators=(",", ":"))
+    escapes_bytes = sum(map(text.count, "<>&")) * (len(r"\u0026") - 1)  # kubectl escapes these characters.
+    assert len(text) + escapes_bytes < 0.6 * 256 * 1024
 
 
 def test_scale_means_shards():

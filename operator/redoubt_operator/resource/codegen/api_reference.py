@@ -14,8 +14,9 @@ from typing import Final
 from redoubt_operator.model import names
 from redoubt_operator.resource import duration, quantity
 from redoubt_operator.resource.codegen.backup_crds import BACKUP_NAME_MAX, SCHEDULE_NAME_MAX, backup_crds
-from redoubt_operator.resource.codegen.crd import DEPRECATED, MANAGED, NAME_MAX, Schema, crd
+from redoubt_operator.resource.codegen.crd import DEPRECATED, MANAGED, NAME_MAX, Schema, spec_schema
 from redoubt_operator.resource.codegen.resource_schema import OPEN, is_quantity
+from redoubt_operator.resource.codegen.status_schema import status_schema
 from redoubt_operator.resource.codegen.user_crd import USER_NAME_MAX, user_crd
 from redoubt_operator.resource.directives import NEEDS_RESTART
 from redoubt_operator.resource.reserved_directives import RESERVED, WITHHELD
@@ -30,7 +31,7 @@ This page lists every field of the `{names.KIND}` custom resource (short name `r
 see the [samples](samples.md). `kubectl explain rdc.spec` prints the same descriptions.
 
 - **Versions:** `{names.API_VERSION}` and `{names.GROUP}/{names.VERSION_NEWER}` have identical fields. You can
-  read and write a resource in either version.
+  read and write a resource in either version. Only `{names.VERSION_NEWER}` has descriptions in its schema.
 - **Name:** `metadata.name` is a DNS label of at most {NAME_MAX} characters that starts with a letter.
 - **Defaults:** The operator applies a default when a field is unset. Defaults are never written to the
   resource, so GitOps tools see no drift.
@@ -110,7 +111,7 @@ WIDTH: Final = 110
 
 def reference() -> str:
     """Return the page of RedoubtCluster."""
-    spec, status = _parts(crd())
+    spec, status = spec_schema(), status_schema()
     lines = [
         HEAD,
         "## Spec\n",

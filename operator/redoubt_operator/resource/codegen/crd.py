@@ -6,10 +6,14 @@ All versions share one structural schema. The schema has no spec defaults, so th
 applied resource. CEL rules reject values that can never be valid. Errors that only the operator can detect
 set the Stalled condition.
 
+`kubectl apply` stores the whole CRD in an annotation of at most 256 KiB, and each version repeats the schema.
+Each description therefore appears once, and similar rules share one expression.
+
 Source: Kubernetes documentation, "Extend the Kubernetes API with CustomResourceDefinitions".
 """
 
 import sys
+from collections.abc import Iterator
 from copy import deepcopy
 from dataclasses import Field, is_dataclass
 from enum import StrEnum
@@ -142,22 +146,43 @@ def _version(name: str, *, is_stored: bool) -> Schema:
                 "labelSelectorPath": ".status.selector",
             },
         },
-        "schema": {
-            "openAPIV3Schema": {
-                "type": "object",
-                "description": "RedoubtCluster is a Redis-compatible cluster that the operator manages.",
-                "required": ["spec"],
-                "x-kubernetes-validations": mistake_rules(),
-                "properties": {
-                    "apiVersion": {"type": "string"},
-                    "kind": {"type": "string"},
-                    "metadata": {"type": "object", "properties": {"name": _name()}},
-                    "spec": spec_schema(),
-                    "status": status_schema(),
-                },
-            }
+        # `kubectl explain` reads the newest version.
+        "schema": {"openAPIV3Schema": _root_schema(is_described=name == names.VERSION_NEWER)},
+    }
+
+
+def _root_schema(*, is_described: bool) -> Schema:
+    spec = spec_schema()
+    schema = {
+        "type": "object",
+        "description": "RedoubtCluster is a Redis-compatible cluster that the operator manages.",
+        "required": ["spec"],
+        "x-kubernetes-validations": mistake_rules(),
+        "properties": {
+            "apiVersion": {"type": "string"},
+            "kind": {"type": "string"},
+            "metadata": {"type": "object", "properties": {"name": _name()}},
+            "spec": spec,
+            "status": status_schema(),
         },
     }
+    fields = spec["properties"]
+    restored_from = fields["bootstrap"]["properties"]["backup"]["properties"]["store"]
+    for repeated, original in ((fields["jobPodTemplate"], "podTemplate"), (restored_from, "archive.store")):
+        for one in _descendants(repeated):
+            if "description" in one:
+                one["description"] = f"See {original}."
+    if not is_described:
+        for one in (schema, *_descendants(schema)):
+            one.pop("description", None)
+    return schema
+
+
+def _descendants(schema: Schema) -> Iterator[Schema]:
+    inner = [schema[key] for key in ("items", "additionalProperties") if key in schema]
+    for child in (*schema.get("properties", {}).values(), *inner):
+        yield child
+        yield from _descendants(child)
 
 
 def _name() -> Schema:
@@ -416,10 +441,9 @@ def _user_rules() -> dict[str, list[Schema]]:
 
 
 def _config_rules() -> list[Schema]:
-    return [
-        {"rule": f"!{_sets_directive(repr(name))}", "message": f"{name} {MANAGED}", "fieldPath": ".config"}
-        for name in RESERVED
-    ]
+    found = f"{list(RESERVED)}.filter(name, {_sets_directive('name')})"
+    rule = {"rule": f"{found}.size() == 0", "message": f"a directive {MANAGED}", "fieldPath": ".config"}
+    return [{**rule, "messageExpression": f"{found}[0] + ' {MANAGED}'"}]
 
 
 def _durability_rules() -> list[Schema]:

@@ -64,15 +64,29 @@ def resource_list_schema() -> Schema:
 
 
 def mistake_rules() -> list[Schema]:
-    """Return the rules for the root of a RedoubtCluster that reject new or changed mistakes."""
+    """Return the rules for the root of a RedoubtCluster that reject new or changed mistakes.
+
+    The rules compare with `in`, because the estimated cost of `==` is unbounded for an optional value.
+    """
     rules = []
-    for owner in ("spec.resources", "spec.podTemplate.resources"):
+    for owner in ("resources", "podTemplate.resources"):
         for path in (f"{owner}.requests", f"{owner}.limits"):
-            names = {name: f"has(now.{name})" for name in MISSPELLINGS}
-            rules += _ratcheted(path, names, "a resource name is misspelled. Write memory or cpu")
-            unit = f"has(now.memory) && type(now.memory) == string && now.memory.matches('{MILLIBYTES}')"
-            message = "the memory unit m means thousandths of a byte. Write 512Mi instead of 512m"
-            rules += _ratcheted(path, {"memory": unit}, message)
+            now, old = (f"dyn({root}.spec).?{path.replace('.', '.?')}" for root in ("self", "oldSelf"))
+            each = f"{list(MISSPELLINGS)}.all(n,"
+            rules += _ratcheted(
+                path,
+                f"{each} !{now}[?n].hasValue())",
+                f"{each} {now}[?n] in [optional.none(), {old}[?n]])",
+                "a resource name is misspelled. Write memory or cpu",
+            )
+            is_clean = f"type({now}.?memory.orValue(0)) != string || "
+            is_clean += f"!self.spec.{path}.memory.matches('{MILLIBYTES}')"
+            rules += _ratcheted(
+                path,
+                is_clean,
+                f"{is_clean} || {now}.?memory in [{old}.?memory]",
+                "the memory unit m means thousandths of a byte. Write 512Mi instead of 512m",
+            )
     return rules
 
 
@@ -81,24 +95,13 @@ def _bytes_schema(description: str) -> Schema:
     return {INT_OR_STRING: True, "description": description, "x-kubernetes-validations": [rule]}
 
 
-def _ratcheted(path: str, mistakes: dict[str, str], message: str) -> list[Schema]:
-    """Return one rule for creation and one for updates. In `mistakes`, `now` is the object at `path`.
+def _ratcheted(path: str, is_clean: str, has_no_new_mistake: str, message: str) -> list[Schema]:
+    """Return one rule for creation and one for updates.
 
     Kubernetes 1.29 has no validation ratcheting and skips a rule with `oldSelf` at creation. The status has
     a default, so only a resource that is being created has no status.
     """
-    now, old = f"self.{path}", f"oldSelf.{path}"
-    checks = {name: check.replace("now.", f"{now}.") for name, check in mistakes.items()}
-    is_clean = f"!({_has(now)}) || !({' || '.join(checks.values())})"
-    is_unchanged = " && ".join(
-        f"(!has({now}.{name}) || has({old}.{name}) && {now}.{name} == {old}.{name})" for name in checks
-    )
     return [
-        {"rule": rule, "message": message, "fieldPath": f".{path}"}
-        for rule in (f"has(self.status) || {is_clean}", f"{is_clean} || {_has(old)} && {is_unchanged}")
+        {"rule": rule, "message": message, "fieldPath": f".spec.{path}"}
+        for rule in (f"has(self.status) || {is_clean}", has_no_new_mistake)
     ]
-
-
-def _has(path: str) -> str:
-    parts = path.split(".")
-    return " && ".join(f"has({'.'.join(parts[:end])})" for end in range(3, len(parts) + 1))
