@@ -61,9 +61,9 @@ def deletion_hint(shard: Shard, unreachable: Iterable[Server], unmounted: Iterab
     return " ".join(advice[:NAMED_MAX])
 
 
-def retirement_hint(shard: Shard, server: Server, case: str) -> str:
+def retirement_hint(server: Server, holder: Server | None, case: str) -> str:
     """Return a hint that says how to give up the volume of a failing Pod, and what would be lost."""
-    pod, holder = server.pod, _member_with_all_data(shard)
+    pod = server.pod
     command = (
         f"`kubectl label pvc {pod.claim} {LABEL_RETIRED}=true`"
         if pod.claim
@@ -72,7 +72,7 @@ def retirement_hint(shard: Shard, server: Server, case: str) -> str:
     if holder is not None:
         return f"{case}, run {command}. A new member then copies all data from Pod {holder.pod.name}."
     return (
-        f"{case}, run {command}. Warning: shard {shard.index} then loses any data that only this volume has."
+        f"{case}, run {command}. Warning: shard {server.shard} then loses any data that only this volume has."
     )
 
 

@@ -33,7 +33,7 @@ from redoubt_operator.plan.core.messages import counted, sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.manifests.objects import AUTH_PATH
 from redoubt_operator.plan.manifests.pods import RECORD_MOUNTED
-from redoubt_operator.plan.members.volume_replacement import replace_failed_volume
+from redoubt_operator.plan.members.volume_replacement import master_with_all_data, replace_failed_volume
 from redoubt_operator.resource.spec import ClusterSpec
 
 RAN_WELL_S: Final = 10.0  # A longer run is not a crash at startup. The kubelet's first back-off is 10 s.
@@ -133,7 +133,8 @@ def _report_stuck(view: ClusterView, shard: Shard, server: Server, draft: Draft,
     elif server.pod.unschedulable:
         hint = "Add node capacity, or change spec.placement, spec.resources or spec.storage."
         if server.pod.claim and shard.was_formed:
-            hint += f" {retirement_hint(shard, server, 'If the volume is on a node that will not return')}"
+            case = "If the volume is on a node that will not return"
+            hint += f" {retirement_hint(server, master_with_all_data(shard), case)}"
     elif server.pod.sidecar_problem:
         hint = SIDECAR_HINT
     else:

@@ -22,6 +22,7 @@ from redoubt_operator.plan.core.deletion_hints import retirement_hint
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.messages import sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
+from redoubt_operator.plan.durability.blockers import has_proof
 from redoubt_operator.resource.spec import ClusterSpec, Reclaim
 
 NODE_LOST: Final = "NodeLost"
@@ -58,7 +59,7 @@ def replace_failed_volume(
     if failure is None:
         return False
     if obstacle := _obstacle(spec, view, shard, server, failure, now_s):
-        hint = retirement_hint(shard, server, "To give up this volume")
+        hint = retirement_hint(server, master_with_all_data(shard), "To give up this volume")
         evidence = sentences(failure.evidence, obstacle)
         draft.block(Blocker("VolumeUnusable", evidence, hint, shard.index, is_stalling=True))
         draft.requeue(WAITING_S)
@@ -67,6 +68,19 @@ def replace_failed_volume(
     else:
         _retire(shard, claim, failure, draft, now_s)
     return True
+
+
+def master_with_all_data(shard: Shard) -> Server | None:
+    """Return the master, if a member that is not running cannot have a write that the master lacks.
+
+    A synchronous master with a proof still waits for a missing member, in case that member was promoted. The
+    operator can rule that out: the other members reply, and none of them knows a newer owner of the slots.
+    """
+    master = shard.master
+    if master is None or not master.is_staying or shard.owner_ids[:1] not in ((), (master.node_id,)):
+        return None
+    is_observed = not any(one.state is ServerState.UNREACHABLE for one in shard.servers)
+    return master if shard.has_proven_master or (has_proof(master) and is_observed) else None
 
 
 def delete_replaced_volumes(spec: ClusterSpec, shard: Shard, draft: Draft) -> None:
@@ -113,8 +127,8 @@ def _obstacle(
     spec: ClusterSpec, view: ClusterView, shard: Shard, server: Server, failure: Failure, now_s: float
 ) -> str:
     """Return why the operator does not replace the member by itself, or ""."""
-    master = shard.master
-    if master is None or not shard.has_proven_master or not master.is_staying:
+    master = master_with_all_data(shard)
+    if master is None:
         return f"Shard {shard.index} has no master that provably has all data."
     if spec.storage is not None and not spec.storage.auto_replace:
         return "spec.storage.autoReplace is false."

@@ -8,6 +8,7 @@ import pytest
 from redoubt_operator.model.actions import DeleteClaim, PatchClaim
 from redoubt_operator.model.observation import Container, ContainerState, Termination
 from redoubt_operator.plan.members.volume_replacement import PERIOD_S, REPLACEMENTS_MAX
+from redoubt_operator.plan.planner import plan
 from tests.redoubt_operator.judge import Judge, keys_of
 from tests.redoubt_operator.world import SMALL
 
@@ -169,6 +170,21 @@ def test_without_a_master_the_operator_only_reports_and_the_hint_warns():
     assert "Warning" in world.blocker()["hint"]
     world.follow_hint()
     world.assert_repaired()
+
+
+@pytest.mark.parametrize(
+    ("reason", "is_replaced"), [("replicas", True), ("proving", False), ("unproven", False)]
+)
+def test_a_synchronous_master_that_waits_for_the_lost_member_needs_its_proof(reason, is_replaced):
+    world = Volumes()
+    waiting = {"synchronous_state": "blocked", "synchronous_missing": world.replica.server.node_id}
+    world.strand()
+    while not (seen := world.observe()).stranded:
+        world.run(1)
+    [master] = seen.members
+    master = replace(master, status=replace(master.status, synchronous_reason=reason, **waiting))
+    actions = plan(world.spec, replace(seen, members=(master,)), world.now_s).actions
+    assert any(isinstance(one, PatchClaim) for one in actions) == is_replaced
 
 
 def test_without_permission_to_read_volumes_the_hint_repairs_a_stranded_volume():
