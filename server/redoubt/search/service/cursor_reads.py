@@ -62,9 +62,7 @@ def read(service: SearchService, ctx: Session, name: bytes, argv: list[bytes]) -
             ctx, unread.prepare(options.count), partial(_page, service, ctx, cursor, unread)
         )
     if not isinstance(unread, StoredRows):
-        service.cursors.close(cursor)
-        text = b"OOM cursor %d was deleted to stay within the memory limit of %d bytes. Run the query again"
-        raise CommandError(text % (cursor_id, ctx.state.memory.limit_bytes))
+        raise _close_emptied(service, cursor)
     return service.respond(ctx, _stored_page(service, ctx, cursor, unread), timeout_ms=0)
 
 
@@ -189,8 +187,17 @@ def _has_independent_rows(operation: Aggregate, dialect: int) -> bool:
 
 
 def _page(service: SearchService, ctx: Session, cursor: Cursor, keys: KeyList) -> Reply:
+    if cursor.unread is not keys:
+        raise _close_emptied(service, cursor)
     argv = [*keys.argv, msgpack.packb(keys.peek(cursor.options.count))]
     return service.run(ctx, Page(argv, service, cursor), argv)
+
+
+def _close_emptied(service: SearchService, cursor: Cursor) -> CommandError:
+    """Close a cursor whose rows the memory budget took, and return the error for its reader."""
+    service.cursors.close(cursor)
+    text = b"OOM cursor %d was deleted to stay within the memory limit of %d bytes. Run the query again"
+    return CommandError(text % (cursor.id, service.state.memory.limit_bytes))
 
 
 def _stored_page(service: SearchService, ctx: Session, cursor: Cursor, stored: StoredRows) -> Work[Reply]:

@@ -11,7 +11,7 @@ from redoubt.data.keyspace.memory import used_memory
 from redoubt.hooks.memory import SHED_CACHES, SHED_READERS
 from redoubt.resp.replies import OK, encode_command
 from redoubt.search.loader import service_of
-from redoubt.search.service import backfill_memory
+from redoubt.search.service import backfill_memory, jobs
 from tests.redoubt.harness import Harness
 from tests.redoubt.search.server import SearchClient
 from tests.redoubt.search.service.items import CREATE, client_of, described, fill, with_index
@@ -155,6 +155,18 @@ def test_the_budget_can_take_back_caches_cursors_and_queries() -> None:
         assert names_the_limit(reader.wait())
         assert names_the_limit(client.ask("FT.CURSOR", "READ", "items", cursor))
     assert len(service_of(state).cursors) == 0
+
+
+def test_a_cursor_that_is_taken_back_during_a_read_names_the_limit(monkeypatch) -> None:
+    client = shop(600, 1)
+    _, cursor = client.run("FT.AGGREGATE items * WITHCURSOR COUNT 1")
+    monkeypatch.setattr(jobs, "STEPS_PER_SLICE", 1)
+    read = encode_command([b"FT.CURSOR", b"READ", b"items", b"%d" % cursor, b"COUNT", b"500"])
+    client.harness.node.received(client.link, read, client.harness.now_ms)
+    cursors = service_of(client.session.state).cursors
+    cursors.shed(1 << 40)
+    assert names_the_limit(client.wait())
+    assert len(cursors) == 0
 
 
 def with_words(*directives: str) -> tuple[SearchClient, int]:
