@@ -141,9 +141,13 @@ class StreamRead:
         """Refuse XREADGROUP before it changes any stream, if its entries would cross the hard limit."""
         if stream is None or not ctx.state.memory.limit_bytes:
             return
-        count = group.pending.total if word != b">" or self.claim_idle_ms >= 0 else 0
-        if word == b">" and stream.last_id > group.last_id:
-            count += stream.lag_of(group) or stream.length
+        if word != b">":
+            consumer = group.consumers.get(self.consumer_name)
+            count = 0 if consumer is None else consumer.pending.total
+        else:
+            count = group.pending.total if self.claim_idle_ms >= 0 else 0
+            if stream.last_id > group.last_id:
+                count += stream.lag_of(group) or stream.count_from_node_of(group.last_id, self.count)
         require_elements(ctx, stream, min(count, self.count or count), STREAM_ENTRY_BYTES)
 
     def attempt(self, ctx: Session) -> Reply:

@@ -342,6 +342,15 @@ class Stream(Structure):
             return last
         return _bisect_right(self.node_ids, entry_id) - 1
 
+    def count_from_node_of(self, entry_id: int, enough: int) -> int:
+        """Count the entries in the node of an ID and in all later nodes. Stop at `enough`, unless it is 0."""
+        count = 0
+        for index in range(self.node_of(entry_id), len(self.packs)):
+            count += stream_node.live_count(self.packs[index])
+            if 0 < enough <= count:
+                break
+        return count
+
     def has_disputed_node(self) -> bool:
         """Return whether servers differ in the form of any node. See `back_lengths`."""
         return any(has_disputed_entry(pack) for pack in self.packs)
