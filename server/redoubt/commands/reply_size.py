@@ -13,7 +13,8 @@ Replies below `REPLY_BYTES_UNCHECKED` skip the check, so a typical call costs on
         if size > size_max:
             size_max = check_reply_size(ctx, size)
 
-EXEC always runs all queued commands, and replaces each reply that exceeds the limit with the error.
+EXEC always runs all queued commands, and replaces each reply that exceeds the limit with the error. If
+the reply of a write exceeds the hard memory limit, EXEC closes the connection instead.
 """
 
 from __future__ import annotations

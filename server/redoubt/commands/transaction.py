@@ -24,6 +24,7 @@ from redoubt.command_table.declare import (
     FAST,
     LOADING,
     NOSCRIPT,
+    READONLY,
     RO,
     SKIP_SLOWLOG,
     STALE,
@@ -35,6 +36,7 @@ from redoubt.command_table.declare import (
 from redoubt.command_table.gates import GATE_ACL, GATE_MULTI, GATE_REPLICA, GATE_TRACKING
 from redoubt.commands.reply_size import REPLY_BYTES_UNCHECKED, check_reply_size, size_of
 from redoubt.dispatch.admission import READ_ONLY
+from redoubt.hooks.memory import NoRoom
 from redoubt.resp.replies import NO_REPLY, NULL_ARRAY, OK, CommandError, ErrorReply, Reply
 from redoubt.state.clients import Transaction
 from redoubt.state.server import ExecReplies
@@ -93,6 +95,7 @@ def execute(ctx: Session, argv: list[bytes]) -> Reply:
     dispatcher = ctx.state.dispatcher
     exec_replies = ExecReplies()
     size, size_max = 0, REPLY_BYTES_UNCHECKED
+    is_reply_lost = False
     dispatcher.begin_unit()
     ctx.is_atomic = True
     ctx.state.blocking.exec_replies = exec_replies
@@ -108,6 +111,7 @@ def execute(ctx: Session, argv: list[bytes]) -> Reply:
                 except CommandError as error:
                     size -= size_of(reply)
                     reply = ErrorReply(error.text)
+                    is_reply_lost |= isinstance(error, NoRoom) and not row.flags & READONLY
             if isinstance(reply, ErrorReply):
                 count_error(ctx.state, reply)
             if reply is not NO_REPLY:
@@ -119,6 +123,9 @@ def execute(ctx: Session, argv: list[bytes]) -> Reply:
     if transaction.calls:
         dispatcher.last_queued = transaction.calls[-1]
     ctx.state.statistics.commands_processed += len(transaction.rows)
+    if is_reply_lost:  # An OOM error would say that a write has changed nothing.
+        ctx.state.statistics.output_limit_disconnections += 1
+        ctx.state.close(ctx)
     if exec_replies.missing:
         blocking.block(ctx, exec_replies)
         return NO_REPLY

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
+from redoubt.resp.replies import OK
 from tests.redoubt.harness import Client, Harness
 from tests.redoubt.replication.limited import MIB, limit_memory
-from tests.redoubt.traced_memory import names_the_limit
+from tests.redoubt.traced_memory import budget_of, names_the_limit
 
 ENTRY_COUNT = 6000
 
@@ -37,3 +40,26 @@ def test_a_consumer_reads_its_history_however_much_is_pending_for_others() -> No
     assert client.ask("XREADGROUP", "GROUP", "g", "new", "STREAMS", "s", "0") == [[b"s", []]]
     reply = client.ask("XREADGROUP", "GROUP", "g", "idle", "STREAMS", "s", "0")
     assert reply == [[b"s", [[b"0-1", [b"n", b"0"]]]]]
+
+
+@pytest.mark.parametrize("name", ["GET", "GETDEL"])
+def test_a_transaction_never_reports_an_applied_write_as_refused(name: str) -> None:
+    harness = Harness()
+    client = harness.connect()
+    assert client.ask("SET", "k", b"x" * (2 * MIB)) == OK
+    with budget_of(harness.connect(), MIB):
+        replies = client.pipeline("MULTI", f"{name} k", "SET after 1", "EXEC")
+    assert harness.connect().ask("EXISTS", "k", "after") == (2 if name == "GET" else 1)
+    if name == "GET":
+        assert names_the_limit(replies[-1][0]) and replies[-1][1] == OK and not client.is_closed
+    else:
+        assert client.is_closed and not any(isinstance(reply, list) for reply in replies)
+
+
+def test_a_write_whose_reply_does_not_fit_closes_a_connection_without_other_output() -> None:
+    harness = Harness()
+    client = harness.connect()
+    assert client.ask("SET", "k", b"x" * (5 * MIB)) == OK
+    with budget_of(harness.connect(), MIB, 10 * MIB):
+        assert client.pipeline("GETDEL k") == []
+    assert client.is_closed and harness.connect().ask("EXISTS", "k") == 0
