@@ -189,7 +189,7 @@ def function_restore(ctx: Session, argv: list[bytes]) -> Reply:
     except UntrustedPayload:
         raise CommandError(UNTRUSTED) from None
     libraries = scripting_of(ctx.state).libraries
-    created = libraries.compile_all(codes)
+    created = libraries.compile_all(codes, not ctx.is_master_link)
     if policy == b"flush":
         libraries.replace_all(created)
     else:

@@ -79,17 +79,29 @@ class Libraries:
             engine.end(run)
         return self.lua.failure_reply(run, outcome) if isinstance(outcome, Failure) else outcome
 
-    def load(self, code: bytes, replaces: bool, has_timeout: bool = True) -> bytes:
-        """Compile and add a library, and return its name. Raise CommandError on failure."""
+    def load(self, code: bytes, replaces: bool, is_refusable: bool = True) -> bytes:
+        """Compile and add a library, and return its name. Raise CommandError on failure.
+
+        Only a client's library `is_refusable`. No timeout and no lack of headroom stops any other library.
+        """
         name = library_name(code)
         if name in self.by_name and not replaces:
             raise CommandError(b"ERR Library '%s' already exists" % name)
-        library = self.compile(name, code, has_timeout)
+        library = self.compile(name, code, is_refusable, is_refusable)
         self.add_all([library], True)
         return name
 
-    def compile(self, name: bytes, code: bytes, has_timeout: bool) -> Library:
+    def compile(self, name: bytes, code: bytes, has_timeout: bool, is_refusable: bool) -> Library:
         """Run a library's code, which registers its functions. Raise CommandError on failure."""
+        if is_refusable:
+            return self._run_code(name, code, has_timeout)
+        self.lua.ignore_headroom()
+        try:
+            return self._run_code(name, code, has_timeout)
+        finally:
+            self.lua.limit_memory()
+
+    def _run_code(self, name: bytes, code: bytes, has_timeout: bool) -> Library:
         engine = self.engine
         interpreter = self.lua.interpreter()
         function, message = interpreter.compile(code[code.index(b"\n") :], b"@user_function")
@@ -150,7 +162,7 @@ class Libraries:
         previous = self.lua.current
         self.lua.current = None
         try:
-            self.replace_all(self.compile_all(codes))
+            self.replace_all(self.compile_all(codes, is_refusable=False))
         except CommandError as error:
             self.lua.close()
             self.lua.current = previous
@@ -177,14 +189,14 @@ class Libraries:
         """Return the code of every library, for a snapshot."""
         return [library.code for library in self.by_name.values()]
 
-    def compile_all(self, codes: list[bytes]) -> list[Library]:
+    def compile_all(self, codes: list[bytes], is_refusable: bool) -> list[Library]:
         """Compile the libraries of a snapshot or a dump payload. Raise CommandError on failure."""
         libraries: dict[bytes, Library] = {}
         for code in codes:
             name = library_name(code)
             if name in libraries:
                 raise CommandError(b"ERR Library '%s' already exists" % name)
-            libraries[name] = self.compile(name, code, False)
+            libraries[name] = self.compile(name, code, False, is_refusable)
         return list(libraries.values())
 
     # redis.register_function

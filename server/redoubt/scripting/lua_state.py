@@ -61,6 +61,10 @@ class LuaState:
             self._applied_bytes = self._memory_max()
             self.current.limit_memory(self._applied_bytes)
 
+    def ignore_headroom(self) -> None:
+        """Apply only lua-memory-limit, until the next call of `limit_memory`."""
+        self.interpreter().limit_memory(self.engine.state.config.lua_memory_limit)
+
     def failure_reply(self, run: ScriptRun, failure: Failure) -> ErrorReply:
         """Return the reply of a failed run. If the hard limit left too little memory, name that limit."""
         state = self.engine.state

@@ -54,7 +54,7 @@ class Scripting(ScriptingHook):
         exists = name in self.libraries.by_name
         if exists and (not replaces or code in self.libraries.codes()):
             return False
-        self.libraries.load(code, replaces=True, has_timeout=False)
+        self.libraries.load(code, replaces=True, is_refusable=False)
         if exists:
             log.warning("Replaced the function library %s with the cluster's version", name.decode("latin-1"))
         return True

@@ -4,12 +4,21 @@ from __future__ import annotations
 
 import pytest
 
-from redoubt.resp.replies import OK
+from redoubt.resp.replies import OK, ErrorReply
 from tests.redoubt.harness import Client, Harness
 from tests.redoubt.replication.limited import MIB, limit_memory
+from tests.redoubt.replication.network import Network, follow
 from tests.redoubt.traced_memory import budget_of, names_the_limit
 
 ENTRY_COUNT = 6000
+# Its table takes 4 MiB of Lua's memory.
+LIBRARY = """#!lua name=tables
+local squares = {}
+for n = 1, 200000 do squares[n] = n * n end
+redis.register_function{
+    function_name='square', callback=function(keys, args) return squares[args[1] + 0] end, flags={'no-writes'}
+}
+"""
 
 
 def long_stream() -> Client:
@@ -63,3 +72,21 @@ def test_a_write_whose_reply_does_not_fit_closes_a_connection_without_other_outp
     with budget_of(harness.connect(), MIB, 10 * MIB):
         assert client.pipeline("GETDEL k") == []
     assert client.is_closed and harness.connect().ask("EXISTS", "k") == 0
+
+
+@pytest.mark.parametrize("how", ["FUNCTION LOAD", "FUNCTION RESTORE", "full sync"])
+def test_a_replica_with_little_free_memory_loads_the_libraries_of_its_master(how: str) -> None:
+    network = Network()
+    master, replica, other = network.add(1).connect(), network.add(2), Harness().connect()
+    limit_memory(replica, spare_bytes=MIB)
+    replica.advance(200)
+    other.ask("FUNCTION", "LOAD", LIBRARY)
+    payload = other.ask("FUNCTION", "DUMP")
+    assert isinstance(replica.connect().ask("FUNCTION", "RESTORE", payload), ErrorReply)
+    if how != "full sync":
+        follow(network, replica, 1)
+    master.ask("FUNCTION", *(["LOAD", LIBRARY] if how == "FUNCTION LOAD" else ["RESTORE", payload]))
+    if how == "full sync":
+        follow(network, replica, 1)
+    network.run(100)
+    assert replica.connect().ask("FCALL_RO", "square", 0, 12) == 144
