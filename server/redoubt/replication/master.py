@@ -6,8 +6,7 @@ snapshot. With a delay of 0, or for a tool that wants only the snapshot, a separ
 
 A replica that keeps up is sent each chunk of the stream immediately. Any other replica is served from the
 backlog as its link drains. Replicas acknowledge once a second and on GETACK. Acknowledgements answer WAIT and
-decide min-replicas-to-write.
-Observers (archivers and followers) receive the stream but count for neither.
+decide min-replicas-to-write. Observers (archivers and followers) receive the stream but count for neither.
 
 Sources: the replication page of the Redis documentation, and Redis `src/replication.c`.
 """

@@ -1,9 +1,9 @@
 """Breaks down the memory for INFO memory, MEMORY STATS and the metrics, without visiting keys or clients.
 
-`used` is Redis's used_memory: the dataset plus the buffers of clients, replicas, the backlog and the AOF.
-maxmemory is compared with `used` minus `uncounted` (mem_not_counted_for_evict). `uncounted` covers replica
-buffers, the AOF buffer, and backlog growth beyond its size for a lagging replica. Under a hard memory limit,
-it covers all buffers. The RSS beyond `used` is the interpreter's startup memory and fragmentation.
+`used` is Redis's used_memory: the dataset plus the buffers of clients, replicas and the AOF. maxmemory is
+compared with `used` minus `uncounted` (mem_not_counted_for_evict). `uncounted` covers the buffers of replicas
+and the AOF, and under a hard memory limit those of clients too. The RSS beyond `used` is the backlog, the
+interpreter's startup memory and fragmentation.
 """
 
 from __future__ import annotations
