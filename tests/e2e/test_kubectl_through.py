@@ -1,4 +1,4 @@
-"""`kubectl redoubt console` and `connect` with the real kubectl: a port-forward and an exec."""
+"""`kubectl redoubt` against a real API server: a port-forward, an exec, and lists that RBAC limits."""
 
 from __future__ import annotations
 
@@ -8,10 +8,13 @@ import sys
 import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
+import yaml
 
 from devcluster.deployment import OPERATOR_NAMESPACE, TIMEOUT_S, Deployment, Platform
+from redoubt_operator.model.names import API_VERSION, USER_KIND
 
 pytestmark = pytest.mark.cluster
 PLUGIN = (sys.executable, "-m", "redoubt_operator.kubectl.plugin")
@@ -63,3 +66,32 @@ def test_client_reaches_every_slot(shared: Deployment) -> None:
 
     # Slots 3300 and 15495: one in each shard.
     assert [call("SET", key, "a value") for key in ("b", "a")] == ["OK"] * 2
+
+
+def test_status_shows_as_many_users_and_backups_as_rbac_allows(shared: Deployment, tmp_path: Path) -> None:
+    kubectl = shared.platform.kubectl
+
+    def status(*options: str) -> str:
+        command = [*PLUGIN, "status", shared.name, *options]
+        return subprocess.check_output(command, env=shared.platform.environment, text=True)
+
+    spec = {"clusterName": shared.name, "acl": ["~app:*", "+@read"]}
+    user = {"apiVersion": API_VERSION, "kind": USER_KIND, "metadata": {"name": "reader"}, "spec": spec}
+    kubectl("apply", "-f", "-", input=yaml.safe_dump(user))
+    kubectl("create", "serviceaccount", "on-call")
+    kubectl("create", "role", "on-call", "--verb=get,list", "--resource=redoubtclusters,redoubtusers")
+    kubectl("create", "rolebinding", "on-call", "--role=on-call", "--serviceaccount=default:on-call")
+    try:
+        kubectl("wait", "redoubtuser/reader", "--for=condition=Ready", "--timeout=240s", timeout_s=300)
+        users = "RedoubtUsers: 1 of 1 ready (default/reader)."
+        assert f"Backups: None.\n{users}" in status()
+        config = yaml.safe_load(kubectl("config", "view", "--raw", "--minify", "--flatten"))
+        config["users"][0]["user"] = {"token": kubectl("create", "token", "on-call").strip()}
+        (tmp_path / "kubeconfig").write_text(yaml.safe_dump(config))
+        limited = status("--kubeconfig", str(tmp_path / "kubeconfig"))
+        assert "Backups: No permission to list RedoubtBackups in namespace default." in limited
+        assert users in limited
+    finally:
+        kubectl(
+            "delete", "redoubtuser/reader", "serviceaccount/on-call", "role/on-call", "rolebinding/on-call"
+        )
