@@ -4,8 +4,8 @@ The reconciler and the executor report to `ConsoleState` as their listener, and 
 monitor's scrapes. The console therefore costs no request while no page is open. Nothing is persisted, so a
 new leader starts with an empty history.
 
-The page receives the resource's status (docs/reference/api.md), and never a user's keys or values. The last
-valid spec is left out, because the console has no login and a spec can hold secrets in environment variables.
+The page receives the resource's status (docs/reference/api.md), and never a user's keys or values. Stored
+specs are left out, because the console has no login and a spec can hold secrets in environment variables.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ from redoubt_operator.kubectl.overview.entry import Entry
 from redoubt_operator.kubectl.overview.related import Related
 from redoubt_operator.kubectl.overview.related_entries import related_entries
 from redoubt_operator.kubectl.overview.status_entries import status_entries
+from redoubt_operator.kubectl.stored_specs import STORED_SPECS
 from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import HostNode, Observation, Unknown
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.manifests.pods import TEMPLATE
-from redoubt_operator.resource.spec_in_effect import STATUS_FIELD as LAST_VALID_SPEC
 from redoubt_operator.telemetry.listener import EntryKind
 from redoubt_operator.telemetry.metrics import PodSample
 
@@ -86,7 +86,7 @@ class ConsoleState:
         pods = () if isinstance(seen.pods, Unknown) else seen.pods
         has_old_pods = any(pod.template < TEMPLATE for pod in pods)
         text = json.dumps(
-            {name: one for name, one in status.items() if name != LAST_VALID_SPEC}, sort_keys=True
+            {name: one for name, one in status.items() if name not in STORED_SPECS}, sort_keys=True
         )
         if (text, nodes, has_old_pods) != (cluster.status, cluster.nodes, cluster.has_old_pods):
             cluster.status, cluster.nodes, cluster.has_old_pods = text, nodes, has_old_pods

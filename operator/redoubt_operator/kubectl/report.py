@@ -32,6 +32,7 @@ from redoubt_operator.kubectl.clusters import read_cluster
 from redoubt_operator.kubectl.event_log import event_lines, read_events
 from redoubt_operator.kubectl.explanation import explain
 from redoubt_operator.kubectl.overview.related import read_related_as_user
+from redoubt_operator.kubectl.stored_specs import STORED_SPECS
 from redoubt_operator.model import names
 from redoubt_operator.model.names import BACKUP_CONTAINER, CONTAINER
 
@@ -122,11 +123,12 @@ def without_secrets(value: Any) -> Any:
         case {"env": [*variables], **others}:
             shown = [one | {"value": REMOVED} if "value" in one else one for one in variables]
             return {"env": shown, **without_secrets(others)}
-        case {"lastValidSpec": str(text), **others}:
-            return {**without_secrets(others), "lastValidSpec": _json_without_secrets(text)}
         case dict():
             kept = {name: one for name, one in value.items() if name not in (REPEATED, "managedFields")}
-            return {name: without_secrets(one) for name, one in kept.items()}
+            return {
+                name: _json_without_secrets(one) if name in STORED_SPECS else without_secrets(one)
+                for name, one in kept.items()
+            }
         case list():
             return [without_secrets(one) for one in value]
     return value

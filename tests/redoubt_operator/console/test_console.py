@@ -329,7 +329,8 @@ def test_a_page_that_opens_later_does_not_get_an_old_poll() -> None:
     assert [one["title"] for one in state.document(KEY)["overview"]] == ["Backups", "RedoubtUsers"]
 
 
-def test_the_page_does_not_receive_the_last_valid_spec() -> None:
+def test_the_page_does_not_receive_stored_specs() -> None:
     state = ConsoleState()
-    state.on_observed(KEY, SEEN, {"phase": "Running", "lastValidSpec": '{"env":[{"value":"hunter2"}]}'})
+    stored = '{"env":[{"value":"hunter2"}]}'
+    state.on_observed(KEY, SEEN, {"phase": "Running", "lastValidSpec": stored, "lastWorkingSpec": stored})
     assert state.document(KEY)["status"] == {"phase": "Running"}

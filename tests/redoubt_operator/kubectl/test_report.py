@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from redoubt_operator.kubectl.report import without_secrets
+from redoubt_operator.resource.codegen.status_schema import status_schema
 from tests.redoubt_operator.fake_api import FakeApi
 from tests.redoubt_operator.kubectl_command import CLUSTERS, command
 
@@ -71,12 +72,13 @@ def test_no_file_is_written_over(tmp_path: Path, capsys: Capture) -> None:
     assert "cannot write the report" in done.errors and "File exists" in done.errors
 
 
-def test_the_last_valid_spec_loses_its_secrets_too() -> None:
+@pytest.mark.parametrize("field", [one for one in status_schema()["properties"] if one.endswith("Spec")])
+def test_a_spec_in_the_status_loses_its_secrets_too(field: str) -> None:
     stored = '{"shards":3,"users":[{"acl":[">hunter2"]}],"sidecars":[{"env":[{"value":"hunter2"}]}]}'
-    status = without_secrets({"phase": "Running", "lastValidSpec": stored})
+    status = without_secrets({"phase": "Running", field: stored})
     assert status["phase"] == "Running"
-    assert '"shards": 3' in status["lastValidSpec"] and "hunter2" not in status["lastValidSpec"]
-    assert without_secrets({"lastValidSpec": stored[:-1]}) == {"lastValidSpec": "(removed)"}
+    assert '"shards": 3' in status[field] and "hunter2" not in status[field]
+    assert without_secrets({field: stored[:-1]}) == {field: "(removed)"}
 
 
 def test_a_manifest_keeps_everything_but_what_may_be_secret() -> None:
