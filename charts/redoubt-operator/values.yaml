@@ -25,7 +25,8 @@ replicas: 2
 # Namespaces to watch. Each namespace must exist and gets a Role.
 # If the list is empty, the operator watches all namespaces through a ClusterRole.
 watchNamespaces: []
-# Create a ClusterRole for reading Nodes, so that the operator detects lost and cordoned nodes immediately.
+# Create a ClusterRole for reading Nodes and PersistentVolumes, so that the operator detects lost and cordoned
+# nodes immediately, and replaces volumes that are pinned to a lost node.
 watchNodes: true
 logLevel: info
 # Serve the web console on localhost in the operator Pods, for `kubectl redoubt console`.

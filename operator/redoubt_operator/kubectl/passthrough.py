@@ -83,6 +83,8 @@ def _exec(manifest: Json, how: str) -> list[str]:
     metadata, status = manifest["metadata"], manifest.get("status") or {}
     members = [member for shard in status.get("shards") or [] for member in shard.get("members") or []]
     serving = [member["pod"] for member in members if member["state"] == "Serving"]
+    # A master that runs a long script still accepts SCRIPT KILL.
+    serving += [one["pod"] for one in members if one["state"] == "Busy" and one.get("role") == "master"]
     if not serving:
         raise Refused(
             f"{metadata['name']} has no serving master. Run `kubectl redoubt why {metadata['name']}`"

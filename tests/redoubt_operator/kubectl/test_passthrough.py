@@ -83,6 +83,14 @@ def test_client_needs_somebody_who_serves(
     )
 
 
+def test_connect_reaches_a_master_that_a_script_blocks() -> None:
+    api = FakeApi()
+    serving(api, state="Busy")
+    manifest = api.objects[f"{CLUSTERS}/cache"]
+    manifest["status"]["shards"][0]["members"][0]["role"] = "master"
+    assert "cache-0-0" in client_command(manifest, ["SCRIPT", "KILL"])
+
+
 def test_connect_asks_for_a_user_if_the_default_user_is_disabled() -> None:
     api = FakeApi()
     serving(api, auth={"defaultUser": "Disabled"})

@@ -170,12 +170,12 @@ def _state(shard: Shard, server: Server) -> str:
         return "Loading"
     if status.phase is not Phase.ASSIGNED:
         return status.phase.value.capitalize()
+    if server.is_busy:
+        return "Busy"
     if server is shard.master:
         return "Serving"
     if server in shard.healthy_replicas:
         return "InSync"
-    if server.is_busy:
-        return "Busy"
     if shard.master is not None and status.master_id != shard.master.node_id:
         return "Astray"
     is_joining = shard.is_synchronous and status.link_up
