@@ -1,8 +1,8 @@
 """Fault campaigns: runs that inject faults under load and check that Redoubt keeps its guarantees.
 
 Read `chaos.py` first. `workloads/` has the clients that record a history, and `checkers/` verifies it.
-`crash.py` and `soak.py` test one server process, `memory/` tests one shard, and `mutation/` tests the tests.
-The other campaigns need Kubernetes.
+`truth/` checks the operator's status and alerts. `crash.py` and `soak.py` test one server process, `memory/`
+tests one shard, and `mutation/` tests the tests. The other campaigns need Kubernetes.
 
 This package has no command line. The command for each campaign is in bench/, where it parses options and
 reports results. The end-to-end tests run most campaigns once, and `make proof` repeats them.

@@ -13,6 +13,9 @@ is read again at the end.
 After each round, the cluster's archive is restored to a random recoverable time in that round. At the end, it
 is restored to random times in the whole run. `checkers/restores.py` checks the results.
 
+Throughout, `truth/` checks that the status and the alerts agree with an independent client. Some rounds are
+followed by a calm period, in which every report of a problem must end.
+
 One seed determines all rounds. Each round has its own random generator, so its outcome does not affect the
 next round's actions, and a run can start at the round in which another run failed.
 """
@@ -23,23 +26,28 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from pathlib import Path
 from random import Random
 from typing import Final
 
-from campaigns.chaos_actions import SETTLE_LIMIT_S, ChaosActions
+from campaigns.chaos_actions import ChaosActions
+from campaigns.chaos_options import ChaosOptions
 from campaigns.checkers.linearizability import check_linearizability, unanswered
 from campaigns.checkers.restores import Restores
+from campaigns.injector import SETTLE_LIMIT_S
+from campaigns.truth import verdict
+from campaigns.truth.recorder import Recorder
 from campaigns.workloads.ledger import Ledger
 from campaigns.workloads.operations import Address, SingleAttemptClient
-from campaigns.workloads.registers import PAUSE_S, Operation, RegisterClient
+from campaigns.workloads.registers import Operation, RegisterClient
 from devcluster.deployment import Deployment
 from testbed.archive_store import ArchiveStore
+from testbed.prometheus import shipped_rules
 
 CLIENTS: Final = 4  # Per kind: with WAIT and without.
 KEYS: Final = 12  # Per kind and round.
-FINAL_RESTORES: Final = 2
 WARMUP_S: Final = 1.0
+CALM_S: Final = verdict.CALM_S + verdict.BLIP_S
+CALM_EVERY: Final = 4  # Rounds.
 REFRESH_INTERVAL_S: Final = 0.5
 TRANSIENT_ERRORS: Final = (RuntimeError, OSError, KeyError)
 """Errors from a busy API server, or from reading an object that is being recreated."""
@@ -49,28 +57,20 @@ class Chaos:
     """A chaos run on one cluster. `violations` lists every guarantee that did not hold."""
 
     def __init__(
-        self,
-        deployment: Deployment,
-        random: Random,
-        store: ArchiveStore,
-        visualizations: Path | None = None,
-        pause_s: float = PAUSE_S,
-        *,
-        is_synchronous: bool = False,
+        self, deployment: Deployment, random: Random, store: ArchiveStore, options: ChaosOptions
     ) -> None:
-        """Prepare a run.
-
-        visualizations: a directory for HTML views of histories that are not linearizable.
-        pause_s: the pause between two operations of a client.
-        is_synchronous: whether the cluster uses synchronous replication.
-        """
-        self._pause_s = pause_s
+        """Prepare a run. Raise ValueError if the options select an unknown action or no field."""
         self._deployment = deployment
         self._random = random
-        self._visualizations = visualizations
+        self._options = options
         self._store = store
-        self._actions = ChaosActions(deployment, is_synchronous=is_synchronous)
-        self._uses_wait = not is_synchronous
+        self.truth = Recorder(deployment, shipped_rules(options.checkout))
+        self._actions = ChaosActions(deployment, self.truth, options)
+        for name in options.actions:
+            self._actions.named(name)
+        if options.fields and not self._actions.fields_left:
+            raise ValueError(f"No free-text field matches {' or '.join(options.fields)}. Try 'spec.auth.*'.")
+        self._uses_wait = not options.is_synchronous
         self.restores = Restores(deployment, store)
         self._members: tuple[Address, ...] = ()
         self._password = ""
@@ -82,16 +82,11 @@ class Chaos:
         self.operations = 0
         self.violations: list[str] = []
 
-    def run(
-        self,
-        duration_s: float,
-        log: Callable[[str], None],
-        first_round: int = 1,
-        final_restores: int = FINAL_RESTORES,
-    ) -> None:
-        """Create the cluster and run at least one round, until `duration_s` is over.
+    def run(self, duration_s: float, log: Callable[[str], None], first_round: int = 1) -> None:
+        """Create the cluster and run rounds until `duration_s` is over.
 
-        Rounds before `first_round` consume their random numbers but do not run.
+        At least one round runs, and one for each selected action and field. Rounds before `first_round`
+        consume their random numbers but do not run.
         """
         self._store.install(self._deployment)
         log(f"     0 s  persistence: {self._actions.create(self._random, self._store.spec)}")
@@ -101,24 +96,47 @@ class Chaos:
         self._refresh_endpoints()
         refresher = threading.Thread(target=self._refresh_loop, daemon=True)
         refresher.start()
-        began, began_s = time.monotonic(), time.time()
         try:
-            while (self.round < first_round or time.monotonic() - began < duration_s) and not self.violations:
-                self.round += 1
-                random = Random(self._random.random())
-                if self.round >= first_round:
-                    at_s = time.monotonic() - began
-                    log(f"{at_s:6.0f} s  round {self.round}: {self._one_round(random)}")
-            if not self.violations:
-                self._check_final_values()
-                for _ in range(final_restores):
-                    log(f"whole run: {self._check_restore(self._random, began_s, time.time())}")
+            with self.truth.recording(lambda: self._password):
+                self._run_rounds(duration_s, log, first_round)
         except TimeoutError as error:
             self.violations.append(str(error))
         finally:
             self._actions.revert_all()
             self._ended.set()
             refresher.join()
+        self.violations[:0] = self.truth.violations()
+
+    def _run_rounds(self, duration_s: float, log: Callable[[str], None], first_round: int) -> None:
+        began, began_s = time.monotonic(), time.time()
+        last_required = first_round + max(len(self._options.actions), 1) - 1
+        while self.round < last_required or self._has_rounds_left(duration_s - (time.monotonic() - began)):
+            self.round += 1
+            random = Random(self._random.random())
+            if self.round < first_round:
+                continue
+            at_s = time.monotonic() - began
+            self.truth.is_provoked = True
+            log(f"{at_s:6.0f} s  round {self.round}: {self._one_round(random)}")
+            if self.violations or self.truth.violations():
+                return
+            self.truth.is_provoked = False
+            if self.round % CALM_EVERY == 0 and not self._options.fields:
+                self._stay_calm()
+        self._check_final_values()
+        for _ in range(self._options.final_restores):
+            log(f"whole run: {self._check_restore(self._random, began_s, time.time())}")
+        self._stay_calm()
+
+    def _has_rounds_left(self, left_s: float) -> bool:
+        return bool(self._actions.fields_left) if self._options.fields else left_s > 0
+
+    def _stay_calm(self) -> None:
+        """Leave the cluster alone until it has been well for so long that the truth check applies."""
+        if self._options.has_calm_periods:
+            self._deployment.wait_until(
+                lambda: self.truth.calm_s() >= CALM_S, SETTLE_LIMIT_S, f"all is well for {CALM_S:.0f} s"
+            )
 
     def _one_round(self, random: Random) -> str:
         self._deployment.forget_password()  # The previous round may have rotated the password.
@@ -173,7 +191,8 @@ class Chaos:
                 SingleAttemptClient(lambda: self._members, lambda: self._password),
                 Random(random.random()),
                 waits_for_replica=self._uses_wait and number % 2 == 0,
-                pause_s=self._pause_s,
+                pause_s=self._options.pause_s,
+                read_command=self._options.read_command,
             )
             for number in range(2 * CLIENTS)
         ]
@@ -206,13 +225,20 @@ class Chaos:
                 (one for one in history if one.key.startswith("acknowledged")), is_kept=False
             )
         self.violations += [
-            f"{label}: {finding}" for finding in check_linearizability(checked, self._visualizations)
+            f"{label}: {finding}" for finding in check_linearizability(checked, self._options.visualizations)
         ]
         return len(history)
 
     def _reader(self) -> RegisterClient:
         sender = SingleAttemptClient(lambda: self._members, lambda: self._password)
-        return RegisterClient(2 * CLIENTS, list, sender, Random(0), waits_for_replica=self._uses_wait)
+        return RegisterClient(
+            2 * CLIENTS,
+            list,
+            sender,
+            Random(0),
+            waits_for_replica=self._uses_wait,
+            read_command=self._options.read_command,
+        )
 
     def _read(self, reader: RegisterClient, key: str) -> None:
         self._deployment.wait_until(lambda: reader.read(key), SETTLE_LIMIT_S, f"{key} can be read")

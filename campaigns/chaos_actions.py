@@ -1,11 +1,8 @@
 """The faults and spec changes that a chaos run applies to a cluster.
 
 Faults kill and freeze processes, delete Pods, lose nodes, partition and slow the network, and fill disks.
-Changes reshard the cluster, start a rolling update, switch the persistence mode, and rotate passwords and
-certificates.
-
-A lasting fault is always reverted. If a run is interrupted while it injects or reverts a fault, `revert_all`
-finishes the job.
+`chaos_incidents.py` has the faults with several steps. Changes reshard the cluster, start a rolling update,
+switch the persistence mode, and rotate passwords and certificates.
 """
 
 from __future__ import annotations
@@ -14,27 +11,34 @@ import secrets
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from fnmatch import fnmatchcase
 from random import Random
 from typing import Any, Final, NamedTuple
 
 from redis.exceptions import RedisError
 
+from campaigns.chaos_incidents import Incidents
+from campaigns.chaos_options import ChaosOptions
+from campaigns.injector import Injector, try_inject
+from campaigns.spec_mistakes import text_fields
+from campaigns.truth.recorder import Recorder
+from devcluster import commits
 from devcluster.deployment import OPERATOR_NAMESPACE, THREE_SHARDS, Deployment
 from devcluster.faults import Fault
-from devcluster.kubelet.sized_volumes import SIZED_CLASS
+from devcluster.kubelet.provisioner import LOCAL_CLASS
+from devcluster.kubelet.sized_volumes import SIZED_LOCAL_CLASS
 
 SPEC: Final[dict[str, Any]] = {
-    "replicasPerShard": 2,  # A kill during a rolling update must leave one copy of the data.
     "resources": THREE_SHARDS["resources"],
     "tls": {"mode": "Allowed"},
 }
-STORAGE: Final = {"size": "64Mi", "className": SIZED_CLASS, "reclaim": "Delete"}
+STORAGE: Final = {"size": "64Mi", "reclaim": "Delete"}
 SHARDS: Final = (3, 4)
 MODES: Final = ("none", "rdb", "aof")  # Persistence modes.
 BASE_BACKUP_EVERY: Final = "5m"  # A run of an hour starts new timelines and prunes old ones.
-SETTLE_LIMIT_S: Final = 240
 REPORT_LIMIT_S: Final = 120  # The operator polls every 5 s, and shares a busy machine.
 SLOW_BYTES_PER_S: Final = 100_000
+INVALID_SPEC: Final = "an invalid spec"
 
 
 class Action(NamedTuple):
@@ -48,23 +52,26 @@ class Action(NamedTuple):
 
 
 class ChaosActions:
-    """The available actions for one cluster, and the faults that are still active."""
+    """The available actions for one cluster."""
 
     def __init__(
         self,
         deployment: Deployment,
+        truth: Recorder,
+        options: ChaosOptions,
         sleep: Callable[[float], None] = time.sleep,
-        *,
-        is_synchronous: bool = False,
     ) -> None:
-        self._is_synchronous = is_synchronous
+        self._options = options
         self._deployment = deployment
         self._faults = deployment.platform.faults
-        self._sleep = sleep
-        self._random = Random(0)
+        self._injector = Injector(deployment, sleep, options.hold_s)
+        self._incidents = Incidents(deployment, self._injector, truth)
         self._round = 0
-        self._spec: dict[str, Any] = dict(SPEC)
-        self._reverts: list[Callable[[], None]] = []  # Callbacks that revert the active faults.
+        self._spec: dict[str, Any] = SPEC | {"replicasPerShard": options.replicas}
+        self.fields_left = [
+            one for one in text_fields() if any(fnmatchcase(one.path, each) for each in options.fields)
+        ][::-1]
+        """The fields that `options.fields` selects and that have had no mistake yet."""
         self.goals: list[Callable[[], bool]] = []
         """Conditions that must hold at the end of the current round, in addition to a settled cluster."""
 
@@ -82,15 +89,22 @@ class ChaosActions:
             Action("a partitioned master", lambda: self._isolate("master"), Fault.ISOLATE, False),
             Action("a partitioned replica", lambda: self._isolate("replica"), Fault.ISOLATE, False),
             Action("a slow network", self._slow, Fault.SLOW, False),
-            Action("a full disk", self._fill_disk, Fault.FULL_DISK),
+            Action("a full disk", lambda: self._fill_disk(""), Fault.FULL_DISK),
             Action("a lost node", self._lose_node, Fault.LOSE_NODE, False),
+            Action("a full disk on a master", lambda: self._fill_disk("master"), Fault.FULL_DISK),
+            Action("a damaged volume", self._incidents.damaged_volume, Fault.DAMAGE_FILES),
+            Action("a lost node with its volumes", self._incidents.lost_volumes, Fault.LOSE_NODE, False),
+            Action("a busy master", lambda: self._incidents.busy_script("master")),
+            Action("a busy replica", lambda: self._incidents.busy_script("replica")),
+            Action("a slow API server", self._incidents.slow_api, Fault.SLOW_API),
+            Action(INVALID_SPEC, self._invalid_spec, Fault.DELETE),
         )
 
     @property
     def changes(self) -> tuple[Action, ...]:
         """Changes that a user requests."""
         return (
-            Action("resharding", self._scale),
+            *(() if self._options.is_replicated else (Action("resharding", self._scale),)),
             Action("a rolling update", self._rolling_update),
             Action("a persistence change", self._persist),
             Action("a password rotation", self._change_password),
@@ -103,8 +117,8 @@ class ChaosActions:
         pod, namespace = f"{self._deployment.name}-archive", self._deployment.namespace
 
         def after_a_pause(fault: Callable[[str, str], None]) -> str:
-            self._wait(2.0)
-            return f"{pod} {_try_inject(lambda: fault(pod, namespace))}".strip()
+            self._injector.pause(2.0)
+            return f"{pod} {try_inject(lambda: fault(pod, namespace))}".strip()
 
         return (
             Action("a killed archiver", lambda: after_a_pause(self._faults.kill), Fault.KILL),
@@ -117,19 +131,37 @@ class ChaosActions:
         if store is not None:
             self._spec["archive"] = {"store": store, "anew": BASE_BACKUP_EVERY}
         mode = random.choice(MODES)
-        if Fault.FULL_DISK not in self._faults.lacking:
-            self._spec["storage"] = STORAGE
-        self._apply(shards=SHARDS[0], **self._persistence(mode))
+        mode = self._options.persistence or mode
+        if Fault.LOSE_NODE not in self._faults.lacking:  # Only a devcluster has these classes.
+            can_fill = Fault.FULL_DISK not in self._faults.lacking
+            self._spec["storage"] = STORAGE | {"className": SIZED_LOCAL_CLASS if can_fill else LOCAL_CLASS}
+        if self._options.commit:
+            self._spec["image"] = f"redoubt-server:{commits.TAG}{self._options.commit}"
+        layout = {"topology": "Replicated"} if self._options.is_replicated else {"shards": SHARDS[0]}
+        self._apply(**layout, **self._persistence(mode))
         return mode
 
     def draw(self, number: int, random: Random) -> list[Action]:
-        """Draw a fault, a change or both. One round in three also has a fault of the archive Pod."""
-        self._round, self._random, self.goals = number, random, []
+        """Draw a fault, a change or both. One round in three also has a fault of the archive Pod.
+
+        If the options select actions, the rounds take only those in turn.
+        """
+        self._round, self._injector.random, self.goals = number, random, []
+        if names := self._options.actions:
+            return [self.named(names[(number - 1) % len(names)])]
         actions = self._draw_for_servers(random)
         if "archive" in self._spec and random.randrange(3) == 0:
             action = random.choice(self.archiver_faults)
             actions += [] if action.needs in self._faults.lacking else [action]
         return actions
+
+    def named(self, name: str) -> Action:
+        """Return an action by its name. Raise ValueError if this run has no such action."""
+        actions = (*self.faults, *self.changes, *self.archiver_faults)
+        known = {one.name: one for one in actions if one.needs not in self._faults.lacking}
+        if name not in known:
+            raise ValueError(f"This run has no action {name!r}. Choose from: {', '.join(known)}.")
+        return known[name]
 
     def _draw_for_servers(self, random: Random) -> list[Action]:
         match random.randrange(3):
@@ -151,69 +183,37 @@ class ChaosActions:
 
     def revert_all(self) -> None:
         """Revert every active fault."""
-        while self._reverts:
-            self._reverts[-1]()
-            self._reverts.pop()
+        self._injector.revert_all()
 
     # --- Faults -----------------------------------------------------------------------------------------
 
-    def _pod(self, role: str = "") -> str:
-        """Pick a running Pod, optionally with this role label."""
-        found: list[str] = []
-
-        def find() -> bool:
-            found[:] = self._deployment.running_pods(role)
-            return bool(found)
-
-        self._deployment.wait_until(find, SETTLE_LIMIT_S, f"there is a {role or 'pod'}")
-        return self._random.choice(sorted(found))
-
-    def _wait(self, longest_s: float, shortest_s: float = 0.0) -> str:
-        pause_s = self._random.uniform(shortest_s, longest_s)
-        self._sleep(pause_s)
-        return f"{pause_s:.1f} s"
-
-    def _inject_temporarily(
-        self,
-        inject: Callable[[], None],
-        revert: Callable[[], None],
-        longest_s: float,
-        shortest_s: float = 0.0,
-    ) -> str:
-        """Inject a fault for a random time. Return the duration, or the reason why the injection failed."""
-        self._reverts.append(revert)  # Register first, because the injection can be interrupted halfway.
-        try:
-            return f"for {self._wait(longest_s, shortest_s)}" if not (gone := _try_inject(inject)) else gone
-        finally:
-            revert()
-            self._reverts.remove(revert)
-
     def _kill(self, role: str) -> str:
-        self._wait(2.0)
-        pod = self._pod(role)
-        return f"{pod} {_try_inject(lambda: self._faults.kill(pod, self._deployment.namespace))}".strip()
+        self._injector.pause(2.0)
+        pod = self._injector.pod(role)
+        return f"{pod} {try_inject(lambda: self._faults.kill(pod, self._deployment.namespace))}".strip()
 
     def _freeze(self, role: str) -> str:
-        pod = self._pod(role)
+        pod = self._injector.pod(role)
         return f"{pod} {self._frozen(pod, self._deployment.namespace, 8.0)}"
 
     def _frozen(self, pod: str, namespace: str, longest_s: float) -> str:
         def thaw() -> None:
-            _try_inject(
-                lambda: self._faults.thaw(pod, namespace)
-            )  # Failed probes may have killed the container.
+            # Failed probes may have killed the container.
+            try_inject(lambda: self._faults.thaw(pod, namespace))
 
-        return self._inject_temporarily(lambda: self._faults.freeze(pod, namespace), thaw, longest_s, 0.2)
+        return self._injector.inject_temporarily(
+            lambda: self._faults.freeze(pod, namespace), thaw, 0.2, longest_s
+        )
 
     def _delete(self) -> str:
-        pod = self._pod()
-        return f"{pod} {_try_inject(lambda: self._faults.delete(pod, self._deployment.namespace))}".strip()
+        pod = self._injector.pod()
+        return f"{pod} {try_inject(lambda: self._faults.delete(pod, self._deployment.namespace))}".strip()
 
     def _kill_operator(self) -> str:
         leader = self._deployment.operator_leader()
         if not leader:
             return "no leader"
-        return f"{leader} {_try_inject(lambda: self._faults.kill(leader, OPERATOR_NAMESPACE))}".strip()
+        return f"{leader} {try_inject(lambda: self._faults.kill(leader, OPERATOR_NAMESPACE))}".strip()
 
     def _freeze_operator(self) -> str:
         """Freeze the leader, sometimes for so long that the standby takes over the Lease."""
@@ -221,35 +221,40 @@ class ChaosActions:
         return f"{leader} {self._frozen(leader, OPERATOR_NAMESPACE, 30.0)}" if leader else "no leader"
 
     def _isolate(self, role: str) -> str:
-        pod = self._pod(role)
-        done = self._inject_temporarily(
-            lambda: self._faults.isolate(pod, self._deployment.namespace), self._faults.heal_network, 8.0, 0.5
+        pod = self._injector.pod(role)
+        done = self._injector.inject_temporarily(
+            lambda: self._faults.isolate(pod, self._deployment.namespace), self._faults.heal_network, 0.5, 8.0
         )
         return f"{pod} {done}"
 
     def _slow(self) -> str:
-        pod = self._pod()
-        done = self._inject_temporarily(
+        pod = self._injector.pod()
+        done = self._injector.inject_temporarily(
             lambda: self._faults.slow(pod, SLOW_BYTES_PER_S, self._deployment.namespace),
             self._faults.heal_network,
-            8.0,
             2.0,
+            8.0,
         )
         return f"{pod} {done}"
 
     def _lose_node(self) -> str:
-        pods = self._deployment.pods()
-        node = self._random.choice(
-            sorted({pod["spec"]["nodeName"] for pod in pods if "nodeName" in pod["spec"]})
-        )
-        done = self._inject_temporarily(
-            lambda: self._faults.lose_node(node), lambda: self._faults.restore_node(node), 20.0, 2.0
+        node = self._injector.node()
+        done = self._injector.inject_temporarily(
+            lambda: self._faults.lose_node(node), lambda: self._faults.restore_node(node), 2.0, 20.0
         )
         return f"{node} {done}"
 
-    def _fill_disk(self) -> str:
+    def _invalid_spec(self) -> str:
+        fields = self.fields_left
+        if not self._options.fields:
+            # Storage cannot be removed again.
+            fields = [one for one in text_fields() if one.names[0] != "storage" or "storage" in self._spec]
+            self._injector.random.shuffle(fields)
+        return self._incidents.invalid_spec(self._spec, fields)
+
+    def _fill_disk(self, role: str) -> str:
         """Fill a member's volume. The operator must report the failure, and clear it afterwards."""
-        pod = self._pod()
+        pod = self._injector.pod(role)
         self.goals.append(lambda: self._deployment.condition("PersistenceHealthy") == "True")
 
         def fill() -> None:
@@ -260,14 +265,13 @@ class ChaosActions:
                     lambda: self._is_reported(pod), REPORT_LIMIT_S, f"{pod} is reported"
                 )
 
-        return f"{pod} {self._inject_temporarily(fill, self._faults.free_disks, 10.0, 1.0)}"
+        return f"{pod} {self._injector.inject_temporarily(fill, self._faults.free_disks, 1.0, 10.0)}"
 
     def _save(self, pod: str) -> None:
         """Request a snapshot with BGSAVE."""
-        for one in self._deployment.pods():
-            if one["metadata"]["name"] == pod and one["status"].get("podIP"):
-                with suppress(RedisError, OSError):  # The server has just exited, or is rewriting its AOF.
-                    self._deployment.client(one["status"]["podIP"]).execute_command("BGSAVE")
+        if address := self._injector.address(pod):
+            with suppress(RedisError, OSError):  # The server has just exited, or is rewriting its AOF.
+                self._deployment.client(address).execute_command("BGSAVE")
 
     def _is_reported(self, pod: str) -> bool:
         """Return whether the operator reports the Pod's write failure, or the Pod is not Ready."""
@@ -296,13 +300,15 @@ class ChaosActions:
         return f"round {self._round}"
 
     def _persist(self) -> str:
-        mode = self._random.choice([one for one in MODES if one != self._spec["persistence"]["mode"]])
+        mode = self._injector.random.choice(
+            [one for one in MODES if one != self._spec["persistence"]["mode"]]
+        )
         self._apply(**self._persistence(mode))
         return mode
 
     def _persistence(self, mode: str) -> dict[str, Any]:
         """Return the spec fields for a persistence mode. A synchronous run fsyncs whenever it can."""
-        if not self._is_synchronous:
+        if not self._options.is_synchronous:
             return {"persistence": {"mode": mode}}
         return {
             "persistence": {"mode": mode, "fsync": "always"},
@@ -321,12 +327,3 @@ class ChaosActions:
         self._deployment.delete_secret(name)
         self.goals.append(lambda: self._deployment.read_secret(name)["tls.crt"] != before)
         return "the Secret deleted"
-
-
-def _try_inject(fault: Callable[[], None]) -> str:
-    """Inject a fault. Return the error text if the target is gone, which happens while Pods are replaced."""
-    try:
-        fault()
-    except RuntimeError as refused:
-        return f"({refused})"
-    return ""

@@ -51,6 +51,7 @@ class RegisterClient(threading.Thread):
         *,
         waits_for_replica: bool,
         pause_s: float = PAUSE_S,
+        read_command: str = "GET",
     ) -> None:
         """Call `keys` before each operation to get the current keys."""
         super().__init__(daemon=True, name=f"registers-{number}")
@@ -60,6 +61,7 @@ class RegisterClient(threading.Thread):
         self._random = random
         self._waits_for_replica = waits_for_replica
         self._pause_s = pause_s
+        self._read_command = read_command
         self._stopping = threading.Event()
         self._written = 0
         self.history: list[Operation] = []
@@ -95,7 +97,7 @@ class RegisterClient(threading.Thread):
         """Read a key, and return whether the read succeeded."""
         called_ns = time.monotonic_ns()
         fence = [["SET", f"{{{key}}}:read", str(called_ns)], *self._wait()] if self._waits_for_replica else []
-        replies = self._try(key, [["GET", key], *fence])
+        replies = self._try(key, [[self._read_command, key], *fence])
         if not isinstance(replies, list) or not self._is_enough(replies[2:]):
             return False
         if any(isinstance(reply, ErrorReply) for reply in replies):

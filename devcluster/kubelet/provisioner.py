@@ -3,6 +3,7 @@
 The default StorageClass `devcluster` binds with WaitForFirstConsumer. `devcluster-immediate` binds at once,
 and `devcluster-sized` enforces the requested size. Like a network disk, their volumes are reachable from
 every node. A volume of `devcluster-local` is pinned to the node of its first Pod, as with local-path.
+`devcluster-sized-local` is both sized and pinned.
 
 The provisioner creates the directory and the PersistentVolume, and removes both when a volume with reclaim
 policy Delete is released. Kubernetes does the binding. See "Dynamic Volume Provisioning" in its
@@ -20,7 +21,7 @@ import aiohttp
 
 from devcluster.kubelet.api import MERGE, ApiClient, ApiError, Object, WatchCache
 from devcluster.kubelet.context import Context
-from devcluster.kubelet.sized_volumes import SIZED_CLASS
+from devcluster.kubelet.sized_volumes import SIZED_CLASS, SIZED_LOCAL_CLASS
 
 LOG: Final = logging.getLogger("devcluster.storage")
 NAME: Final = "redoubt.dev/devcluster"
@@ -30,6 +31,7 @@ CLASSES: Final = {
     "devcluster-immediate": "Immediate",
     SIZED_CLASS: "WaitForFirstConsumer",
     LOCAL_CLASS: "WaitForFirstConsumer",
+    SIZED_LOCAL_CLASS: "WaitForFirstConsumer",
 }
 DEFAULT_CLASS: Final = "devcluster"
 BOUND_BY: Final = (
@@ -112,7 +114,7 @@ class Provisioner:
                 },
             },
         }
-        if claim["spec"]["storageClassName"] == LOCAL_CLASS:
+        if claim["spec"]["storageClassName"] in (LOCAL_CLASS, SIZED_LOCAL_CLASS):
             node = metadata["annotations"][SELECTED_NODE]
             here = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
             volume["spec"]["nodeAffinity"] = {

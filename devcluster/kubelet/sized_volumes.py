@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Final
 
 SIZED_CLASS: Final = "devcluster-sized"
+SIZED_LOCAL_CLASS: Final = "devcluster-sized-local"  # Also pinned to a node.
 OWN_MOUNTS: Final = ("unshare", "--mount", "--propagation", "slave")
 """Runs a program in a private mount namespace that still receives the host's later mounts."""
 TMPFS: Final = ("mount", "-t", "tmpfs")

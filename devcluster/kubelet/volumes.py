@@ -21,7 +21,7 @@ from devcluster.kubelet.downward import container_resource, field_value
 from devcluster.kubelet.environment import quantity_value
 from devcluster.kubelet.nodes import CPUS_PER_NODE, MEMORY_PER_NODE
 from devcluster.kubelet.rootfs import Mount
-from devcluster.kubelet.sized_volumes import SIZED_CLASS
+from devcluster.kubelet.sized_volumes import SIZED_CLASS, SIZED_LOCAL_CLASS
 
 TOKEN_SECONDS: Final = 3607
 TOKEN_RENEWED_AT: Final = 0.8  # A fraction of the token's lifetime.
@@ -208,7 +208,7 @@ class PodVolumes:
                 f"persistentvolume {claim['spec']['volumeName']} has no directory on this machine"
             )
         path = Path(source["path"])
-        if volume["spec"].get("storageClassName") == SIZED_CLASS:
+        if volume["spec"].get("storageClassName") in (SIZED_CLASS, SIZED_LOCAL_CLASS):
             try:
                 size_bytes = int(quantity_value(volume["spec"]["capacity"]["storage"]))
                 self._context.sized_volumes.mount(path, size_bytes)

@@ -9,6 +9,8 @@ from typing import Any
 import pytest
 
 from campaigns.chaos_actions import ChaosActions
+from campaigns.chaos_options import ChaosOptions
+from campaigns.truth.recorder import Recorder
 from devcluster.deployment import Deployment
 from devcluster.faults import Fault
 
@@ -22,7 +24,9 @@ LASTING = [
     "a slow network",
     "a full disk",
     "a lost node",
+    "a full disk on a master",
 ]
+REPAIRED = ["a lost node with its volumes", "a slow API server"]  # The fake platform never repairs these.
 
 
 class FakePlatform:
@@ -89,19 +93,27 @@ class FakePlatform:
     def restore_node(self, node: str) -> None:
         self._end(f"lost {node}")
 
+    def slow_api(self, delay_s: float) -> None:
+        self._begin("slow API")
 
-def actions_on(platform: FakePlatform, sleep: Callable[[float], None] = lambda _: None) -> ChaosActions:
-    made = ChaosActions(Deployment(platform, "chaos"), sleep)  # type: ignore[arg-type]
+    def heal_api(self) -> None:
+        self._end("slow API")
+
+
+def actions_on(
+    platform: FakePlatform, sleep: Callable[[float], None] = lambda _: None, **options: Any
+) -> ChaosActions:
+    deployment = Deployment(platform, "chaos")  # type: ignore[arg-type]
+    made = ChaosActions(deployment, Recorder(deployment, []), ChaosOptions(**options), sleep)
     made.create(Random(1))
     return made
 
 
 def do(actions: ChaosActions, name: str) -> str:
-    [action] = [one for one in actions.faults if one.name == name]
-    return action.do()
+    return actions.named(name).do()
 
 
-@pytest.mark.parametrize("name", LASTING)
+@pytest.mark.parametrize("name", LASTING + REPAIRED)
 def test_a_fault_is_reverted_when_the_run_is_interrupted(name: str) -> None:
     platform = FakePlatform()
     seen: list[set[str]] = []
@@ -155,7 +167,23 @@ def test_what_the_platform_lacks_is_never_drawn() -> None:
         FakePlatform(lacking={fault: "none here" for fault in Fault if fault != Fault.DELETE})
     )
     names = {one.name for number in range(100) for one in actions.draw(number, Random(number))}
-    assert names == {"a deleted pod"} | {one.name for one in actions.changes}
+    faults = {"a deleted pod", "a busy master", "a busy replica", "an invalid spec"}
+    assert names == faults | {one.name for one in actions.changes}
+
+
+def test_selected_actions_take_turns_and_last_as_long_as_requested() -> None:
+    selected = ("a frozen master", "a slow network")
+    actions = actions_on(FakePlatform(pods=1), actions=selected, hold_s=90.0)
+    rounds = [actions.draw(number, Random(number)) for number in (1, 2, 3)]
+    assert [[one.name for one in drawn] for drawn in rounds] == [[name] for name in (*selected, selected[0])]
+    assert rounds[0][0].do() == "chaos-0 for 90.0 s"
+
+
+def test_the_replicated_topology_has_no_resharding() -> None:
+    with pytest.raises(
+        ValueError, match=r"This run has no action 'resharding'\. Choose from: a killed master"
+    ):
+        actions_on(FakePlatform(), is_replicated=True).named("resharding")
 
 
 def test_the_archive_pod_is_among_the_victims_of_a_cluster_with_an_archive() -> None:

@@ -154,6 +154,40 @@ def test_pods_of_a_node_that_comes_back_soon_start_again(
     assert status["lastState"]["terminated"]["reason"] == "Unknown"
 
 
+@pytest.mark.faults("lose-node")
+def test_a_deleted_node_registers_again_when_it_is_restored(cluster: DevCluster, faults: Faults) -> None:
+    faults.lose_node("node-4")
+    try:
+        cluster.kubectl("delete", "node", "node-4")
+    finally:
+        faults.restore_node("node-4")
+    cluster.wait_until(lambda: not cluster.read("/api/v1/nodes/node-4")["spec"].get("taints"))
+    conditions = cluster.read("/api/v1/nodes/node-4")["status"]["conditions"]
+    assert {one["type"]: one["status"] for one in conditions}["Ready"] == "True"
+
+
+@pytest.mark.faults("slow-api")
+def test_a_slow_api_server_holds_only_the_writes_of_service_accounts(
+    cluster: DevCluster, namespace: str, faults: Faults
+) -> None:
+    account = f"--as=system:serviceaccount:{namespace}:default"
+
+    def times_out(*user: str) -> bool:
+        words = ("create", "configmap", "c", "-n", namespace, "--dry-run=server", "--request-timeout=2s")
+        return (
+            cluster.try_kubectl(*words, *user, *(["--as-group=system:masters"] if user else [])).returncode
+            != 0
+        )
+
+    faults.slow_api(25)
+    try:
+        cluster.wait_until(lambda: times_out(account), message="a held write")
+        cluster.wait_until(lambda: not times_out(), message="a write of the administrator")
+    finally:
+        faults.heal_api()
+    cluster.wait_until(lambda: not times_out(account), message="a write after the fault")
+
+
 ECHO = """
 import contextlib, os, socket
 listener = socket.create_server((os.environ["IP"], 7000))

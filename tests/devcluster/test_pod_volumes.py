@@ -111,6 +111,24 @@ def test_a_full_disk_refuses_writes_until_it_has_room_again(
         faults.fill_disk("other", namespace)
 
 
+@pytest.mark.faults("damage-files")
+def test_a_local_volume_is_pinned_to_its_node_and_can_be_damaged(
+    cluster: DevCluster, namespace: str, run_pod: Maker, faults: Faults
+) -> None:
+    cluster.apply(claim("local", "devcluster-local"), namespace)
+    volumes = [{"name": "d", "persistentVolumeClaim": {"claimName": "local"}}]
+    run_pod(
+        "saver", "seq 100 > /data/dump.rdb; echo saved; exec sleep 1000", volumeMounts=DATA, volumes=volumes
+    )
+    wait_for_log(cluster, namespace, "saver", "saved\n")
+    volume = cluster.get("pv", cluster.get("pvc", "local", namespace)["spec"]["volumeName"])["spec"]
+    node = cluster.pod("saver", namespace)["spec"]["nodeName"]
+    here = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
+    assert volume["nodeAffinity"] == {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}}
+    faults.damage_files("saver", namespace)
+    assert Path(volume["hostPath"]["path"], "dump.rdb").read_bytes().count(0) == 64
+
+
 def test_a_changed_config_map_reaches_its_files(cluster: DevCluster, namespace: str, run_pod: Maker) -> None:
     cluster.kubectl("create", "configmap", "c", "--from-literal=a=1", "--from-literal=b=2", "-n", namespace)
     run_pod(

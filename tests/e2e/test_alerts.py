@@ -2,21 +2,15 @@
 
 from __future__ import annotations
 
-import json
-import socket
-import subprocess
 import time
-import urllib.request
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-import yaml
 
 from devcluster.deployment import TIMEOUT_S, Deployment
 from devcluster.faults import Fault
-from testbed.utilities import program
-from tests.charts.installation import OPERATOR_CHART
+from testbed.prometheus import running_prometheus, shipped_rules
 from tests.e2e.conftest import kill_together
 
 pytestmark = [
@@ -30,41 +24,11 @@ LONG_OUTAGE_S = 8
 @pytest.fixture
 def firing(deployment: Deployment, tmp_path: Path) -> Iterator[Callable[[], set[str]]]:
     """Run Prometheus with a 1 s scrape interval. The result lists the firing alerts."""
-    rules = yaml.safe_load((OPERATOR_CHART / "files" / "alerts.yaml").read_text())
-    for rule in rules:
-        rule.pop("for", None)  # promtool tests the durations.
-    (tmp_path / "rules.yaml").write_text(yaml.safe_dump({"groups": [{"name": "redoubt", "rules": rules}]}))
-    operators = [f"{pod['status']['podIP']}:8080" for pod in deployment.operator_pods()]
-    scrape = {"job_name": "operator", "honor_labels": True, "static_configs": [{"targets": operators}]}
-    settings = {
-        "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
-        "rule_files": ["rules.yaml"],
-        "scrape_configs": [scrape],
-    }
-    (tmp_path / "prometheus.yaml").write_text(yaml.safe_dump(settings))
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        address = f"127.0.0.1:{free.getsockname()[1]}"
-    command = [
-        program("prometheus"),
-        f"--config.file={tmp_path}/prometheus.yaml",
-        f"--storage.tsdb.path={tmp_path}/data",
-        f"--web.listen-address={address}",
-    ]
-    with (tmp_path / "log").open("w") as log:
-        process = subprocess.Popen(command, stdout=log, stderr=log)
-
-    def ask() -> set[str]:
-        try:
-            with urllib.request.urlopen(f"http://{address}/api/v1/alerts", timeout=5) as answer:
-                alerts = json.load(answer)["data"]["alerts"]
-        except OSError:
-            assert process.poll() is None, (tmp_path / "log").read_text()
-            return set()
-        return {one["labels"]["alertname"] for one in alerts if one["state"] == "firing"}
-
-    yield ask
-    process.terminate()
-    process.wait(20)
+    # promtool tests the durations.
+    rules = [{name: value for name, value in rule.items() if name != "for"} for rule in shipped_rules()]
+    with running_prometheus(tmp_path, rules) as prometheus:
+        prometheus.scrape(deployment.operator_pods())
+        yield prometheus.firing
 
 
 def check_unreachable_shard(deployment: Deployment, firing: Callable[[], set[str]]) -> None:
