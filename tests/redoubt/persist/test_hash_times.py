@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing
 from typing import Any
 
 import pytest
@@ -13,6 +14,7 @@ from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.codec.source import RdbSource
 from redoubt.persist.rdb import payload
 from redoubt.persist.value_types.hash_ttl import PackedTimedHashReader, TimedHashReader
+from redoubt.resp.replies import OK
 from testbed.processes import Connection, ServerProcess, redis_process, server_process, until
 from testbed.reference_servers import reference_program
 from tests.redoubt.harness import Harness
@@ -101,6 +103,21 @@ def test_full_sync_and_stream_carry_the_times(
         assert target.ask("HPEXPIRETIME", "large", *FIELDS) == [FAR_MS + 7, -2, FAR_MS + 2]
     finally:
         target.ask("REPLICAOF", "NO", "ONE")
+
+
+@pytest.mark.process
+@pytest.mark.differential
+def test_the_latest_time_of_valkey_can_be_saved_and_loaded_again(ours: ServerProcess) -> None:
+    latest_ms = 2**63 - 1
+    with redis_process(program=reference_program("valkey-9")) as server, closing(server.connect()) as source:
+        source.ask("HSET", "key", "field", "value")
+        assert source.ask("HPEXPIREAT", "key", latest_ms, "FIELDS", 1, "field") == [1]
+        dumped = source.ask("DUMP", "key")
+    with closing(ours.connect()) as client:
+        for _ in range(2):
+            assert client.ask("RESTORE", "latest", 0, dumped, "REPLACE") == OK
+            dumped = client.ask("DUMP", "latest")
+        assert latest_ms - 1024 < client.ask("HPEXPIRETIME", "latest", "FIELDS", 1, "field")[0] <= latest_ms
 
 
 @pytest.mark.process

@@ -38,6 +38,8 @@ _TRIPLE: Final = 3
 DUE_ELEMENTS: Final = 4
 # Sorts fields without a TTL last.
 _NEVER_MS: Final = 1 << 63
+# Valkey accepts any 64-bit time. The expiry index stores doubles, and would round a later time up to 2 ** 63.
+_LOADED_MS_MAX: Final = (1 << 63) - 1024
 
 
 def write_earliest(earliest_ms: int, out: list[bytes]) -> None:
@@ -90,7 +92,7 @@ def read_packed(source: RdbSource) -> Value:
             raise source.corrupt("an expiry time", repr(words[position + 2]))
         value.put(words[position], words[position + 1], source.limits.hash_fields, source.limits.compression)
         if due_ms:
-            value.set_due(words[position], due_ms)
+            value.set_due(words[position], min(due_ms, _LOADED_MS_MAX))
     return value
 
 
@@ -141,7 +143,7 @@ class TimedHashReader(ValueReader):
                 due_ms = self.earliest_ms + time - 1
                 if due_ms > INTEGER_MAX:
                     raise source.corrupt("an expiry time", str(due_ms))
-                self._hash.set_due(field, due_ms)
+                self._hash.set_due(field, min(due_ms, _LOADED_MS_MAX))
             self._left -= 1
             source.commit()
         return self._hash
@@ -174,7 +176,7 @@ class OldTimedHashReader(ValueReader):
             due_ms = source.time_ms()
             put_loaded(source, self._hash, field, text)
             if due_ms > 0:
-                self._hash.set_due(field, due_ms)
+                self._hash.set_due(field, min(due_ms, _LOADED_MS_MAX))
             self._left -= 1
             source.commit()
         return self._hash
