@@ -65,6 +65,10 @@ class SearchHook:
         """Return the fields of REDOUBT STATUS about the indexes that are not built yet."""
         return build_fields(0, 0, 100, 0)
 
+    def free_step(self) -> bool:
+        """Free part of a dropped index. Return False if nothing is left."""
+        return False
+
     def movable_lists(self) -> list[object]:
         """Return the lists of per-document objects, for `redoubt.data.keyspace.compaction`."""
         return []

@@ -128,7 +128,8 @@ class GraphBuilder:
         """Continue a compaction, and start the next batch unless one is running."""
         self.resume_ms = 0
         if self.compactions:
-            self._resume(now_ms + (1 if self._compact() else MEMORY_POLL_MS))
+            may_continue = self._compact() or len(self.compactions) > 1
+            self._resume(now_ms + (1 if may_continue else MEMORY_POLL_MS))
         if self.is_busy or not self.queue:
             return
         if now_ms < self._retry_ms:
@@ -141,8 +142,12 @@ class GraphBuilder:
             except (MemoryError, RuntimeError) as error:
                 self._postpone(str(error) or "out of memory", now_ms)
 
+    def hurry_compactions(self) -> bool:
+        """Run the steps of a tick now, for writers that wait for memory. Return False if no store can."""
+        return any(self._compact() for _ in range(len(self.compactions)))
+
     def _compact(self) -> bool:
-        """Give the next store its turn. Return False if no store can be expected to continue at once."""
+        """Give the next store its turn. Return False if its compaction must wait."""
         if (store := self.compactions.popleft()()) is None:
             return True
         store.is_compaction_queued = False
@@ -150,7 +155,7 @@ class GraphBuilder:
         store.request_building()
         if not store.is_compaction_queued and store.on_resized is not None:
             store.on_resized()
-        return has_run or len(self.compactions) > 1
+        return has_run
 
     def _start_job(self, now_ms: int) -> None:
         for _ in range(len(self.queue)):

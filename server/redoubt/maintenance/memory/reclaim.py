@@ -2,9 +2,11 @@
 
 The cheapest step comes first:
 
-1. Finish freeing deleted data, and return the pages that hold nothing.
+1. Finish freeing deleted data and dropped indexes, and return the pages that hold nothing.
 2. Compact the heap, if its gaps are worth a walk over all data.
 3. Return the pages that the compaction has emptied.
+4. While writers wait, free the rows of removed vectors. These no longer count as data, and the graph builder
+   frees them only slowly, and not at all during a script.
 
 `redoubt.maintenance.memory.governor` decides when a pass runs, and what follows if the pass is not enough.
 """
@@ -56,7 +58,14 @@ class Reclaim:
         return has_more
 
     def _all_steps(self) -> Iterator[None]:
+        while self.state.memory.holds_writes and self.state.search.free_step():
+            yield
         yield from release_steps(self.state, self.clock_us)
+        yield from self._compact_heap()
+        while self.state.memory.holds_writes and self.state.graph_builder.hurry_compactions():
+            yield
+
+    def _compact_heap(self) -> Iterator[None]:
         yield from _for_all_slabs(heap.count_slabs, SLABS_VISITED)
         if heap.sparse_bytes() < self.gain_bytes_min:
             return

@@ -56,6 +56,7 @@ class Indexes(KeyListener):
         self.memory = BackfillMemory(state, self.all)
         self.by_database: defaultdict[int, dict[bytes, LiveIndex]] = defaultdict(dict)
         self._unbuilt: dict[tuple[int, bytes], None] = {}  # the indexes that the next tick creates
+        self._freeing: list[Work[None]] = []
         self._is_updating = False
         self._sizes: dict[LiveIndex, int] = {}
 
@@ -164,7 +165,13 @@ class Indexes(KeyListener):
         if not named:
             for keyspace in (live.keyspace, *live.keyspace.arriving):
                 keyspace.unlisten(self)
-        self.scheduler.spawn(live.index.free(), lambda _: None)
+        work = live.index.free()
+        self._freeing.append(work)
+        self.scheduler.spawn(work, lambda _: self._freeing.remove(work))
+
+    def free_step(self) -> bool:
+        """Free part of a dropped index ahead of the scheduler. Return False if nothing is left."""
+        return any(next(work, True) is None for work in self._freeing)
 
     def _load_synonyms(self, live: LiveIndex) -> None:
         groups: dict[bytes, tuple[bytes, ...]] = {}

@@ -331,6 +331,9 @@ class SearchService(SearchHook):
     def build_status(self) -> list[tuple[str, int]]:
         return status_fields(self.indexes.builds(), self.state.now_ms)
 
+    def free_step(self) -> bool:
+        return self.indexes.free_step()
+
     def movable_lists(self) -> list[object]:
         return [column.pages() for live in self.indexes.all() for column in live.index.columns()]
 
