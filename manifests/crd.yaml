@@ -2288,6 +2288,17 @@ spec:
                 type: string
               lastWorkingSpec:
                 type: string
+              pausedUpdate:
+                type: object
+                properties:
+                  revision:
+                    type: string
+                  message:
+                    type: string
+                  since:
+                    type: string
+                  retryAt:
+                    type: string
               replacedVolumes:
                 type: array
                 items:
@@ -5264,6 +5275,22 @@ spec:
                 type: string
                 description: The spec before a rolling update as JSON. New Pods use its template if the
                   update halts.
+              pausedUpdate:
+                type: object
+                description: Rolling update that waits for a retry.
+                properties:
+                  revision:
+                    type: string
+                    description: Revision that failed.
+                  message:
+                    type: string
+                    description: Last failure.
+                  since:
+                    type: string
+                    description: Time of the first failure.
+                  retryAt:
+                    type: string
+                    description: Time of the next attempt.
               replacedVolumes:
                 type: array
                 description: Most recent automatic volume replacements.

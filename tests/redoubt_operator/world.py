@@ -151,7 +151,7 @@ class World:
     def delete(self, pod: str, *, is_forced: bool = False) -> None:
         """Delete a Pod as kubectl does. In the next step, the server switches over, saves and exits."""
         host = self.hosts[pod]
-        if is_forced:
+        if is_forced or not host.pod.node:
             self._remove(pod)
         elif host.pod.deleting_since_s is None:
             host.pod = replace(host.pod, deleting_since_s=self.now_s, grace_period_s=30)

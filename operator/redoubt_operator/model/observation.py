@@ -198,6 +198,7 @@ class Claim:
     is_retired: bool = False  # label redoubt.dev/retired: no member uses the volume again
     replaced: str = ""  # annotation redoubt.dev/replaced
     volume: str = ""  # The bound PersistentVolume.
+    has_source: bool = False  # The volume is provisioned from a snapshot or from another volume.
     selected_node: str = ""  # The node for which the volume was provisioned.
     class_name: str = ""  # spec.storageClassName, which Kubernetes fills in
     bootstrap: str = ""  # annotation redoubt.dev/bootstrapped-from, which earlier versions did not set

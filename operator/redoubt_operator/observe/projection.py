@@ -273,6 +273,7 @@ def claim(manifest: Manifest) -> Claim:
         is_retired=LABEL_RETIRED in labels,
         replaced=annotations.get(ANNOTATION_REPLACED, ""),
         volume=spec.get("volumeName", ""),
+        has_source=bool(spec.get("dataSource") or spec.get("dataSourceRef")),
         selected_node=annotations.get("volume.kubernetes.io/selected-node", ""),
         bootstrap=annotations.get(ANNOTATION_BOOTSTRAP, ""),
         metadata=live_metadata(metadata),

@@ -60,7 +60,12 @@ from redoubt_operator.plan.owned.name_conflicts import report_name_conflicts
 from redoubt_operator.plan.owned.object_metadata import reconcile_object_metadata
 from redoubt_operator.plan.owned.volumes import reconcile_volumes
 from redoubt_operator.plan.rollout.in_place_resize import resize_pods_in_place
-from redoubt_operator.plan.rollout.last_working_spec import WORKING_FIELD, last_working_spec, with_fallback
+from redoubt_operator.plan.rollout.last_working_spec import (
+    WORKING_FIELD,
+    last_working_spec,
+    pause_update,
+    with_fallback,
+)
 from redoubt_operator.plan.rollout.maintenance import with_maintenance_window
 from redoubt_operator.plan.rollout.master_spread import spread_masters
 from redoubt_operator.plan.rollout.node_drain import move_masters_off_cordoned_nodes
@@ -146,6 +151,7 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     # Repairs.
     for shard in view.shards:
         _repair_shard(spec, view, shard, draft, now_s, is_overridden=shard.index == overridden)
+    pause_update(view, draft)
     meet_members(view, draft)
     forget_removed_members(view, draft)
 

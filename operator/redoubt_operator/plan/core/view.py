@@ -11,7 +11,7 @@ matter:
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
-from typing import Final
+from typing import Any, Final
 
 from redoubt_operator.model.observation import (
     Claim,
@@ -332,6 +332,7 @@ class Fallback:
     revision: str
     pods_failing: frozenset[str]  # Names of the updated Pods that cannot start or that crash.
     shards: frozenset[int]  # The shards whose new Pods get this template.
+    is_paused: bool = False  # The update must replace no Pod.
 
 
 @dataclass(frozen=True, slots=True)
@@ -356,6 +357,7 @@ class ClusterView:
     next_window_at: str = ""  # Set while a valid maintenance window is closed.
     pods_deferred: frozenset[str] = frozenset()  # Names of Pods whose replacement waits for the window.
     fallback: Fallback | None = None
+    update_pause: Mapping[str, Any] | None = None  # status.pausedUpdate
 
     @property
     def servers(self) -> tuple[Server, ...]:

@@ -215,7 +215,7 @@ def _shard(
         ),
         loss_recorded=bool(row.get("dataLost")),
         losses_reported=tuple(one["pod"] for one in row.get("members", ()) if one.get("resumedEmpty")),
-        unseen=tuple(_unseen_copies(servers, foreign)),
+        unseen=tuple(_unseen_copies(servers, foreign, _blank(servers, mine, seen) if recorded else set())),
         # A shard without slots has no data, so its volumes hold no copy.
         unmounted=tuple(
             claim for claim in mine if slots and claim.name not in mounted and not claim.is_terminating
@@ -259,7 +259,17 @@ def _slots_of_other_shards(
     ]
 
 
-def _unseen_copies(servers: list[Server], foreign: tuple[Pod, ...]) -> list[str]:
+def _blank(servers: list[Server], claims: tuple[Claim, ...], seen: Observation) -> set[str]:
+    """Return the names of the claims that cannot be provisioned, and have therefore never held data.
+
+    The caller must know that the shard has run. In a new resource, a pending claim may bind to old data.
+    """
+    unscheduled = {one.pod.claim for one in servers if one.pod.unschedulable}
+    pending = (one for one in claims if one.phase == "Pending" and not one.volume and not one.has_source)
+    return {one.name for one in pending if one.uid in seen.warnings or one.name in unscheduled}
+
+
+def _unseen_copies(servers: list[Server], foreign: tuple[Pod, ...], blank: set[str]) -> list[str]:
     missing = [f"Pod {pod.name} of an earlier RedoubtCluster still exists." for pod in foreign]
     for server in servers:
         name = server.pod.name
@@ -271,7 +281,7 @@ def _unseen_copies(servers: list[Server], foreign: tuple[Pod, ...]) -> list[str]
             missing.append(f"Pod {name} is running but unreachable.")
         elif server.state is ServerState.DEAD:
             missing.append(f"The container of Pod {name} has not restarted yet.")
-        elif server.state is ServerState.STARTING and server.pod.claim:
+        elif server.state is ServerState.STARTING and server.pod.claim and server.pod.claim not in blank:
             missing.append(f"Pod {name} has not started on volume {server.pod.claim} yet.")
         elif server.status is not None and server.status.loading:
             missing.append(f"Pod {name} is loading its data.")

@@ -40,7 +40,8 @@ def members_wanted(spec: ClusterSpec, view: ClusterView, shard: Shard) -> int:
 
 def _regular_members(spec: ClusterSpec, view: ClusterView, shard: Shard) -> int:
     temporary = int(_needs_temporary_replica(spec, view, shard))
-    return spec.members_per_shard + max(temporary, len(view.failing_members(shard)))
+    stand_ins = 0 if shard.master is None else len(view.failing_members(shard))
+    return spec.members_per_shard + max(temporary, stand_ins)
 
 
 def _needs_temporary_replica(spec: ClusterSpec, view: ClusterView, shard: Shard) -> bool:
@@ -104,6 +105,9 @@ def create_missing_pods(
     taken = {one.serial for one in shard.servers} | {
         pod.serial for pod in shard.foreign_pods if pod.serial is not None
     }
+    regular = _regular_members(spec, view, shard)
+    if fallback := view.fallback_for(shard.index):
+        spec = fallback.spec
     mounted = {one.pod.claim for one in shard.servers}
     orphans = sorted(
         (
@@ -119,7 +123,7 @@ def create_missing_pods(
     claimed = {claim.serial for claim in (*shard.claims, *shard.retired) if claim.serial is not None}
     # A member beyond the regular count exists only to mount a volume. A new volume would raise that need.
     reusable = 0 if spec.storage is None else len(orphans)
-    missing = min(missing, max(_regular_members(spec, view, shard) - len(present), reusable))
+    missing = min(missing, max(regular - len(present), reusable))
     for _ in range(missing):
         if spec.storage is not None and orphans:
             claim = orphans.pop(0)
@@ -251,8 +255,7 @@ def _create(
     because: str,
     draft: Draft,
 ) -> None:
-    if fallback := view.fallback_for(shard.index):
-        spec = fallback.spec
+    if view.fallback_for(shard.index):
         because += " The Pod has the last working template, because the rolling update is halted."
     manifest = pods.pod(
         spec, view.seen.meta, shard.index, serial, claim_name, mounts_record=is_record_ours(view.seen)

@@ -128,11 +128,17 @@ def _report_stuck(view: ClusterView, shard: Shard, server: Server, draft: Draft,
         because = f"Deleted Pod {server.pod.name}, which has an outdated revision and {reason}"
         draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
         return
+    if _has_unwanted_volume(view, shard, server):
+        because = (
+            f"Deleted Pod {server.pod.name}, whose volume does not match spec.storage and which {reason}"
+        )
+        draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
+        return
     if is_ignored:
         hint = "Check that kube-scheduler, or the scheduler in spec.podTemplate.schedulerName, is running."
     elif server.pod.unschedulable:
         hint = "Add node capacity, or change spec.placement, spec.resources or spec.storage."
-        if server.pod.claim and shard.was_formed:
+        if any(one.name == server.pod.claim and one.phase != "Pending" for one in shard.claims):
             case = "If the volume is on a node that will not return"
             hint += f" {retirement_hint(server, master_with_all_data(shard), case)}"
     elif server.pod.sidecar_problem:
@@ -149,6 +155,12 @@ def _report_stuck(view: ClusterView, shard: Shard, server: Server, draft: Draft,
             is_stalling=not is_creating,
         )
     )
+
+
+def _has_unwanted_volume(view: ClusterView, shard: Shard, server: Server) -> bool:
+    """Return whether a new Pod would get another volume. Without a master, every volume gets a Pod."""
+    is_wrong = server.pod.name in view.pods_with_wrong_volume and not view.fallback_for(shard.index)
+    return is_wrong and shard.has_proven_master
 
 
 def _report_sidecar(server: Server, draft: Draft) -> None:

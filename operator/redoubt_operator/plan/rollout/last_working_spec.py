@@ -1,68 +1,142 @@
-"""Restore redundancy with the last working Pod template while a rolling update is halted.
+"""Keep shards served and redundant with the last working Pod template while a rolling update fails.
 
-The updated Pod that fails stays, so the update resumes by itself if the image or the capacity appears. Its
+An updated Pod that fails stays, so the update resumes by itself if the image or the capacity appears. Its
 shard gets an additional member with the earlier template, and Pods that are recreated meanwhile get that
 template too. Once the updated Pod works or is replaced, the additional member is removed as surplus.
 
-A revision is only a hash, so the status keeps the earlier spec for as long as outdated Pods exist.
+In two cases no failing Pod can stay: the API server rejects the Pod, or a shard without a master needs the
+Pod's volume. The status then records a pause, during which the earlier template is in effect. The operator
+tries the new template again after each pause, because the earlier template may be the broken one.
+
+A revision is only a hash, so the status keeps the earlier spec until the update is complete.
 """
 
+from collections.abc import Mapping
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
-from redoubt_operator.plan.core.view import ClusterView, Fallback, Server
+from redoubt_operator.model.timestamps import rfc3339, seconds
+from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
+from redoubt_operator.plan.core.messages import sentences
+from redoubt_operator.plan.core.view import ClusterView, Fallback, Server, ServerState
 from redoubt_operator.plan.manifests.pods import image_of, revision, revision_with_image
 from redoubt_operator.plan.members.pod_repair import crash_reason, stuck_reason
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.spec_in_effect import STATUS_FIELD, stored_spec
 
 WORKING_FIELD: Final = "lastWorkingSpec"
-# Only these fields belong to one Pod alone. All Pods share the ConfigMap and the Secrets.
-POD_FIELDS: Final = ("image", "resources", "pod_template", "placement")
+PAUSE_FIELD: Final = "pausedUpdate"
+# Only these fields belong to one member alone. All Pods share the ConfigMap and the Secrets.
+POD_FIELDS: Final = ("image", "resources", "pod_template", "placement", "storage")
 # A shorter failure, such as one failed image pull, is not worth a full sync.
 HALTED_S: Final = 30.0
+# Each pause lasts as long as the update has failed so far. Each attempt costs a shard its replica briefly.
+PAUSE_S_MAX: Final = 600.0
 
 
 def last_working_spec(user_spec: ClusterSpec, effective: ClusterSpec, view: ClusterView, text: str) -> str:
-    """Return `status.lastWorkingSpec`, or "" without outdated Pods. `text` is the spec in effect as JSON."""
-    if all(one.pod.revision == view.revision for one in view.servers):
+    """Return `status.lastWorkingSpec`, or "" outside an update. `text` is the spec in effect as JSON."""
+    if _has_worked(view) and all(_is_updated(view, one) for one in view.servers):
         return ""
     recorded: str = view.seen.status.get(WORKING_FIELD, "")
     previous: str = view.seen.status.get(STATUS_FIELD, "")
-    if previous == text:
+    earlier = None if previous == text else _with_pod_fields(user_spec, effective, previous)
+    if earlier is None:
         return recorded
-    # The spec has just changed. If it changed during an update, the previous spec counts only if it serves.
-    earlier = _with_pod_fields(user_spec, effective, previous)
-    serving = {shard.master.pod.revision for shard in view.shards if shard.master is not None}
-    return (
-        previous if not recorded or (earlier and _revision(earlier, effective, view) in serving) else recorded
-    )
+    # If the spec changes again during an update, the previous spec counts only if it serves a shard.
+    masters = [shard.master for shard in view.shards if shard.master is not None]
+    serves = any(one.pod.revision == _revision(earlier, effective, view) for one in masters)
+    is_storage_proven = earlier.storage == effective.storage
+    return previous if not recorded or (serves and is_storage_proven) else recorded
 
 
 def with_fallback(
     user_spec: ClusterSpec, effective: ClusterSpec, view: ClusterView, working: str, now_s: float
 ) -> ClusterView:
-    """Return the view with its `fallback`, if an updated Pod fails and the earlier template differs."""
-    if not working:
-        return view
-    updated = [one for one in view.servers if one.is_staying and one.pod.revision == view.revision]
-    failing = frozenset(one.pod.name for one in updated if _is_failing(view, one, now_s))
-    earlier = _with_pod_fields(user_spec, effective, working) if failing else None
+    """Return the view with its `fallback`, if the update fails and the earlier template differs."""
+    earlier = _with_pod_fields(user_spec, effective, working) if working else None
     if earlier is None:
         return view
     # An older server may be unable to replicate from a newer master, or to load the files of a newer server.
-    has_worked = any(one.is_serving_master or one.is_synced_replica for one in updated)
     shards = frozenset(
         shard.index
         for shard in view.shards
-        if (shard.master.pod.revision != view.revision if shard.master is not None else not has_worked)
+        if (
+            not _is_updated(view, shard.master)
+            if shard.master
+            else shard.was_formed and not _has_worked(view)
+        )
     )
-    return replace(view, fallback=Fallback(earlier, _revision(earlier, effective, view), failing, shards))
+    failing = {one.pod.name: why for one in view.servers if (why := _failure(view, one, now_s))}
+    fallback = Fallback(earlier, _revision(earlier, effective, view), frozenset(failing), shards)
+    pause = _pause(replace(view, fallback=fallback), failing, now_s)
+    is_paused = pause is not None and now_s < (seconds(pause["retryAt"]) or 0.0)
+    fallback = replace(fallback, is_paused=is_paused)
+    return replace(view, fallback=fallback if failing or is_paused else None, update_pause=pause)
 
 
-def _is_failing(view: ClusterView, server: Server, now_s: float) -> bool:
-    is_due = now_s - server.pod.created_at_s >= HALTED_S
-    return is_due and bool(stuck_reason(server) or crash_reason(view, server, now_s))
+def pause_update(view: ClusterView, draft: Draft) -> None:
+    """Report a paused update, and free the volumes that failing Pods keep from a shard without a master."""
+    if view.fallback is None or view.update_pause is None or not view.fallback.is_paused:
+        return
+    for server in _obstructing(view):
+        because = (
+            f"Deleted Pod {server.pod.name}, which does not run, to restart it with the last working spec."
+        )
+        draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
+    hint = (
+        f"Correct or revert the spec. The operator tries the update again at {view.update_pause['retryAt']}."
+    )
+    draft.block(Blocker("RollHalted", view.update_pause["message"], hint, is_stalling=True))
+    draft.requeue(WAITING_S)
+
+
+def _pause(view: ClusterView, failing: Mapping[str, str], now_s: float) -> Mapping[str, Any] | None:
+    """Return `status.pausedUpdate`. An expired pause remains, so that the next one is longer."""
+    before: Mapping[str, Any] | None = view.seen.status.get(PAUSE_FIELD)
+    if before is not None and before.get("revision") != view.revision:
+        before = None
+    if before is not None and now_s < (seconds(before["retryAt"]) or 0.0):
+        return before
+    existing = {f"Pod {one.pod.name}" for one in view.servers}
+    causes = [f"Updated Pod {one.pod.name} {failing[one.pod.name]}" for one in _obstructing(view)]
+    causes += [
+        f"The Kubernetes API rejected the updated {one.subject}: {one.text}"
+        for one in view.seen.api_refusals
+        if one.subject.startswith("Pod ") and one.subject not in existing
+        if one.shard is not None and view.fallback_for(one.shard)
+    ]
+    if not causes:
+        return before
+    since_s = (before and seconds(before["since"])) or now_s
+    retry_s = now_s + min(max(now_s - since_s, HALTED_S), PAUSE_S_MAX)
+    times = {"since": rfc3339(since_s), "retryAt": rfc3339(retry_s)}
+    return {"revision": view.revision, **times, "message": sentences(causes[0])}
+
+
+def _obstructing(view: ClusterView) -> list[Server]:
+    """Return the failing Pods of the shards that have neither a master nor a replica to promote."""
+    down = [shard for shard in view.shards if shard.master is None and not shard.replicas]
+    failing = (one for shard in down for one in view.failing_members(shard))
+    return [one for one in failing if one.state in (ServerState.STARTING, ServerState.DEAD)]
+
+
+def _is_updated(view: ClusterView, server: Server) -> bool:
+    return server.pod.revision == view.revision and server.pod.name not in view.pods_with_wrong_volume
+
+
+def _has_worked(view: ClusterView) -> bool:
+    working = (one for one in view.servers if one.is_serving_master or one.is_synced_replica)
+    return any(_is_updated(view, one) for one in working)
+
+
+def _failure(view: ClusterView, server: Server, now_s: float) -> str:
+    """Return a phrase that says how an updated Pod has failed for `HALTED_S`, or ""."""
+    if not server.is_staying or not _is_updated(view, server) or now_s - server.pod.created_at_s < HALTED_S:
+        return ""
+    is_mounting = server.state is ServerState.STARTING and server.pod.uid in view.seen.warnings
+    waiting = "has not started" if is_mounting or not server.pod.node else ""
+    return stuck_reason(server) or crash_reason(view, server, now_s) or waiting
 
 
 def _with_pod_fields(user_spec: ClusterSpec, effective: ClusterSpec, text: str) -> ClusterSpec | None:
@@ -73,11 +147,8 @@ def _with_pod_fields(user_spec: ClusterSpec, effective: ClusterSpec, text: str) 
     stored = stored_spec(text)
     if stored is None:
         return None
-    changed = {
-        name: getattr(stored, name)
-        for name in POD_FIELDS
-        if getattr(stored, name) != getattr(user_spec, name)
-    }
+    earlier = {name: getattr(stored, name) for name in POD_FIELDS}
+    changed = {name: value for name, value in earlier.items() if value != getattr(user_spec, name)}
     return replace(effective, **changed) if changed else None
 
 

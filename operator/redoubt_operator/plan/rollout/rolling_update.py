@@ -54,7 +54,7 @@ BUDGET_TIMEOUT_S: Final = 15.0  # A budget that blocks for longer is not just wa
 def replace_outdated_pods(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> None:
     """Take the next step of the rolling update in every eligible shard."""
     outdated = [shard for shard in view.shards if any(is_outdated(view, one) for one in shard.staying)]
-    if not outdated or not draft.can_create_pods:
+    if not outdated or not draft.can_create_pods or (view.fallback and view.fallback.is_paused):
         return
     draft.requeue(WAITING_S)
     halted = _halted_by(view, now_s)

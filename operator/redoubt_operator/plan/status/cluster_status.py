@@ -139,6 +139,7 @@ def _optional_fields(
         "maintenance": describe_maintenance(spec, view, draft),
         "lastSwitchover": draft.switchover or seen.status.get("lastSwitchover"),
         "lastDataLossOverride": draft.override or seen.status.get("lastDataLossOverride"),
+        "pausedUpdate": view.update_pause,
         "replacedVolumes": replaced_volumes(view),
         "lastFailover": _last_failover(seen),
     }

@@ -60,6 +60,9 @@ def shards_served(status: Mapping[str, Any]) -> dict[int, bool]:
     """Map each shard in a status to whether it is served. Omit joining, leaving and hibernated shards."""
     return {
         int(row["shard"]): row.get("state") not in ("NoMaster", "ClusterDown", "Forming")
+        and not any(
+            one.get("role") == "master" and one.get("state") == "Busy" for one in row.get("members") or ()
+        )
         for row in status.get("shards") or ()
         if row.get("state") not in ("Joining", "Leaving", "Hibernated")
     }

@@ -91,6 +91,7 @@ def status_schema() -> Schema:
                 "items": {"type": "string"},
             },
             **_stored_spec_schemas(),
+            "pausedUpdate": _paused_update_schema(),
             "replacedVolumes": _replaced_volumes_schema(),
             "maintenance": _maintenance_schema(),
             "lastFailover": _last_failover_schema(),
@@ -106,6 +107,20 @@ def _stored_spec_schemas() -> Schema:
         "lastWorkingSpec": text(
             "The spec before a rolling update as JSON. New Pods use its template if the update halts."
         ),
+    }
+
+
+def _paused_update_schema() -> Schema:
+    properties = {
+        "revision": text("Revision that failed."),
+        "message": text("Last failure."),
+        "since": text("Time of the first failure."),
+        "retryAt": text("Time of the next attempt."),
+    }
+    return {
+        "type": "object",
+        "description": "Rolling update that waits for a retry.",
+        "properties": properties,
     }
 
 

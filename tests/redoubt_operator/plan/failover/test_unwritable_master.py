@@ -90,7 +90,7 @@ def test_a_master_that_a_script_blocks_is_not_ready_even_if_it_is_older():
         world, master, nodes=Unknown("BUSY Redis is busy running a script.", world.now_s)
     )
     assert condition(status, "Ready") == ("False", "ScriptBlocksServer")
-    assert states(status)[master.pod.name] == "Busy"
+    assert states(status)[master.pod.name] == "Busy" and not shards_served(status)[0]
 
 
 def test_a_replica_that_its_master_has_lost_is_not_in_sync_whatever_it_believes():

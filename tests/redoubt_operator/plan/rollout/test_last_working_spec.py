@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from redoubt_operator.model.actions import CreatePod, DeletePod
-from redoubt_operator.model.observation import Container, ContainerState
-from redoubt_operator.plan.rollout.last_working_spec import HALTED_S
+from redoubt_operator.model.observation import ApiRefusal, Container, ContainerState
+from redoubt_operator.plan.rollout.last_working_spec import HALTED_S, PAUSE_S_MAX
 from redoubt_operator.resource.spec import DEFAULT_IMAGE
-from testbed.data_plane.model import crash
+from testbed.data_plane.model import Refusal, crash
 from tests.redoubt_operator.judge import Judge, keys_of
 from tests.redoubt_operator.world import SMALL, running
 
@@ -19,6 +19,7 @@ class Registry(Judge):
     def __init__(self, **spec):
         super().__init__({**SMALL, "shards": 1, "storage": {"size": "1Gi"}, "image": "good", **spec})
         self.missing = {"typo", "another-typo"}
+        self.rejected = {"rejected"}
         self.converge()
         self.write(100)
         self.converge()
@@ -31,10 +32,30 @@ class Registry(Judge):
         else:
             super()._start(host)
 
+    def _create_pod(self, manifest):
+        if manifest["spec"]["containers"][0]["image"] in self.rejected:
+            subject = f"Pod {manifest['metadata']['name']}"
+            self.api_refusals.append(ApiRefusal(subject, "denied by a policy", 0))
+            raise Refusal("403")
+        super()._create_pod(manifest)
+
+    def _create_claim(self, manifest):
+        super()._create_claim(manifest)
+        claim, disk = self.volumes[manifest["metadata"]["name"]]
+        if claim.class_name == "missing":
+            self.volumes[claim.name] = replace(claim, phase="Pending"), disk
+
+    def _scheduled(self, pod):
+        is_pending = self.volumes[pod.claim][0].phase == "Pending"
+        return replace(pod, unschedulable="unbound claim") if is_pending else super()._scheduled(pod)
+
     def run(self, steps=int(HALTED_S) + 15):
         for _ in range(steps):
             self.reconcile()
             self.step()
+
+    def replicas_in_sync(self):
+        return [one for one in self.shard(0) if one.server and one.server.link_up]
 
     def images(self):
         return sorted(host.pod.image for host in self.hosts.values())
@@ -92,6 +113,58 @@ def test_a_stand_in_that_cannot_start_is_not_recreated_in_a_loop():
 
 def test_a_shard_without_replicas_needs_no_stand_in():
     assert halted(replicasPerShard=0).images() == ["good", "typo"]
+
+
+MISTAKES = {
+    "image": {"image": "typo"},
+    "crash": {"image": "crashing"},
+    "policy": {"image": "rejected"},
+    "class": {"storage": {"size": "1Gi", "className": "missing"}},
+}
+
+
+@pytest.mark.parametrize("mistake", MISTAKES)
+@pytest.mark.parametrize("delay", [3, 60])
+def test_no_mistake_keeps_a_shard_from_getting_its_master_back(mistake, delay):
+    world = Registry(storage={"size": "1Gi", "className": "standard"})
+    good = dict(world.raw)
+    world.edit(**MISTAKES[mistake])
+    world.run(delay)
+    world.delete(world.master(0).pod.name)
+    world.run(50)
+    assert keys_of(world) == 100 and world.condition("DataLost") == "False"
+    world.run(120)
+    assert world.condition("Stalled") == "True" and world.replicas_in_sync()
+    world.edit(**good)
+    world.converge(rounds=120)
+    assert world.images() == ["good", "good"] and len(world.volumes) == 2 and keys_of(world) == 100
+    assert not {"lastWorkingSpec", "pausedUpdate"} & world.status.keys()
+
+
+def test_a_rejected_template_is_tried_ever_more_rarely_until_it_is_accepted():
+    world = Registry()
+    world.edit(image="rejected")
+    world.run(300)
+    assert 3 <= len([one for one in world.log if isinstance(one, DeletePod)]) <= 5
+    assert "denied by a policy" in world.status["blockers"][0]["evidence"]
+    world.rejected.clear()
+    world.now_s += PAUSE_S_MAX
+    world.converge(rounds=120)
+    assert world.images() == ["rejected", "rejected"]
+
+
+def test_a_broken_earlier_template_does_not_displace_a_correction_that_starts_late():
+    world = Registry()
+    world.missing |= {"good", "better"}
+    for name in list(world.hosts):
+        world.delete(name)
+    world.run(10)
+    world.edit(image="better")
+    world.run(45)
+    assert world.images() == ["good", "good"]
+    world.missing.remove("better")
+    world.converge(rounds=120)
+    assert world.images() == ["better", "better"] and keys_of(world) == 100
 
 
 def with_running_image(image, *, is_recorded=True, **spec):
