@@ -64,7 +64,7 @@ def main() -> int:
             deployment.delete()
     print(f"{chaos.operations} operations checked, {len(chaos.violations)} violations, seed {options.seed}")
     print(f"{chaos.restores.exact} restores were exact, {len(chaos.restores.refusals)} were refused")
-    print(f"The truth check judged {coverage(chaos.truth.samples)}")
+    print(f"The truth check covered {coverage(chaos.truth.samples)}")
     for one in chaos.violations:
         print(f"VIOLATION: {one}")
     if chaos.violations:
