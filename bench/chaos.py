@@ -31,6 +31,7 @@ from campaigns.chaos_options import ChaosOptions
 from campaigns.truth.verdict import coverage
 from campaigns.workloads.registers import PAUSE_S
 from devcluster.deployment import Deployment
+from testbed import utilities
 
 STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGHUP)  # SIGINT already raises KeyboardInterrupt.
 
@@ -43,6 +44,8 @@ def main() -> int:
         signal.signal(number, _end)
     print(f"seed {options.seed}", flush=True)
     chosen = _chaos_options(options)
+    utilities.program("nft")  # The network faults run this program by name.
+    utilities.extend_path()
     with ExitStack() as resources:
         installed = platform(resources)
         for fault, reason in installed.faults.lacking.items():
