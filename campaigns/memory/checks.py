@@ -18,14 +18,17 @@ from redoubt.resp.replies import ErrorReply
 
 # A server must accept writes this soon after a tenth of its data was deleted.
 RECOVERY_S_MAX: Final = 60.0
-# Eviction runs in time slices, so eviction may continue after the last write.
-QUIET_S: Final = 0.3
+# Eviction runs in time slices, so eviction may continue after the last write. One quiet interval proves
+# nothing, because a server that the kernel has not scheduled can reply before it runs its overdue tick.
+QUIET_S: Final = 0.15
+QUIET_INTERVALS: Final = 3
 # An empty server uses less than this share of maxmemory.
 EMPTY: Final = 0.1
 
 
 def check_contents(data: Dataset) -> None:
     """Check that both members have exactly the acknowledged entries, except for evicted ones."""
+    data.shard.wait_for_replica()  # A master that waits for its replica also suspends eviction.
     with no_evictions(data):
         data.shard.wait_for_replica()
         for series in data.series:
@@ -59,11 +62,12 @@ def check_emptied(data: Dataset) -> None:
 def no_evictions(data: Dataset) -> Iterator[None]:
     """Check that the reads in the block evict no key."""
     master = data.shard.master
-    evicted = -1
-    while evicted != (evicted := master.counter("evicted_keys")) and data.settings.evicts:
+    counts = [master.counter("evicted_keys")]
+    while data.settings.evicts and counts[-QUIET_INTERVALS - 1 :] != counts[-1:] * (QUIET_INTERVALS + 1):
         time.sleep(QUIET_S)
+        counts.append(master.counter("evicted_keys"))
     yield
-    if count := master.counter("evicted_keys") - evicted:
+    if count := master.counter("evicted_keys") - counts[-1]:
         raise Violation(f"reads evicted {count} keys")
 
 
