@@ -29,10 +29,10 @@ def suspected(nodes: Nodes) -> list[str]:
     return [" ".join(line) for line in lines if "fail" in line[2]]
 
 
-def own_links(nodes: Nodes, at: int) -> set[int]:
-    """Return the creation times of a node's outbound links."""
+def own_links(nodes: Nodes, at: int) -> set[tuple[bytes, int]]:
+    """Return each outbound link's peer and creation time. The time alone is not unique."""
     links = [dict(zip(one[::2], one[1::2], strict=True)) for one in nodes.ask(at, "CLUSTER", "LINKS")]
-    return {link[b"create-time"] for link in links if link[b"direction"] == b"to"}
+    return {(link[b"node"], link[b"create-time"]) for link in links if link[b"direction"] == b"to"}
 
 
 def is_fully_linked(nodes: Nodes) -> bool:
