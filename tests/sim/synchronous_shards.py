@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import itertools
+
 from redoubt.resp.replies import Reply
 from testbed.simulator.world import CLIENT_PORT
 from tests.sim.shards import Shards
 
 FSYNC = {"synchronous_fsync": "yes", "appendonly": "yes", "appendfsync": "always"}
 DEGRADE = {"synchronous_when_unavailable": "degrade"}
-# An order with this epoch is never stale, so that only the proof can refuse it.
-ANY_EPOCH = 1_000_000
+# Each order claims a much higher epoch than the last one, so that only the proof can refuse it. A constant
+# would become stale, because a promoted master takes an epoch above the one in its order.
+EPOCH_STEP = 1_000_000
 
 
 class SynchronousShards(Shards):
@@ -21,6 +24,7 @@ class SynchronousShards(Shards):
         # The invariants of asynchronous shards forbid promoting a replica that is not marked as synced.
         self.world.watchers.clear()
         self._added = 0
+        self._epochs = itertools.count(EPOCH_STEP, EPOCH_STEP)
 
     def status(self, address: str, name: str) -> str | int:
         return dict(self.cluster(address).state.replication.synchronous.status()).get(
@@ -43,7 +47,7 @@ class SynchronousShards(Shards):
     def promote(self, address: str) -> Reply:
         """Order a promotion without a vote, in the strongest form short of the override."""
         if self.is_managed:
-            order = ("REDOUBT", "ROLE", "MASTER", ANY_EPOCH, self.lease, "FORCE-NEWEST")
+            order = ("REDOUBT", "ROLE", "MASTER", next(self._epochs), self.lease, "FORCE-NEWEST")
             return self.client.ask(address, *order, limit_ms=800)
         return self.client.ask(address, "CLUSTER", "FAILOVER", "TAKEOVER", limit_ms=800)
 
@@ -69,7 +73,7 @@ class SynchronousShards(Shards):
             )  # a crash interrupted the first handshake
         if self.is_managed:
             self.client.ask(
-                address, "REDOUBT", "ROLE", "REPLICA", ANY_EPOCH, self.lease, self.node_id(master)
+                address, "REDOUBT", "ROLE", "REPLICA", next(self._epochs), self.lease, self.node_id(master)
             )
         else:
             self.client.ask(address, "CLUSTER", "REPLICATE", self.node_id(master))
