@@ -87,11 +87,11 @@ def test_a_full_sync_under_heavy_writes_slows_all_writers_evenly_and_converges(c
     assert replication_of(shard.replica).link_is_up
     assert shard.info("repl_writes_throttled") == 1 and shard.info("repl_writes_throttled_ms") > 500
     assert caplog.text.count("Slowing writes for replica 127.0.0.1:2") == 1
-    # The sync takes 1,200 ms. The longest wait varies from 80 to 160 ms with the hash order of the keys.
+    # The sync takes 1,200 ms. The waits and the shares vary with the hash order of the keys.
     waits_ms = shard.waits_ms()
     assert waits_ms[len(waits_ms) * 9 // 10] < 60 and waits_ms[-1] < 200
     first, second = map(len, shard.written_ms)
-    assert abs(first - second) <= 2
+    assert first == pytest.approx(second, rel=0.05)
     assert 1.5 * MIB < shard.peak_bytes < 4 * MIB
     assert shard.client.ask("STRLEN", 0) > 0
     shard.assert_converges()
