@@ -62,7 +62,6 @@ def test_a_damaged_aof_gets_a_new_volume(deployment: Deployment, needs: Callable
     assert replacements(deployment) == [(f"data-{name}", "FilesDamaged")]
 
 
-@pytest.mark.proof
 def test_a_stranded_volume_does_not_block_a_synchronous_shard(
     deployment: Deployment, needs: Callable[..., None]
 ) -> None:
