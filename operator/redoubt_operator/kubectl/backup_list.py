@@ -18,7 +18,7 @@ from rich.text import Text
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.resources import BACKUPS, CLUSTERS, Json
 from redoubt_operator.kubectl.table import Column, Row, hidden_columns_line, lay_out
-from redoubt_operator.kubectl.terminal import readable
+from redoubt_operator.kubectl.untrusted_text import readable
 from redoubt_operator.plan.core.jobs import Phase
 
 MIB: Final = 1024 * 1024

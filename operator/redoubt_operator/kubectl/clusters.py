@@ -10,7 +10,7 @@ from typing import Final
 
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.resources import CLUSTERS, Json
-from redoubt_operator.kubectl.terminal import readable
+from redoubt_operator.kubectl.untrusted_text import readable
 
 # Valid Kubernetes names. Other characters could select a different API path.
 NAME: Final = re.compile(r"[a-z0-9]([a-z0-9.-]*[a-z0-9])?")

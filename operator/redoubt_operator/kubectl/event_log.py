@@ -21,7 +21,8 @@ from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.events import ClusterEvent, list_events
 from redoubt_operator.kubectl.clusters import read_cluster
 from redoubt_operator.kubectl.table import Column, Row, hidden_columns_line, lay_out
-from redoubt_operator.kubectl.terminal import print_lines, readable, width_of
+from redoubt_operator.kubectl.terminal import print_lines, width_of
+from redoubt_operator.kubectl.untrusted_text import readable
 from redoubt_operator.model.names import pod_name
 from redoubt_operator.model.timestamps import rfc3339
 

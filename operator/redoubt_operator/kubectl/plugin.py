@@ -37,8 +37,9 @@ from redoubt_operator.kubectl.operations import Outcome, Refused
 from redoubt_operator.kubectl.passthrough import client_command, cutover_command, kubectl, show_console
 from redoubt_operator.kubectl.restore import RestoreOptions, begin_restore, follow_restore
 from redoubt_operator.kubectl.staleness import operator_warning
-from redoubt_operator.kubectl.terminal import open_console, print_lines, readable, width_of
+from redoubt_operator.kubectl.terminal import open_console, print_lines, width_of
 from redoubt_operator.kubectl.top import Scraper, show_top
+from redoubt_operator.kubectl.untrusted_text import readable
 
 
 def main() -> None:

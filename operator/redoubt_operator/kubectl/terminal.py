@@ -1,17 +1,14 @@
 """The plugin's output: unlimited width for a pipe, and the window's width for a terminal.
 
-Text from resources is untrusted. `readable` removes control characters, so that a name or a message cannot
-move the cursor or change colours. Colours appear only on terminals, honour NO_COLOR, and never carry
-information alone.
+Colours appear only on terminals, honour NO_COLOR, and never carry information alone.
 """
 
 from __future__ import annotations
 
 import shutil
 import sys
-import unicodedata
 from collections.abc import Iterable
-from typing import Any, Final
+from typing import Final
 
 from rich.console import Console
 from rich.text import Text
@@ -19,9 +16,6 @@ from rich.text import Text
 # The nominal size of a pipe, because rich needs a number.
 PIPE_COLUMNS: Final = 100_000
 PIPE_LINES: Final = 1_000
-# Control characters, format characters such as bidirectional overrides, and surrogates.
-UNREADABLE: Final = frozenset({"Cc", "Cf", "Cs"})
-BREAKS: Final = frozenset("\t\n\v\f\r\x85\u2028\u2029")
 
 
 def open_console() -> Console:
@@ -47,22 +41,3 @@ def print_lines(console: Console, lines: Iterable[Text]) -> None:
     """Print lines, and let the terminal wrap long ones so that they can be copied whole."""
     for line in lines:
         console.print(line, soft_wrap=True)
-
-
-def readable(value: Any) -> Any:
-    """Return JSON or a string without control characters. Line breaks and tabs become spaces."""
-    match value:
-        case str():
-            return _readable_text(value)
-        case dict():
-            return {_readable_text(str(key)): readable(one) for key, one in value.items()}
-        case list():
-            return [readable(one) for one in value]
-    return value
-
-
-def _readable_text(text: str) -> str:
-    if text.isascii() and text.isprintable():
-        return text
-    spaced = "".join(" " if one in BREAKS else one for one in text)
-    return "".join(one for one in spaced if unicodedata.category(one) not in UNREADABLE)

@@ -10,7 +10,8 @@ import sys
 import pytest
 
 from redoubt_operator.kubectl.table import Column, Row, Table, lay_out
-from redoubt_operator.kubectl.terminal import open_console, readable, width_of
+from redoubt_operator.kubectl.terminal import open_console, width_of
+from redoubt_operator.kubectl.untrusted_text import readable
 
 COLUMNS = (
     Column("NAME"),

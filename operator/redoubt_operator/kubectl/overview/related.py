@@ -15,7 +15,7 @@ from typing import Final
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import BACKUPS, SCHEDULES, USERS, Json, Resource
-from redoubt_operator.kubectl.terminal import readable
+from redoubt_operator.kubectl.untrusted_text import readable
 from redoubt_operator.model.names import Key
 from redoubt_operator.plan.core.messages import abridged, named, sentences
 from redoubt_operator.resource.spec import ClusterSpec
