@@ -75,8 +75,11 @@ def test_a_full_server_restores_into_a_server_of_its_size(
     for server in servers:
         ask(server, "CONFIG", "SET", "maxmemory", 4 * MAXMEMORY, "maxmemory-policy", policy)
     client = source.connect()
-    for number in range(MAXMEMORY // 200_000 + 5):
-        client.ask("EVAL", fill, 0, 50, f"{number}:")
+    # The snapshot may start before the source evicts, and a cache restores only up to 102% of maxmemory.
+    # A script of 25 keys adds 1.2%.
+    count = 50 if policy == "noeviction" else 25
+    for number in range(4 * MAXMEMORY // (16_000 * count) + 5):
+        client.ask("EVAL", fill, 0, count, f"{number}:")
     client.close()
 
     store = ("--store", str(tmp_path))
