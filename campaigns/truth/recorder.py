@@ -68,7 +68,7 @@ class Recorder:
         return verdict.calm_s(self.samples[:])
 
     def violations(self) -> list[str]:
-        """Judge all samples so far."""
+        """Check all samples so far."""
         for_s = {rule["alert"]: float(seconds_of(rule.get("for", "0")) or 0) for rule in self._rules}
         return list(dict.fromkeys(verdict.violations(self.samples[:], for_s)))
 

@@ -1,6 +1,6 @@
 """One moment of a cluster: what the probe found, and what the operator and Prometheus claimed.
 
-`recorder.py` produces samples, and `verdict.py` judges them.
+`recorder.py` produces samples, and `verdict.py` checks them.
 """
 
 from __future__ import annotations

@@ -39,19 +39,19 @@ def timeline(phases: Iterable[Phase]) -> list[Sample]:
     ]
 
 
-def judge(*phases: Phase) -> list[str]:
+def check(*phases: Phase) -> list[str]:
     return verdict.violations(timeline(phases), FOR_S)
 
 
 def test_a_green_status_without_alerts_fails_during_an_outage() -> None:
-    assert judge(lasting(25, health=OUTAGE)) == [
+    assert check(lasting(25, health=OUTAGE)) == [
         "writes or reads fail for 15 s (SET: MISCONF), but the status says Ready=True",
         "writes or reads fail for 20 s (SET: MISCONF), but no alert for it is pending",
     ]
 
 
 def test_a_missing_replica_needs_its_own_condition_and_alert() -> None:
-    assert judge(lasting(25, health=NO_REPLICA, conditions=GREEN | {"Ready": FALSE}, alerts=NOT_READY)) == [
+    assert check(lasting(25, health=NO_REPLICA, conditions=GREEN | {"Ready": FALSE}, alerts=NOT_READY)) == [
         "a replica is missing for 15 s (demo-0-0 has 0 of 1), but the status says ReplicationHealthy=True",
         "a replica is missing for 20 s (demo-0-0 has 0 of 1), but no alert for it is pending",
     ]
@@ -60,39 +60,39 @@ def test_a_missing_replica_needs_its_own_condition_and_alert() -> None:
 @pytest.mark.parametrize(("silent_s", "count"), [(15, 0), (16, 1)])
 def test_the_status_has_15_seconds(silent_s: int, count: int) -> None:
     reported = lasting(20, health=OUTAGE, conditions=RED, alerts=NO_MASTER)
-    assert len(judge(lasting(silent_s, health=OUTAGE), reported)) == count
+    assert len(check(lasting(silent_s, health=OUTAGE), reported)) == count
 
 
 @pytest.mark.parametrize(("green_s", "count"), [(3, 0), (4, 1)])
 def test_a_status_that_turns_green_too_early_fails_unless_it_is_a_blip(green_s: int, count: int) -> None:
     reported = lasting(20, health=OUTAGE, conditions=RED, alerts=NO_MASTER)
-    assert len(judge(reported, lasting(green_s, health=OUTAGE, alerts=NO_MASTER), reported)) == count
+    assert len(check(reported, lasting(green_s, health=OUTAGE, alerts=NO_MASTER), reported)) == count
 
 
 def test_short_problems_do_not_add_up() -> None:
     other_shard = Health({Problem(Trouble.MISSING_REPLICA, "1"): "demo-1-0 has 0 of 1"})
     first = lasting(14, health=NO_REPLICA)
-    assert judge(first, lasting(14, health=other_shard), first, lasting(1), first) == []
+    assert check(first, lasting(14, health=other_shard), first, lasting(1), first) == []
 
 
 @pytest.mark.parametrize(("alerts", "due_s"), [(NO_MASTER | NOT_READY, 80), (NOT_READY, 620)])
 def test_an_alert_must_fire_after_its_own_duration(alerts: frozenset[str], due_s: int) -> None:
     red = {"health": OUTAGE, "conditions": RED, "alerts": alerts}
-    assert judge(lasting(due_s, **red), lasting(10, **red, firing=alerts)) == []
-    assert judge(lasting(due_s + 10, **red)) == [
+    assert check(lasting(due_s, **red), lasting(10, **red, firing=alerts)) == []
+    assert check(lasting(due_s + 10, **red)) == [
         f"writes or reads fail for {due_s} s (SET: MISCONF), but no alert for it fires"
     ]
 
 
 def test_alerts_that_take_turns_must_fire_after_the_longest_duration() -> None:
     turns = [lasting(35, health=OUTAGE, conditions=RED, alerts=one) for one in (NO_MASTER, NOT_READY)]
-    assert judge(*turns * 9) == ["writes or reads fail for 620 s (SET: MISCONF), but no alert for it fires"]
+    assert check(*turns * 9) == ["writes or reads fail for 620 s (SET: MISCONF), but no alert for it fires"]
 
 
 def test_a_route_to_a_busy_replica_fails_whatever_the_status_says() -> None:
     busy = Health({Problem(Trouble.BAD_ROUTE, "replicas"): "GET: BUSY"})
-    assert judge(lasting(16, health=busy, conditions=RED)) == []
-    assert judge(lasting(17, health=busy, conditions=RED)) == [f"{Trouble.BAD_ROUTE} for 15 s (GET: BUSY)"]
+    assert check(lasting(16, health=busy, conditions=RED)) == []
+    assert check(lasting(17, health=busy, conditions=RED)) == [f"{Trouble.BAD_ROUTE} for 15 s (GET: BUSY)"]
 
 
 @pytest.mark.parametrize(
@@ -106,8 +106,8 @@ def test_a_route_to_a_busy_replica_fails_whatever_the_status_says() -> None:
     ],
 )
 def test_every_report_must_end_within_30_seconds(claims: dict[str, Any], text: str) -> None:
-    assert judge(lasting(30, **claims), lasting(10)) == []
-    assert judge(lasting(40, **claims)) == [f"all was well for 30 s, but {text}"]
+    assert check(lasting(30, **claims), lasting(10)) == []
+    assert check(lasting(40, **claims)) == [f"all was well for 30 s, but {text}"]
 
 
 @pytest.mark.parametrize(
@@ -120,31 +120,31 @@ def test_every_report_must_end_within_30_seconds(claims: dict[str, Any], text: s
 )
 def test_a_cause_restarts_the_calm_period(cause: dict[str, Any]) -> None:
     red = lasting(25, conditions=RED)
-    assert judge(red, lasting(1, conditions=RED, **cause), red) == []
+    assert check(red, lasting(1, conditions=RED, **cause), red) == []
 
 
 def test_data_loss_stays_reported_and_a_past_outage_only_for_its_hold_time() -> None:
     alerts = frozenset({"RedoubtDataLost", "RedoubtLongOutage"})
-    assert judge(lasting(2000, conditions=GREEN | {"DataLost": TRUE}, alerts=alerts)) == [
+    assert check(lasting(2000, conditions=GREEN | {"DataLost": TRUE}, alerts=alerts)) == [
         "all was well for 630 s, but the alert RedoubtLongOutage is active"
     ]
 
 
 def test_a_new_leader_has_its_own_15_seconds() -> None:
     vacancy = lasting(25, health=OUTAGE, renewed="last", alerts=NO_LEADER)
-    assert judge(lasting(10, health=OUTAGE), vacancy, lasting(14, health=OUTAGE, leader="operator-b")) == []
-    assert len(judge(vacancy, lasting(18, health=OUTAGE, leader="operator-b"))) == 1
+    assert check(lasting(10, health=OUTAGE), vacancy, lasting(14, health=OUTAGE, leader="operator-b")) == []
+    assert len(check(vacancy, lasting(18, health=OUTAGE, leader="operator-b"))) == 1
 
 
 def test_a_missing_leader_is_no_excuse_without_its_alert_or_for_long() -> None:
-    assert judge(lasting(25, renewed="last")) == [
+    assert check(lasting(25, renewed="last")) == [
         "the operator had no leader for 20 s, without RedoubtOperatorWithoutLeader"
     ]
-    assert judge(lasting(62, renewed="last", alerts=NO_LEADER)) == ["the operator had no leader for 61 s"]
+    assert check(lasting(62, renewed="last", alerts=NO_LEADER)) == ["the operator had no leader for 61 s"]
 
 
 def test_a_slow_api_server_extends_the_deadline_by_four_writes() -> None:
-    assert judge(lasting(28, health=OUTAGE, api_delay_s=2.5)) == [
+    assert check(lasting(28, health=OUTAGE, api_delay_s=2.5)) == [
         "writes or reads fail for 25 s (SET: MISCONF), but the status says Ready=True"
     ]
 
