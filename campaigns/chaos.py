@@ -177,6 +177,7 @@ class Chaos:
 
     def _is_settled(self) -> bool:
         try:
+            self._actions.follow_hints()
             return self._deployment.is_settled() and all(is_reached() for is_reached in self._actions.goals)
         except TRANSIENT_ERRORS:
             return False

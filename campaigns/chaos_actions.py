@@ -181,6 +181,10 @@ class ChaosActions:
         lacking = self._faults.lacking
         return next(action for action in self.faults[first:] + self.faults if action.needs not in lacking)
 
+    def follow_hints(self) -> None:
+        """Perform the repairs that the operator leaves to a person by design."""
+        self._incidents.retire_beyond_bound()
+
     def revert_all(self) -> None:
         """Revert every active fault."""
         self._injector.revert_all()

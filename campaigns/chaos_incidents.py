@@ -6,6 +6,8 @@ with the simple faults.
 
 from __future__ import annotations
 
+import re
+import shlex
 import time
 from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
@@ -21,6 +23,7 @@ from devcluster.deployment import CLIENT_PORT, OPERATOR_NAMESPACE, Deployment
 OUT_OF_SERVICE: Final = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
 API_DELAY_S: Final = 2.5
 REPAIR_S: Final = 60.0  # The operator gives an unscheduled Pod 30 s before it acts.
+REPLACEMENTS_MAX: Final = 3  # The operator replaces this many volumes of a shard in an hour.
 
 
 class Incidents:
@@ -71,6 +74,14 @@ class Incidents:
                 lambda: self._is_repaired_without(node), SETTLE_LIMIT_S, what
             )
         return f"{node} {held}, then {' and '.join(steps)}, repaired after {took_s:.0f} s"
+
+    def retire_beyond_bound(self) -> None:
+        """Act as the person on call once the operator has used up a shard's replacements: follow the hint."""
+        for blocker in self._deployment.blockers("VolumeUnusable"):
+            replaced = self._deployment.status("replacedVolumes") or []
+            is_used_up = sum(one["shard"] == blocker["shard"] for one in replaced) >= REPLACEMENTS_MAX
+            if is_used_up and (command := re.search("`kubectl (label pvc .+?)`", blocker["hint"])):
+                self._deployment.platform.kubectl(*shlex.split(command[1]), check=False)
 
     def busy_script(self, role: str) -> str:
         """Run an endless read-only script. A busy replica also loses its link, and cannot reconnect."""
@@ -145,6 +156,7 @@ class Incidents:
 
     def _is_repaired_without(self, node: str) -> bool:
         """Return whether all shards are complete, and no Pod is on the node or waits for it."""
+        self.retire_beyond_bound()
         is_redundant = self._truth.health().is_redundant
         return is_redundant and not self._uids(lambda one: one["spec"].get("nodeName", node) == node)
 
