@@ -124,6 +124,8 @@ class Server:
     cluster_ok: bool = True
     write_error: str = ""
     disk_refuses_writes: bool = False
+    disk_free_bytes: int = 2**30
+    dataset_bytes: int = 0
     is_busy: bool = False
     linked_replicas: int = -1
     indexes_building: int = 0

@@ -31,6 +31,8 @@ def status_of(server: Server) -> MemberStatus:
         indexing_ms=server.indexing_ms,
         write_error=server.write_error,
         disk_refuses_writes=int(server.disk_refuses_writes),
+        disk_free_bytes=server.disk_free_bytes,
+        dataset_bytes=server.dataset_bytes,
         busy=server.is_busy,
         linked_replicas=server.linked_replicas,
         voters_version=server.voters_version,

@@ -326,6 +326,8 @@ class MemberStatus:
     diverged: str = ""
     write_error: str = ""  # Why the last AOF write or snapshot failed.
     disk_refuses_writes: int = -1  # 1 if writes fail with MISCONF. -1 for an older server.
+    disk_free_bytes: int = -1  # 0 if the data directory is not writable. -1 for an older server.
+    dataset_bytes: int = 0  # In memory. A snapshot is usually smaller.
     busy: bool = False  # Commands fail with BUSY.
     linked_replicas: int = -1  # -1 for an older server.
     voters_version: int = -1  # -1 for an older server, which has no voter list.

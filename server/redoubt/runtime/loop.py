@@ -47,6 +47,7 @@ from redoubt.runtime.clock import Clock
 from redoubt.runtime.files import disk
 from redoubt.runtime.files.effects import FileEffects
 from redoubt.runtime.files.forking import Children
+from redoubt.runtime.files.reserve import save_with_reserve
 from redoubt.runtime.monotonic import clock_us
 from redoubt.runtime.net.dialer import dial
 from redoubt.runtime.net.listeners import Listeners
@@ -265,8 +266,7 @@ class Runtime(Reactor):
 
     def perform(self, effect: Effect) -> None:
         if isinstance(effect, SaveFile):
-            error = disk.save(effect.path, effect.chunks, effect.is_synced, effect.syncs_early)
-            effect.job.done(error, self.now_ms)
+            effect.job.done(self.save(effect), self.now_ms)
         elif isinstance(effect, Dial):
             self.spawn(dial(self.network, effect))
         elif isinstance(effect, Close):
@@ -301,6 +301,12 @@ class Runtime(Reactor):
         else:
             assert isinstance(effect, Exit), effect
             self.exit_code, self.damage = effect.code, effect.damage
+
+    def save(self, effect: SaveFile) -> str:
+        """Replace a file, and return the error text. Only nodes.conf may use the reserved disk space."""
+        if self.config.cluster_enabled and effect.path == self.config.cluster_config_file:
+            return save_with_reserve(effect.path, list(effect.chunks), effect.is_synced)
+        return disk.save(effect.path, effect.chunks, effect.is_synced, effect.syncs_early)
 
     def close(self, link: Link) -> None:
         """Close a link immediately. A link that is still connecting closes when the attempt ends."""

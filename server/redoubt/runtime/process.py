@@ -16,6 +16,7 @@ from redoubt.cluster.model.ports import dials_tls
 from redoubt.hooks.process import ProcessHook
 from redoubt.interfaces import Link
 from redoubt.runtime.busy.blocking_request import send_blocking_request
+from redoubt.runtime.files import disk
 from redoubt.runtime.system.free_pages import FreePages
 from redoubt.runtime.system.real_memory import RealMemory
 
@@ -58,6 +59,9 @@ class RunningProcess(ProcessHook):
 
     def unreclaimable_bytes(self) -> int:
         return self._memory.unreclaimable_bytes()
+
+    def disk_free_bytes(self) -> int:
+        return disk.free_bytes(".")  # The working directory follows `dir`.
 
     def container_limit_bytes(self) -> int:
         return self._memory.cgroup.limit_bytes()

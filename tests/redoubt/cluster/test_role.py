@@ -266,6 +266,16 @@ def test_status_names_the_marker_key_of_an_unfinished_bootstrap(commands: list[s
     assert status["bootstrap-marker"] == marker.decode()
 
 
+def test_status_reports_the_free_disk_space_and_the_size_of_the_dataset() -> None:
+    made = Stage("", "--await-role", "yes")
+    ask(made, "REDOUBT", "ROLE", "master", "0", "1")
+    ask(made, "CLUSTER", "ADDSLOTSRANGE", "0", "16383")
+    made.talk(3_000)
+    ask(made, "SET", "key", "x" * 50_000)
+    status = dict(status_pairs(made.cluster, made.now_ms))
+    assert status["disk-free-bytes"] == 0 and int(status["dataset-bytes"]) >= 50_000
+
+
 def test_a_new_member_gets_clients_when_it_knows_an_owner_of_every_slot() -> None:
     made = stage(EMPTY.replace("8192-16383", "8192-16000"))
     ask(made, "REDOUBT", "ROLE", "master", "4", "1")

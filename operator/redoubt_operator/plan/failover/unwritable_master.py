@@ -1,15 +1,16 @@
 """Handle a master that serves its slots but rejects all writes, because of its disk or a running script.
 
 The servers elect no successor for such a master, because it is reachable. If its disk has failed, the
-operator switches over to a replica whose disk works. The former master keeps its error, so the role cannot
-move back and forth.
+operator switches over to a replica that reports enough free space for a snapshot. The absence of an error
+proves nothing: the volumes of a shard fill together, and a replica may not have tried to save yet. The former
+master keeps its error, so the role cannot move back and forth.
 """
 
 from typing import Final
 
 from redoubt_operator.plan.core.conditions import Condition
 from redoubt_operator.plan.core.draft import Blocker, Draft
-from redoubt_operator.plan.core.messages import named
+from redoubt_operator.plan.core.messages import named, sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.failover.candidates import (
     best_candidate,
@@ -22,6 +23,8 @@ DISK_FAILS: Final = "DiskRefusesWrites"
 SCRIPT_RUNS: Final = "ScriptBlocksServer"
 # The end of a script triggers no watch event.
 SCRIPT_CHECK_S: Final = 2.0
+# A volume with less free space counts as full. A candidate needs this much beyond its snapshot.
+FREE_BYTES_MIN: Final = 1024 * 1024
 
 
 def leave_failed_disk(view: ClusterView, shard: Shard, draft: Draft) -> None:
@@ -36,6 +39,8 @@ def leave_failed_disk(view: ClusterView, shard: Shard, draft: Draft) -> None:
     if candidate is not None and can_switch and not draft.is_busy(shard.index):
         switch_over(shard, candidate, f"Switching over to Pod {candidate.pod.name}. {evidence}", draft)
     hint = "If the volume is full, raise spec.storage.size. Writes resume when the server can write again."
+    if candidate is None:
+        hint = sentences(hint, _why_no_switchover(shard))
     draft.block(
         Blocker(DISK_FAILS, evidence, hint, shard.index, is_transient=can_switch, is_stalling=not can_switch)
     )
@@ -67,4 +72,19 @@ def masters_writable(view: ClusterView) -> Condition:
 
 
 def _has_working_disk(server: Server) -> bool:
-    return server.status is not None and not server.status.write_error
+    status = server.status
+    if status is None or status.write_error:
+        return False
+    return status.disk_free_bytes >= status.dataset_bytes + FREE_BYTES_MIN
+
+
+def _why_no_switchover(shard: Shard) -> str:
+    warning = "Warning: restarting the master can lose the writes that it has not saved."
+    statuses = {one.pod.name: one.status for one in current_replicas(shard) if one.status is not None}
+    if older := [pod for pod, one in statuses.items() if one.disk_free_bytes < 0 and not one.write_error]:
+        return (
+            f"Pod {older[0]} runs an older server that does not report its free disk space. If `kubectl exec "
+            f"{older[0]} -- df -h /data` shows room for a snapshot, request a switchover to that Pod. "
+            "Warning: a switchover to a full volume stops both servers and loses their unsaved writes."
+        )
+    return f"No replica is in sync and has disk space for a snapshot. {warning}"

@@ -10,6 +10,7 @@ from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, Condition, age_s, previous_condition
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server
+from redoubt_operator.plan.failover.unwritable_master import FREE_BYTES_MIN
 from redoubt_operator.resource.spec import ClusterSpec
 
 MEMORY_HIGH: Final = 0.90  # MemoryHealthy turns false at this share of maxmemory.
@@ -105,11 +106,21 @@ def persistence_healthy(view: ClusterView) -> Condition:
     samples = [
         (_with_write_error(one), one.sample) for one in view.servers if not isinstance(one.sample, Unknown)
     ]
-    if not samples:
-        return _not_sampled(view, type_)
     if unlogged := sorted(pod for pod, sample in samples if sample.is_aof_failed):
         message = f"Writing the append-only file failed on {named('Pod', unlogged)}."
         return Condition(type_, "False", "LogFails", message)
     if unsaved := sorted(pod for pod, sample in samples if sample.is_save_failed):
         return Condition(type_, "False", "SaveFails", f"The last RDB save failed on {named('Pod', unsaved)}.")
+    before = previous_condition(view.seen, type_)
+    if before.get("status") == "False" and any(_may_hide_error(one) for one in view.servers):
+        return Condition(type_, "False", before["reason"], before["message"])
+    if not samples:
+        return _not_sampled(view, type_)
     return Condition(type_, "True", "Written", "No member reports a persistence error.")
+
+
+def _may_hide_error(server: Server) -> bool:
+    """Return whether a member is not observed, or has a full volume. A restart clears a server's errors."""
+    if server.status is None or isinstance(server.sample, Unknown):
+        return True
+    return 0 <= server.status.disk_free_bytes < FREE_BYTES_MIN

@@ -29,6 +29,15 @@ def temporary_path(path: str) -> str:
 
 def save(path: str, chunks: Iterable[bytes], is_synced: bool, syncs_early: bool = False) -> str:
     """Replace a file atomically. Return the error text, or an empty string."""
+    try:
+        replace(path, chunks, is_synced, syncs_early)
+    except OSError as error:
+        return error_text(error)
+    return ""
+
+
+def replace(path: str, chunks: Iterable[bytes], is_synced: bool, syncs_early: bool) -> None:
+    """Replace a file atomically, or raise OSError."""
     temporary = temporary_path(path)
     unsynced_bytes = 0
     try:
@@ -46,10 +55,9 @@ def save(path: str, chunks: Iterable[bytes], is_synced: bool, syncs_early: bool 
         os.replace(temporary, path)
         if is_synced:
             sync_directory(path)
-    except OSError as error:
+    except OSError:
         remove(temporary)
-        return error_text(error)
-    return ""
+        raise
 
 
 def rename_durably(temporary: str, path: str) -> str:
@@ -86,6 +94,16 @@ def names(directory: str, prefix: str) -> list[bytes]:
         return sorted(os.fsencode(name) for name in os.listdir(directory) if name.startswith(prefix))
     except OSError:
         return []
+
+
+def free_bytes(directory: str) -> int:
+    """Return the space for new files in a directory, which is 0 if no file can be created there."""
+    try:
+        volume = os.statvfs(directory)
+    except OSError:
+        return 0
+    has_inodes = volume.f_favail > 0 or volume.f_files == 0  # Some file systems do not count inodes.
+    return volume.f_bavail * volume.f_frsize if has_inodes and os.access(directory, os.W_OK) else 0
 
 
 def error_text(error: OSError) -> str:

@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from redoubt_operator.model.actions import Handover
 from redoubt_operator.model.observation import Unknown
 from redoubt_operator.model.sample import Sample
@@ -57,6 +59,42 @@ def test_a_master_with_a_full_disk_hands_over_once():
     assert condition(world.status, "Stalled") == ("True", "DiskRefusesWrites")
     [blocker] = world.status["blockers"]
     assert FULL in blocker["evidence"] and "spec.storage.size" in blocker["hint"]
+
+
+@pytest.mark.parametrize(
+    ("free_bytes", "advice"),
+    [(0, "has disk space"), (50 * 2**20, "has disk space"), (-1, "df -h /data")],
+    ids=["full", "too small for a snapshot", "older server"],
+)
+def test_a_replica_that_has_not_tried_to_save_needs_free_space_to_take_over(free_bytes, advice):
+    world, master, replica = shard_of()
+    fill_disk(master)
+    replica.server.disk_free_bytes, replica.server.dataset_bytes = free_bytes, 100 * 2**20
+    for _ in range(5):
+        world.reconcile()
+        world.step()
+    assert not any(isinstance(one, Handover) for one in world.log)
+    assert condition(world.status, "Stalled") == ("True", "DiskRefusesWrites")
+    assert advice in world.status["blockers"][0]["hint"]
+    replica.server.disk_free_bytes = 200 * 2**20
+    world.converge()
+    assert world.master(0) is replica
+
+
+def test_persistence_recovers_only_when_the_failing_member_is_seen_with_free_space():
+    world, master, replica = shard_of()
+    master.server.sample = Sample(world.now_s, 1, 100)
+    replica.server.sample = Sample(world.now_s, 1, 100, is_save_failed=True)
+    world.reconcile()
+    replica.server.sample, replica.is_silent = master.server.sample, True
+    world.reconcile()
+    assert world.condition("PersistenceHealthy") == "False"
+    replica.server.disk_free_bytes, replica.is_silent = 0, False
+    world.reconcile()
+    assert "PersistenceRecovered" not in [one.reason for one in world.events]
+    replica.server.disk_free_bytes = 2**30
+    world.reconcile()
+    assert "PersistenceRecovered" in [one.reason for one in world.events]
 
 
 def test_a_failed_save_that_stops_no_write_leaves_the_cluster_ready():
