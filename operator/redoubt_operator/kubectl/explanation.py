@@ -26,10 +26,13 @@ from redoubt_operator.kubectl.event_log import event_lines
 from redoubt_operator.model.slot_migrations import MigrationState
 from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.plan.failover.switchover import ACCEPTED
+from redoubt_operator.plan.scaling.hibernation import HIBERNATED
 
 EVENTS_SHOWN: Final = 5  # The newest Events. The `events` subcommand shows all.
 LEADING_CONDITIONS: Final = frozenset({"Ready", "Reconciling", "Stalled", "Paused"})
 """The conditions that get their own lines before the others."""
+INDEPENDENT_OF_PODS: Final = frozenset({"DataLost", "DataRestored", "CertificateExpires"})
+"""The conditions that can report a problem while all Pods are stopped."""
 
 
 def explain(manifest: Json, events: Sequence[ClusterEvent], now_s: float, width: int | None) -> list[Text]:
@@ -100,6 +103,8 @@ def _requests(status: Json) -> Iterator[str]:
 def _other_problems(status: Json, now_s: float) -> Iterator[str]:
     """Yield the other unhealthy conditions, the open slots and the operator's notes."""
     for type_, one in _conditions(status).items():
+        if status.get("phase") == HIBERNATED and type_ not in INDEPENDENT_OF_PODS:
+            continue
         if type_ not in LEADING_CONDITIONS and one["status"] != EXPECTED.get(type_, one["status"]):
             yield f"{type_} is {one['status']}{_for(one, now_s)}: {one['message']}"
     for one in status.get("openSlots") or []:

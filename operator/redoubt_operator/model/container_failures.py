@@ -18,6 +18,8 @@ KILLED_CODE: Final = 137  # 128 + SIGKILL
 EXTERNAL_EXIT_CODES: Final = frozenset({0, 143, KILLED_CODE})
 STARTING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 
+# A restart on the same files fails about as late as the previous run. The kubelet reports the exit later.
+RETRY_MARGIN_S: Final = 15.0
 LOG_LINES_MAX: Final = 3  # A redis.conf error has three: the position, the line and the problem.
 LOG_CHARACTERS_MAX: Final = 300
 # The process, its role and the time, before the level of a log line.
@@ -36,9 +38,24 @@ _RELEASED_DAMAGE: Final = re.compile(
 def has_damaged_files(container: Container) -> bool:
     """Return whether a container is down because its server found invalid data files."""
     last = container.last_termination
-    if container.state is ContainerState.RUNNING or last is None or not _log_explains(last):
+    if container.state is ContainerState.RUNNING or last is None:
         return False
-    return _FILES_DAMAGED in last.message or bool(_RELEASED_DAMAGE.search(last.message))
+    return _log_explains(last) and _reports_damage(last.message)
+
+
+def is_retrying_damaged_files(container: Container, now_s: float) -> bool:
+    """Return whether a container has restarted on invalid files, and may not have reached the damage yet."""
+    last = container.last_termination
+    if container.state is not ContainerState.RUNNING or last is None or container.started_at_s is None:
+        return False
+    last_run_s = last.finished_at_s - last.started_at_s if last.started_at_s else 0.0
+    is_early = now_s - container.started_at_s < last_run_s + RETRY_MARGIN_S
+    return is_early and _log_explains(last) and _reports_damage(last.message)
+
+
+def has_full_volume(last: Termination) -> bool:
+    """Return whether a server exited with the operating system's text for ENOSPC."""
+    return "No space left on device" in log_tail(last)
 
 
 def is_unexplained(pod: Pod) -> bool:
@@ -79,11 +96,16 @@ def log_tail(last: Termination | None) -> str:
     if last is None or not _log_explains(last):
         return ""
     lines = [line.strip() for line in last.message.splitlines() if line.strip()]
+    lines = [line for line in lines if _reports_damage(line)] or lines
     notable = [line for line in lines if not _ROUTINE.match(line)] or lines
     tail = [_PREFIX.sub("", line) for line in notable[-LOG_LINES_MAX:]]
     while len(tail) > 1 and len("; ".join(tail)) > LOG_CHARACTERS_MAX:
         del tail[0]
     return f": {'; '.join(tail)[:LOG_CHARACTERS_MAX]}"
+
+
+def _reports_damage(log: str) -> bool:
+    return _FILES_DAMAGED in log or bool(_RELEASED_DAMAGE.search(log))
 
 
 def _log_explains(last: Termination) -> bool:

@@ -144,7 +144,7 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     if should_hibernate(spec, view, draft, now_s):
         reconcile_services(spec, view, draft)
         differences = reconcile_live_config(spec, view, draft, now_s)
-        hibernate(view, differences, draft)
+        hibernate(view, differences, draft, now_s)
         reconcile_archive(spec, view, draft, now_s)
         return differences
 

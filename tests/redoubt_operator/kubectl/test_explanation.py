@@ -139,3 +139,13 @@ def test_who_may_not_read_events_gets_the_rest(tmp_path: Path, capsys: pytest.Ca
 )
 def test_durations_have_one_unit(duration_s: float, text: str) -> None:
     assert format_duration(duration_s) == text
+
+
+def test_a_hibernated_cluster_does_not_miss_its_members() -> None:
+    stopped = condition("Ready", "False", "Hibernated", "All Pods are stopped.")
+    replicas = condition("ReplicationHealthy", "False", "ReplicasNotInSync", "Waiting for replicas.")
+    lost = condition("DataLost", "True", "NoCopyLeft", "Shard 0 lost its data.")
+    assert explained(stopped, replicas, lost, phase="Hibernated") == [
+        "Not ready for 3m: All Pods are stopped.",
+        "DataLost is True for 3m: Shard 0 lost its data.",
+    ]

@@ -10,6 +10,7 @@ from redoubt_operator.kubectl.ages import format_age
 from redoubt_operator.kubectl.overview.archive import CONDITION as ARCHIVED
 from redoubt_operator.kubectl.overview.archive import archive_entry
 from redoubt_operator.kubectl.overview.entry import DETAILS_MAX, Entry, Tone, entry
+from redoubt_operator.model.names import LABEL_RETIRED
 from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.plan.core.conditions import INVALID_SPEC
 
@@ -56,14 +57,15 @@ def _volumes(status: Json, now_s: float) -> Entry | None:
     dated = [(seconds(one.get("at")) or 0.0, one) for one in status.get("replacedVolumes") or ()]
     dated.sort(key=lambda pair: -pair[0])
     recent = [
-        f"{one['claim']} of shard {one['shard']} ({one['reason']}, {format_age(one['at'], now_s)})"
+        f"shard {one['shard']} ({one['reason']}, {format_age(one['at'], now_s)})"
         for at_s, one in dated
         if now_s - at_s < RECENT_S
     ]
     if not recent:
         return None
-    # The repair is over, so the line informs and asks for nothing.
-    return entry("Replaced volumes", Tone.NEUTRAL, f"{_listed(recent)}.")
+    # The line names no claim, because a new member may have reused the name of a deleted claim.
+    summary = f"In {_listed(recent)}. Any remaining old claim has the label {LABEL_RETIRED}."
+    return entry("Replaced volumes", Tone.NEUTRAL, summary)
 
 
 def _listed(texts: list[str]) -> str:

@@ -19,6 +19,7 @@ from redoubt_operator.model.names import REQUESTED_USER_PREFIX
 from redoubt_operator.model.observation import NOT_QUERIED, Unknown
 from redoubt_operator.model.password_record import AclUser, ManagedUser, PasswordRecord
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, target
+from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState
 from redoubt_operator.plan.manifests.startup_config import MOUNTED_WITHIN_S
 from redoubt_operator.resource.acl_rules import normal_form, split_rules
@@ -114,11 +115,14 @@ def all_members_accept(view: ClusterView, kept: ManagedUser) -> bool:
 def pending_user_changes(spec: ClusterSpec, view: ClusterView, record: PasswordRecord) -> tuple[str, ...]:
     """Return one sentence for each user in the spec that is not fully applied."""
     known = {one.name: one for one in record.users}
+    unread = [one.pod.name for one in view.servers if one.is_busy or view.must_wait_for(one)]
     found = []
     for user in spec.users:
         kept = known.get(user.name)
         if kept is None:
             found.append(f"User {user.name} has not been created yet.")
+        elif not all_members_accept(view, kept) and unread:
+            found.append(f"The operator cannot check user {user.name} on {named('Pod', unread)}.")
         elif not all_members_accept(view, kept):
             found.append(f"Some members do not accept all passwords of user {user.name} yet.")
         elif not all(has_rules(spec, view, one, user) for one in view.reachable_servers):

@@ -99,14 +99,25 @@ def slots_served(view: ClusterView) -> int:
     return sum(len(one) for node_id in serving for one in view.owned.get(node_id, ()))
 
 
+def slots_available(view: ClusterView) -> int:
+    """Count the served slots whose master does not answer CLUSTERDOWN. Only reports use this number."""
+    masters = [shard.master for shard in view.shards if shard.master is not None]
+    serving = [one.node_id for one in masters if one.status is not None and one.status.cluster_ok]
+    return sum(len(one) for node_id in serving for one in view.owned.get(node_id, ()))
+
+
 def slots_covered(view: ClusterView) -> Condition:
     """Return the SlotsCovered condition, which is Unknown while an unreachable member may be serving."""
-    covered = slots_served(view)
+    covered, available = slots_served(view), slots_available(view)
+    served = f"{available} of {SLOTS} slots are served."
+    if available < covered:
+        served += f" The masters of {covered - available} slots answer CLUSTERDOWN."
     if covered == SLOTS:
-        return Condition("SlotsCovered", "True", "AllServed", f"All {SLOTS} slots are served.")
+        message = f"All {SLOTS} slots are served." if available == SLOTS else served
+        return Condition("SlotsCovered", "True", "AllServed", message)
     without = [shard.index for shard in view.shards if shard.master is None and not shard.is_empty]
     where = f" There is no master for {named('shard', without)}." if without else ""
-    message = f"{covered} of {SLOTS} slots are served.{where}"
+    message = served + where
     unreachable = any(
         one.state is ServerState.UNREACHABLE
         for shard in view.shards

@@ -90,11 +90,16 @@ def unreachable_members_hint(view: ClusterView) -> str:
 
 
 def _taint_advice(shard: Shard, server: Server) -> str:
-    """Suggest the taint that proves a node's failure, if a replica can then take over. Volumes are kept."""
-    if shard.master is not None or not shard.replicas or not server.pod.node:
+    """Suggest the taint that proves a node's failure, if the shard waits for that proof. Volumes are kept."""
+    master, node = shard.master, server.pod.node
+    if master is None:
+        outcome = "a replica takes over" if shard.replicas else ""
+    else:
+        is_blocked = master.status is not None and master.status.is_blocked and master.pod.node != node
+        outcome = "the operator replaces the member" if is_blocked else ""
+    if not node or not outcome:
         return ""
-    node = server.pod.node
-    return f"If node {node} is shut down, run `kubectl taint node {node} {TAINT}`, and a replica takes over. "
+    return f"If node {node} is shut down, run `kubectl taint node {node} {TAINT}`, and {outcome}. "
 
 
 def _member_with_all_data(shard: Shard) -> Server | None:

@@ -36,9 +36,10 @@ def report_blocked_master(view: ClusterView, shard: Shard, draft: Draft, now_s: 
         missing = _missing_members(shard, master)
         cause = f"the master is waiting for {missing}" if missing else master.status.synchronous_blocker
         evidence = sentences(f"Shard {shard.index} rejects writes: {cause}")
+        is_member_down = any(one.status is None for one in shard.servers)
         hint = sentences(
             "Recover the shard's replicas, their nodes or their network. Writes then resume automatically.",
-            LOST_NODE_HINT if missing else "",
+            LOST_NODE_HINT if missing or is_member_down else "",
         )
         draft.block(Blocker("WritesBlocked", evidence, hint, shard.index, is_transient=True))
 

@@ -10,7 +10,7 @@ from redoubt_operator.model.durability import DurabilityState, durability_by_sha
 from redoubt_operator.plan.core.conditions import Condition
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.messages import counted, named, sentences
-from redoubt_operator.plan.core.view import ClusterView, Shard
+from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.durability.settings import runs_with
 from redoubt_operator.resource.spec import ClusterSpec
 
@@ -69,5 +69,11 @@ def _state(spec: ClusterSpec, shard: Shard, draft: Draft) -> DurabilityState:
     if status.synchronous_state == "degraded":
         return DurabilityState.DEGRADED
     running = (one for one in shard.staying if one.status is not None and not one.status.loading)
-    is_applied = all(runs_with(one, spec.durability) for one in running)
+    # A script keeps a server from returning its configuration.
+    is_applied = all(runs_with(one, spec.durability) or _is_busy_with(one, spec) for one in running)
     return DurabilityState.SYNCHRONOUS if is_applied else DurabilityState.PENDING
+
+
+def _is_busy_with(server: Server, spec: ClusterSpec) -> bool:
+    required = 0 if server.status is None else server.status.synchronous_replicas
+    return server.is_busy and required == spec.durability.replicas

@@ -20,6 +20,7 @@ from redoubt_operator.model.container_failures import (
     OUT_OF_MEMORY,
     describe_termination,
     failure_detail,
+    has_full_volume,
     is_unexplained,
 )
 from redoubt_operator.model.names import SECRET_KEY, config_map_name
@@ -223,13 +224,23 @@ def _end_back_off(view: ClusterView, shard: Shard, server: Server, draft: Draft)
             "ContainerCrashes",
             f"The container of Pod {server.pod.name} restarted "
             f"{counted(container.restart_count, 'time')}{ended}{failure_detail(view.seen, server.pod)}",
-            "Raise the memory limit in spec.resources."
-            if last is not None and last.reason == OUT_OF_MEMORY
-            else f"Fix the reported error. For the log, run `kubectl logs {server.pod.name} --previous`.",
+            _crash_hint(shard, server),
             server.shard,
             is_stalling=True,
         )
     )
+
+
+def _crash_hint(shard: Shard, server: Server) -> str:
+    last = server.pod.container.last_termination
+    if last is not None and last.reason == OUT_OF_MEMORY:
+        return "Raise the memory limit in spec.resources."
+    if last is not None and server.pod.claim and has_full_volume(last):
+        hint = "The volume is full. Raise spec.storage.size."
+        if holder := master_with_all_data(shard):
+            hint += f" {retirement_hint(server, holder, 'To replace the volume instead')}"
+        return hint
+    return f"Fix the reported error. For the log, run `kubectl logs {server.pod.name} --previous`."
 
 
 def _replace_disconnected(

@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import DeleteClaim, PatchClaim, RecordEvent
-from redoubt_operator.model.container_failures import has_damaged_files, log_tail
+from redoubt_operator.model.container_failures import has_damaged_files, is_retrying_damaged_files, log_tail
 from redoubt_operator.model.observation import Claim
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.deletion_hints import retirement_hint
@@ -25,6 +25,7 @@ from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Sh
 from redoubt_operator.plan.durability.blockers import has_proof
 from redoubt_operator.resource.spec import ClusterSpec, Reclaim
 
+VOLUME_UNUSABLE: Final = "VolumeUnusable"
 NODE_LOST: Final = "NodeLost"
 FILES_DAMAGED: Final = "FilesDamaged"
 # More replacements in one shard point to a cause that a new volume does not remove.
@@ -56,18 +57,29 @@ def replace_failed_volume(
         return is_down
     # An outdated Pod first gets the current image and configuration, which may be able to load the files.
     failure = _failure(view, server, claim) if is_down and not view.is_superseded(server) else None
+    is_retrying = _is_reported(view, shard) and is_reloading_damaged_files(server, now_s)
+    if is_retrying:
+        failure = _damage(server)
     if failure is None:
         return False
     if obstacle := _obstacle(spec, view, shard, server, failure, now_s):
         hint = retirement_hint(server, master_with_all_data(shard), "To give up this volume")
         evidence = sentences(failure.evidence, obstacle)
-        draft.block(Blocker("VolumeUnusable", evidence, hint, shard.index, is_stalling=True))
+        draft.block(Blocker(VOLUME_UNUSABLE, evidence, hint, shard.index, is_stalling=True))
         draft.requeue(WAITING_S)
+    elif is_retrying:
+        return False  # Only the next exit proves that the files are still damaged.
     elif claim is None:
         draft.do(pod_deletion(server, f"Deleted Pod {pod.name}. {failure.evidence}", grace_period_s=0))
     else:
         _retire(shard, claim, failure, draft, now_s)
     return True
+
+
+def is_reloading_damaged_files(server: Server, now_s: float) -> bool:
+    """Return whether a member is between two exits of a crash loop on damaged files."""
+    is_starting = server.is_staying and (server.status is None or server.status.loading)
+    return is_starting and is_retrying_damaged_files(server.pod.container, now_s)
 
 
 def master_with_all_data(shard: Shard) -> Server | None:
@@ -118,9 +130,18 @@ def _failure(view: ClusterView, server: Server, claim: Claim | None) -> Failure 
         return Failure(NODE_LOST, evidence)
     # A claim that is missing from the list, or is being deleted, is not an emptyDir.
     if has_damaged_files(pod.container) and (claim is not None or not pod.claim):
-        words = log_tail(pod.container.last_termination)
-        return Failure(FILES_DAMAGED, sentences(f"Pod {pod.name} cannot load its files{words}"))
+        return _damage(server)
     return None
+
+
+def _damage(server: Server) -> Failure:
+    words = log_tail(server.pod.container.last_termination)
+    return Failure(FILES_DAMAGED, sentences(f"Pod {server.pod.name} cannot load its files{words}"))
+
+
+def _is_reported(view: ClusterView, shard: Shard) -> bool:
+    blockers = view.seen.status.get("blockers") or ()
+    return any((one.get("reason"), one.get("shard")) == (VOLUME_UNUSABLE, shard.index) for one in blockers)
 
 
 def _obstacle(

@@ -2,7 +2,8 @@
 
 Replicas stop first and each master stops last, so the master's final snapshot is the newest copy of its
 shard. The operator stops nothing that could lose data. It waits if storage or persistence is missing, a
-master cannot write, or a member is unreachable.
+master cannot write, or a member is unreachable. It also waits for a member that is down, because a resumed
+shard has no master until the operator has seen every copy.
 
 Resuming needs no rule. A resumed cluster is a cluster whose Pods are all missing, which
 members/member_count.py and failover/promotion.py repair.
@@ -17,6 +18,7 @@ from redoubt_operator.plan.core.conditions import Condition, previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.messages import counted, named
 from redoubt_operator.plan.core.view import ClusterView, ServerState, Shard
+from redoubt_operator.plan.members.volume_replacement import is_reloading_damaged_files
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.spec import ClusterSpec, PersistenceMode
 
@@ -54,12 +56,12 @@ def should_hibernate(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: 
             )
         )
         return False
-    return not lack and not _awaits_proof(view, draft)
+    return not lack and not _awaits_proof(view, draft) and not _awaits_repair(view, draft, now_s)
 
 
 def _awaits_proof(view: ClusterView, draft: Draft) -> bool:
     """Return whether a synchronous shard must recover first, because a restart weakens a member's proof."""
-    if previous_condition(view.seen, HIBERNATED).get("reason") in (HIBERNATING, HIBERNATED):
+    if _has_begun(view):
         return False
     waiting = [
         one.index for one in view.shards if one.is_synchronous and one.servers and not one.has_proven_master
@@ -69,6 +71,42 @@ def _awaits_proof(view: ClusterView, draft: Draft) -> bool:
         hint = "The cluster hibernates when every shard has a master with all acknowledged writes."
         draft.block(Blocker("CannotHibernate", evidence, hint, is_transient=True))
     return bool(waiting)
+
+
+def _awaits_repair(view: ClusterView, draft: Draft, now_s: float) -> bool:
+    """Return whether a serving shard has a volume that would not come back. Repairs continue meanwhile."""
+    if _has_begun(view):
+        return False
+    is_waiting = False
+    for shard in view.shards:
+        if shard.master is None or shard.is_empty:
+            continue
+        volumes = [*_failing_volumes(shard, now_s), *(one.name for one in shard.unmounted)]
+        if volumes:
+            is_waiting = True
+            evidence = f"{draft.hibernation_reason}, but no server is running on {named('volume', volumes)}."
+            hint = f"{_repair_hint(shard)} The cluster keeps running until then."
+            draft.block(Blocker("CannotHibernate", evidence, hint, shard.index, is_transient=True))
+    return is_waiting
+
+
+def _failing_volumes(shard: Shard, now_s: float) -> list[str]:
+    """Return the volumes that may hold a copy of the data, and whose member is down."""
+    copies = {one.name for one in shard.claims if one.phase != "Pending" and not one.is_terminating}
+    return [
+        one.pod.claim
+        for one in shard.staying
+        if one.pod.claim in copies
+        and (one.state in (ServerState.STARTING, ServerState.DEAD) or is_reloading_damaged_files(one, now_s))
+    ]
+
+
+def _repair_hint(shard: Shard) -> str:
+    return f"Shard {shard.index} needs every volume to wake. Recover the member, or retire its volume."
+
+
+def _has_begun(view: ClusterView) -> bool:
+    return previous_condition(view.seen, HIBERNATED).get("reason") in (HIBERNATING, HIBERNATED)
 
 
 def _check_schedule(spec: ClusterSpec, draft: Draft, now_s: float) -> None:
@@ -86,7 +124,7 @@ def _check_schedule(spec: ClusterSpec, draft: Draft, now_s: float) -> None:
             draft.hibernation_end = f"until {rfc3339(wakes_s)} (spec.hibernationSchedule)"
 
 
-def hibernate(view: ClusterView, differences: Iterable[Difference], draft: Draft) -> None:
+def hibernate(view: ClusterView, differences: Iterable[Difference], draft: Draft, now_s: float) -> None:
     """Stop the next members. A shard waits while `differences` has a persistence directive of its master."""
     draft.is_hibernating = True
     unwritten = {one.pod for one in differences if one.directive in (directives.APPENDONLY, "save")}
@@ -97,6 +135,8 @@ def hibernate(view: ClusterView, differences: Iterable[Difference], draft: Draft
     for shard in view.shards:
         if shard.master is not None and shard.master.pod.name in unwritten:
             draft.requeue(WAITING_S)
+        elif shard.master is not None and (volumes := _failing_volumes(shard, now_s)):
+            _wait(shard, f"No server is running on {named('volume', volumes)}.", _repair_hint(shard), draft)
         else:
             _stop(shard, draft)
 

@@ -23,7 +23,7 @@ from redoubt_operator.plan.core.conditions import (
     Condition,
     previous_condition,
     render_conditions,
-    slots_served,
+    slots_available,
     unavailable_s,
 )
 from redoubt_operator.plan.core.draft import Blocker, Draft
@@ -104,7 +104,7 @@ def build_status(
         # An HPA multiplies the load by the number of selected Pods, so select one Pod for each shard.
         "selector": f"{names.LABEL_CLUSTER}={seen.meta.name},{names.LABEL_ROLE}=master",
         "members": f"{masters}/{replicas}",
-        "slots": slots_served(view),
+        "slots": slots_available(view),
         "conditions": render_conditions(conditions, seen, now_s),
         "shards": rows,
         "blockers": [_blocker(one) for one in blockers],

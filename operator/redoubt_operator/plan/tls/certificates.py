@@ -19,8 +19,8 @@ from redoubt_operator.model import names
 from redoubt_operator.model.actions import RestoreCertificate, SignAuthority, StoreCertificate
 from redoubt_operator.model.certificate import Certificate, format_time
 from redoubt_operator.model.issuance import Issuance
-from redoubt_operator.model.observation import Certificates, Observation, Unknown
-from redoubt_operator.plan.core.conditions import Condition
+from redoubt_operator.model.observation import Certificates, Observation, Pod, Unknown
+from redoubt_operator.plan.core.conditions import Condition, previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView
@@ -247,7 +247,14 @@ def _applied(spec: ClusterSpec, seen: Observation) -> Condition:
     if mode is TlsMode.OFF:
         message = "TLS is being disabled. A final rolling update removes the certificates from the Pods."
         return Condition(type_, "False", "TurnsOff", message)
-    if phases_reached(seen, own) == {spec.tls.phase_wanted} and written_phase(seen) is spec.tls.phase_wanted:
+    checked = own
+    if previous_condition(seen, type_).get("reason") == str(mode):
+        # A member that stops replying has not changed its mode. The plugin scrapes by this reason.
+        checked = [one for one in own if not one.has_certificate or _has_replied(seen, one)] or own
+    if (
+        phases_reached(seen, checked) == {spec.tls.phase_wanted}
+        and written_phase(seen) is spec.tls.phase_wanted
+    ):
         taken = "only TLS" if mode is TlsMode.REQUIRED else "both TLS and plaintext"
         return Condition(type_, "True", str(mode), f"Every member accepts {taken} connections.")
     without = sum(not one.has_certificate for one in own)
@@ -258,6 +265,11 @@ def _applied(spec: ClusterSpec, seen: Observation) -> Condition:
     waiting = f" Waiting for {named('Pod', unseen)} to respond." if unseen else ""
     message = f"The members are changing their TLS mode.{waiting}"
     return Condition(type_, "False", "MembersChange", message)
+
+
+def _has_replied(seen: Observation, pod: Pod) -> bool:
+    member = seen.member(pod)
+    return member is not None and not any(isinstance(one, Unknown) for one in (member.status, member.config))
 
 
 def _expires(mounted: Certificate | None, now_s: float) -> Condition:

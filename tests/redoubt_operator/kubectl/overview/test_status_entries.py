@@ -57,7 +57,8 @@ def test_replaced_volumes_are_shown_for_a_day() -> None:
         {"claim": "c", "shard": 2, "reason": "FilesDamaged", "at": "2026-01-31T11:50:00Z"},
     ]
     assert only(replacedVolumes=volumes).summary == (
-        "c of shard 2 (FilesDamaged, 10m ago), b of shard 1 (NodeLost, 23h ago)."
+        "In shard 2 (FilesDamaged, 10m ago), shard 1 (NodeLost, 23h ago). "
+        "Any remaining old claim has the label redoubt.dev/retired."
     )
     assert status_entries({"replacedVolumes": volumes[:1]}, NOW_S) == []
 

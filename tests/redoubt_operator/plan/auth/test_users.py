@@ -260,3 +260,10 @@ def test_changed_users_roll_nothing() -> None:
     world.converge()
     assert accepted(world, "reader") == {("one",)} and pod_uids(world) == before
     assert not any(isinstance(one, DeletePod) for one in world.log)
+
+
+def test_a_member_that_cannot_be_checked_is_named_instead_of_a_password_change() -> None:
+    world = with_app()
+    world.hosts["demo-0-1"].is_silent = True
+    world.reconcile()
+    assert message(world, "UsersApplied") == "The operator cannot check user app on Pod demo-0-1."

@@ -162,3 +162,18 @@ def test_the_code_decides_and_nothing_unknown_is_a_proof(
     status = world.observe().members[0].status
     assert isinstance(status, MemberStatus)
     assert reason_of(replace(status, synchronous_reason=code, synchronous_blocker=text)) is reason
+
+
+def test_the_hints_for_a_lost_replica_offer_the_taint_first(world: World) -> None:
+    world.hosts[FIRST].is_silent = True
+    for _ in range(4):
+        planned(world, MASTER, synchronous_state="blocked", synchronous_reason="replicas")
+    hints = {one["reason"]: one["hint"] for one in world.status["blockers"]}
+    assert "kubectl taint node" in hints["WritesBlocked"]
+    assert 0 < hints["NotAnswering"].index("kubectl taint node") < hints["NotAnswering"].index("delete pod")
+
+
+def test_a_busy_master_does_not_look_like_a_change_of_the_settings(world: World) -> None:
+    del world.hosts[MASTER].server.config["synchronous-replicas"]
+    planned(world, MASTER, busy=True)
+    assert world.condition("DurabilityHealthy") == "True"

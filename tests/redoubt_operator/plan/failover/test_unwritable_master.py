@@ -9,6 +9,7 @@ from redoubt_operator.model.observation import Unknown
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.plan.status.shard_table import shards_served
+from tests.redoubt_operator.views import message
 from tests.redoubt_operator.world import running
 
 FULL = "No space left on device"
@@ -150,5 +151,7 @@ def test_a_lost_majority_shows_the_true_state_and_offers_the_safe_remedy_first()
         world.reconcile()
         world.now_s += 30
     assert world.status["shards"][0]["state"] == "ClusterDown" and not shards_served(world.status)[0]
+    assert world.status["slots"] == 0 and world.condition("SlotsCovered") == "Unknown"
+    assert message(world, "Ready").startswith("0 of 16384 slots are served. The masters of 5461 slots answer")
     hint = next(one["hint"] for one in world.status["blockers"] if one["reason"] == "MasterSilent")
     assert 0 < hint.index("kubectl taint node") < hint.index("kubectl delete pod")

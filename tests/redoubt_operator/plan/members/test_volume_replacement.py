@@ -218,3 +218,76 @@ def test_the_label_on_the_volume_of_a_serving_pod_is_removed():
     assert {type(one) for one in world.reconcile().actions} == {PatchClaim}
     world.assert_repaired()
     assert world.retired() == []
+
+
+def restart_on_damaged_files(world):
+    """Let the kubelet restart the crashing replica, whose server does not reply yet."""
+    pod = world.replica.pod
+    container = replace(pod.container, state=ContainerState.RUNNING, reason="", started_at_s=world.now_s)
+    world.replica.pod = replace(pod, container=container)
+
+
+def test_the_blocker_stays_while_the_container_restarts_on_the_same_files():
+    world = Volumes(autoReplace=False)
+    world.damage()
+    world.run()
+    before = world.status["blockers"]
+    restart_on_damaged_files(world)
+    world.reconcile()
+    assert world.status["blockers"] == before and world.condition("Stalled") == "True"
+    world.now_s += 60
+    world.reconcile()
+    assert world.condition("Stalled") == "False"
+
+
+def test_the_evidence_quotes_only_the_line_about_the_damage():
+    world = Volumes(autoReplace=False)
+    world.damage(f"1:S 30 Dec 2026 10:00:00.000 # Cluster state changed: fail\n{DAMAGE}")
+    world.run()
+    assert "cannot load its files: Fatal error" in world.blocker()["evidence"]
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("is_automatic", [True, False])
+def test_hibernation_waits_for_the_repair_so_that_the_shard_wakes(fault, is_automatic):
+    world = Volumes(autoReplace=is_automatic)
+    FAULTS[fault](world)
+    world.edit(hibernate=True)
+    if not is_automatic:
+        world.run(20)
+        assert world.master(0) is not None and world.blocker("CannotHibernate")
+        world.follow_hint()
+    world.run(30)
+    assert world.status["phase"] == "Hibernated"
+    world.edit(hibernate=False)
+    world.assert_repaired()
+
+
+def test_hibernation_does_not_begin_between_two_crashes():
+    world = Volumes(autoReplace=False)
+    world.damage()
+    world.run()
+    restart_on_damaged_files(world)
+    world.edit(hibernate=True)
+    world.reconcile()
+    assert world.condition("Hibernated") is None
+
+
+def test_a_replica_that_fails_during_hibernation_keeps_its_shard_running():
+    world = Volumes()
+    world.replica.is_silent = True
+    world.edit(hibernate=True)
+    world.run(2)
+    world.replica.is_silent = False
+    old = world.damage()
+    world.run()
+    assert world.master(0) is not None and old in world.blocker("HibernationWaits")["evidence"]
+
+
+def test_the_hint_for_a_crash_on_a_full_volume_repairs_the_shard():
+    world = Volumes()
+    world.damage("Cannot write the cluster configuration to /data/nodes.conf: No space left on device.")
+    world.run()
+    assert "spec.storage.size" in world.blocker("ContainerCrashes")["hint"]
+    world.follow_hint("ContainerCrashes")
+    world.assert_repaired()

@@ -226,3 +226,13 @@ def test_somebody_elses_secret_under_our_name_is_left_alone():
         world.reconcile()
     assert blocker(world, "NameTaken").startswith("Secret demo-tls belongs to Deployment web")
     assert not any(isinstance(one, StoreCertificate | DeletePod) for one in world.log)
+
+
+def test_an_unreachable_member_does_not_look_like_a_change_of_the_mode():
+    world = running({"tls": {"mode": "Required"}})
+    world.hosts["demo-0-1"].is_silent = True
+    world.reconcile()
+    assert world.condition("TLSApplied") == "True"
+    world.edit(tls={"mode": "Allowed"})
+    world.reconcile()
+    assert world.condition("TLSApplied") == "False"
