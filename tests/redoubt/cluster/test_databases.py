@@ -73,6 +73,53 @@ def test_an_atomic_migration_under_writes_arrives_exactly(flush: str) -> None:
     assert not any(keyspace.snapshots for keyspace in state.keyspaces)
 
 
+@pytest.mark.parametrize("is_snapshot_sent", [False, True])
+def test_a_command_across_slots_reaches_the_target_only_for_the_migrating_slots(
+    is_snapshot_sent: bool,
+) -> None:
+    client, stage = node(ALONE, *FOUR), stage_of(*FOUR)
+    state = client.harness.node.state
+    client.ask("CONFIG", "SET", "import-mode", "yes")
+    assert client.ask("CLIENT", "IMPORT-SOURCE", "ON") == OK
+    for tag in "acg":
+        client.ask("SADD", f"{{{tag}}}set", tag)
+        client.ask("RPUSH", f"{{{tag}}}list", tag, tag)
+        for name in ("deleted", "renamed"):
+            client.ask("SET", f"{{{tag}}}{name}", tag, "EX", 1000)
+    slots = (client.ask("CLUSTER", "KEYSLOT", "g"), C)  # The slot of `a` stays.
+    source = Source(stage)
+    assert source.establish(slots[0], slots[0], C, C) == [OK]
+    stream = SlotStream(state.keyspaces, 1 << slots[0] | 1 << C)
+    state.replication.watch(stream)
+    while is_snapshot_sent and not stream.is_snapshot_done:
+        stream.advance(100, 10_000)
+    for line in (
+        "SUNIONSTORE {c}inside {c}set {g}set",
+        "SADD {g}set later",
+        "MSET {c}1 1 {a}1 1 {g}1 1",
+        "MSET {a}2 2 {c}2 2",
+        "MSETNX {a}3 3 {c}3 3",
+        "DEL {a}deleted {c}deleted",
+        "SUNIONSTORE {c}union {a}set {g}set",
+        "SUNIONSTORE {a}union {c}set",
+        "LMOVE {a}list {c}list LEFT LEFT",
+        "LMOVE {g}list {a}list LEFT LEFT",
+        "RENAME {a}renamed {c}arrived",
+        "RENAME {c}renamed {a}left",
+        "COPY {a}set {c}copy DB 2",
+        "APPEND {c}arrived !",
+    ):
+        assert not isinstance(client.ask(*line.split()), ErrorReply), line
+    while not stream.is_snapshot_done:
+        stream.advance(100, 10_000)
+    for word, batches in (("KEYS", stream.take_keys()), ("STREAM", stream.take_changes())):
+        for batch in batches:
+            source.say(word, NAME, batch)
+    switch(stage, source)
+    client.ask("DEL", *client.ask("KEYS", "{a}*"))
+    assert dataset_digest(stage.node.state.keyspaces) == dataset_digest(state.keyspaces)
+
+
 @pytest.mark.parametrize("change", [[b"SELECT", b"2"], [b"MOVE", b"c", b"2"]])
 def test_a_target_that_lacks_a_database_refuses_the_import(change: list[bytes]) -> None:
     stage = stage_of()

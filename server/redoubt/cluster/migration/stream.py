@@ -8,6 +8,9 @@ Keys are always sent before the changes collected with them. That order is corre
 emits a key before the key's first change, and `write_inputs` emits the keys that a change reads. A
 flush ends the snapshot, because no old key may follow the flush.
 
+A `CLIENT IMPORT-SOURCE` connection can send one command for keys inside and outside the slots. The target
+must neither store nor read an outside key, so it receives only the command's effect on the inside keys.
+
 If the target supports PARTS, `EntryQueue` writes a large value in steps, and a key batch may end inside a
 value. Changes then wait until every emitted key is fully written.
 
@@ -24,7 +27,9 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.access.databases import named_database
 from redoubt.cluster.slots import SLOTS, ranges_of
+from redoubt.command_table.call_keys import key_references
 from redoubt.command_table.declare import MOVABLE_KEYS, TABLE, Row, find, keys_of
+from redoubt.command_table.keyspecs import OW, RM, RW
 from redoubt.command_table.renaming import with_original_name
 from redoubt.data.keyspace.field_expiry_index import index_field_expiry
 from redoubt.data.keyspace.snapshot_cursor import Item, SnapshotCursor
@@ -33,6 +38,7 @@ from redoubt.data.storage.limits import Limits
 from redoubt.data.types.value import Value
 from redoubt.hooks.replication import ChangeListener
 from redoubt.persist.codec.source import NO_PAUSE, Underrun
+from redoubt.persist.rdb.payload import dump
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
 from redoubt.persist.rdb.writer import NO_DATABASE, RdbWriter
 from redoubt.persist.snapshot.entry_queue import EntryQueue
@@ -119,10 +125,10 @@ class SlotCursor(SnapshotCursor):
 
     def write_inputs(self, keys: list[bytes]) -> None:
         """Write the keys that a change has only read, because the target needs them to repeat the change."""
-        slot = self.keyspace.slot_of(keys[0])
-        table = self.keyspace.tables[slot]
-        if table is not None:
-            for key in keys:
+        for key in keys:
+            slot = self.keyspace.slot_of(key)
+            table = self.keyspace.tables[slot]
+            if table is not None:
                 self.before_change(slot, table, table.bucket_of(key), key)
 
 
@@ -178,8 +184,33 @@ class SlotStream(ChangeListener):
                 if row.name in ("flushall", "flushdb"):
                     self._flushed(database, row.name == "flushall")
                 return
-            if not self.is_moving[keyspace.slot_of(keys[0])]:
+            moving = [key for key in keys if self.is_moving[keyspace.slot_of(key)]]
+            if len(moving) < len(keys):
+                if moving:
+                    self._record_part(database, row, argv, moving)
                 return
+        self._record(database, row, argv, keys)
+
+    def _record_part(self, database: int, row: Row, argv: list[bytes], moving: list[bytes]) -> None:
+        """Record the effect of a command on its `moving` keys. Its other keys stay on this node."""
+        is_moving, keyspace = self.is_moving, self.keyspaces[database]
+        if row.name == "del" or row.name == "unlink":
+            self._record(database, row, [argv[0], *moving], moving)
+        elif row.name == "mset" or row.name == "msetnx":
+            part = [b"MSET"]  # Only a successful MSETNX is propagated.
+            for at in range(1, len(argv), 2):
+                if is_moving[keyspace.slot_of(argv[at])]:
+                    part += argv[at : at + 2]
+            self._record(database, row, part, moving)
+        else:
+            written_database = named_database(row, argv, database)  # COPY can name another database.
+            for reference in key_references(row, argv) or []:
+                if reference.flags & (OW | RM | RW) and is_moving[keyspace.slot_of(reference.key)]:
+                    change = _state_of(self.keyspaces[written_database], reference.key)
+                    self._record(written_database, TABLE[change[0]], change, [reference.key])
+
+    def _record(self, database: int, row: Row, argv: list[bytes], keys: list[bytes]) -> None:
+        """Record a command whose keys are all in the migrating slots."""
         if database in self._cursors:
             self._cursors[database].write_inputs(keys)
         if len(self.keyspaces) > 1:
@@ -297,6 +328,14 @@ def _tables_of(keyspace: Keyspace, mask: int) -> list[Table | None]:
     for first, last in ranges_of(mask):
         tables[first : last + 1] = keyspace.tables[first : last + 1]
     return tables
+
+
+def _state_of(keyspace: Keyspace, key: bytes) -> list[bytes]:
+    """Return the command that gives the target's key its current value and expiry time."""
+    value = keyspace.get(key)
+    if value is None:
+        return [b"DEL", key]
+    return [b"RESTORE", key, b"%d" % keyspace.expire_at(key), dump(value, False), b"REPLACE", b"ABSTTL"]
 
 
 def _select(database: int) -> bytes:
