@@ -17,6 +17,7 @@ from functools import partial
 from typing import Final
 
 from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.client.transfer.follower_keys import CONTROL, is_own
 from redoubt.data.key_slot import key_slot
 from redoubt.follow import calls
 from redoubt.follow.calls import Call, KeyRef
@@ -24,15 +25,7 @@ from redoubt.follow.changes import Changes
 from redoubt.follow.indexes import IndexCopier
 from redoubt.follow.libraries import copy_libraries, libraries_of
 from redoubt.follow.streams import Stream
-from redoubt.follow.target_shards import (
-    CONTROL,
-    Target,
-    TargetShard,
-    advance,
-    is_own,
-    require_database,
-    results,
-)
+from redoubt.follow.target_shards import Target, TargetShard, advance, require_database, results
 from redoubt.follow.transactions import Result, refusal
 from redoubt.follow.values import may_be_misread
 from redoubt.persist.replay.errors import is_index_change
@@ -253,9 +246,8 @@ class Applier:
 
     def _apply_keyless(self, database: int, call: Call, may_have_run: bool) -> None:
         name = calls.name_of(call)
-        if self.target.is_cluster:
-            text = f"the source used {name} without naming its keys, and the target is a cluster"
-            raise TransferError(Reason.TARGET_REFUSES, text)
+        if self.target.is_cluster or not self._can_replay(call):  # such as a renamed FLUSHDB
+            raise FullSyncNeeded(f"the source used {name}, which names no keys and cannot run on the target")
         if may_have_run:
             raise FullSyncNeeded(f"the result of {name} on the target is unknown")
         self.changes.is_everything = True

@@ -6,17 +6,12 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from redoubt.client.transfer import error_hints
 from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.client.transfer.source import SourceShard
 from redoubt.follow.reader import Reader
 from redoubt.follow.target_shards import Target, TargetShard, require_database
 from redoubt.follow.transactions import refusal
-
-SURVIVING_SHARE_MIN: Final = 0.5
-"""A restarted source with fewer keys than this share of the target's does not overwrite the target."""
 
 
 def check_before_copy(source_shards: list[SourceShard], target: Target, may_replace: bool) -> bool:
@@ -45,31 +40,6 @@ def check_before_copy(source_shards: list[SourceShard], target: Target, may_repl
     for shard in target.shards:
         _check_permissions(shard)
     return bool(counts[address])
-
-
-def source_data_loss(source_shards: list[SourceShard], target: Target) -> str:
-    """Describe a source that has restarted without most of the data that the target has copied."""
-    followed = {replid for shard in target.shards for replid in shard.followed_replids()}
-    source_keys, has_restarted = 0, False
-    for source_shard in source_shards:
-        source = Reader(source_shard.find)
-        try:
-            fields = source.info("replication")
-            source_keys += sum(
-                keys for db, (keys, _) in source.databases().items() if target.includes_database(db)
-            )
-        finally:
-            source.close()
-        has_restarted |= followed.isdisjoint((fields.get("master_replid"), fields.get("master_replid2")))
-    # Each master of the target also holds a progress key.
-    copied = sum(sum(keys for keys, _ in shard.reader.databases().values()) - 1 for shard in target.shards)
-    if not followed or not has_restarted or source_keys >= copied * SURVIVING_SHARE_MIN:
-        return ""
-    return (
-        f"the source seems to have restarted without its data: it had {source_keys} keys, and the target "
-        f"has {copied}. The target is unchanged. To keep its data, run `cutover --source-lost`. "
-        f"{error_hints.COPY_ANYWAY}"
-    )
 
 
 def _check_database(target: Target, database: int) -> None:

@@ -19,11 +19,12 @@ from itertools import islice
 from typing import Final
 
 from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.client.transfer.follower_keys import CONTROL, is_own
 from redoubt.follow.calls import KeyRef
 from redoubt.follow.libraries import copy_libraries, libraries_of, library_differences
 from redoubt.follow.reader import KEYS_AT_ONCE, Reader
 from redoubt.follow.replicators import Replicator
-from redoubt.follow.target_shards import CONTROL, Target, TargetShard, is_own
+from redoubt.follow.target_shards import Target, TargetShard
 from redoubt.follow.values import Dumped, difference, has_lost_digits
 
 FEW_KEYS: Final = KEYS_AT_ONCE

@@ -16,8 +16,9 @@ from typing import Any, Final
 from redoubt.client.nodes import ClusterError, Node
 from redoubt.client.transfer.connections import TransferClient, new_connection
 from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.client.transfer.follower_keys import CONTROL
 from redoubt.data.key_slot import key_slot
-from redoubt.follow.target_shards import CONTROL, Target, unavailable
+from redoubt.follow.target_shards import Target, unavailable
 
 STATUS: Final = b"status"
 REQUEST: Final = b"order"

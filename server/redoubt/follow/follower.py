@@ -6,7 +6,8 @@
 
 Temporary failures are retried without limit, because a standby cluster must outlast an outage of its source.
 The process exits on a failure before the first full sync has started, and when the target keeps refusing
-data. Only the first full sync and `--replace` empty the target. Later ones overwrite it (`refresh.py`).
+data. Only the first full sync and `--replace` empty the target. Later ones overwrite it (`refresh.py`),
+unless the target has data that did not come from this source (`ownership.py`).
 """
 
 from __future__ import annotations
@@ -27,9 +28,9 @@ from redoubt.client.transfer.errors import TEMPORARY_REASONS, Reason, TargetIsRe
 from redoubt.client.transfer.progress import Progress
 from redoubt.client.transfer.replication_link import ReplicationLink, StreamPosition
 from redoubt.client.transfer.source import SourceShard, SourceTopology
-from redoubt.follow import target_shards
+from redoubt.follow import ownership, target_shards
 from redoubt.follow.applier import Applier, FullSyncNeeded, Refusals
-from redoubt.follow.checks import Evictions, TargetEvicts, check_before_copy, source_data_loss
+from redoubt.follow.checks import Evictions, TargetEvicts, check_before_copy
 from redoubt.follow.control import ControlKey, control_key_of
 from redoubt.follow.cutover import failure, open_without_source
 from redoubt.follow.full_sync import BinaryJson, Interrupted, check_snapshot, copy
@@ -108,6 +109,10 @@ class Follower:
         self._has_binary_json = False
         self._source_loss = ""
         """Stays set while the target has its copy, so that new writes to the source cannot hide the loss."""
+        self._was_released: bool | None = None
+        """Whether the target was open to applications when this process first connected."""
+        self._foreign_keys = ""
+        """Describes the keys that other clients added to the target before this process started."""
         self._source_shards: list[SourceShard] = []
         self._problem = ""
         self._reason = ""
@@ -183,10 +188,16 @@ class Follower:
         control_key = control_key_of(target)
         try:
             self.board.may_write = target.has_progress()
+            if self._was_released is None:
+                self._foreign_keys = "" if self.settings.replaces else ownership.foreign_keys(target)
+                self._was_released = target.is_released()
             with self.board.repeated(control_key, self._cut_off_source):
                 return self._replicate(target, control_key)
         except TransferError as problem:
             self._fail_cutover(control_key, problem)
+            if problem.reason is Reason.TARGET_NOT_EMPTY and self._was_released and self._has_found_copy:
+                with suppress(ClusterError):
+                    target.release_members()  # The applications' keys must expire again.
             raise
         finally:
             self._requests.cancel(Reason.TARGET_UNAVAILABLE, "the connection to the target was lost")
@@ -200,6 +211,7 @@ class Follower:
         if target.has_all_keys() and self._wait_for_source(target, control_key):
             return self._end(control_key)
         self._source_shards = source_shards = self.settings.sources.source_shards()
+        self._check_origin(target, source_shards)
         if self._has_binary_json:
             return self._follow_by_scanning(target, source_shards, control_key)
         try:
@@ -250,10 +262,29 @@ class Follower:
 
     # Where to start.
 
+    def _check_origin(self, target: Target, source_shards: list[SourceShard]) -> None:
+        """Raise TransferError unless the target's data is this migration's to continue."""
+        origin = ownership.origin_of(self.settings.sources, source_shards, target)
+        if not self._has_begun and not self.settings.replaces:
+            ownership.check_origin(origin, target)
+            if self._foreign_keys and self._was_released:
+                raise TransferError(Reason.TARGET_NOT_EMPTY, self._foreign_keys)
+            if not self._must_copy and ownership.adds_databases(origin, target):
+                self.log_line("more databases are selected than before: copying all keys again")
+                self._must_copy = True
+        for shard in target.shards:
+            shard.origin = origin
+
+    def _must_empty(self) -> bool:
+        """Return whether `--replace` has yet to empty the target."""
+        return self.settings.replaces and not self._has_begun
+
     def _resume(self, target: Target, source_shards: list[SourceShard]) -> list[Stream] | None:
         """Resume at the saved positions. Return None if one is missing or no longer in the backlog."""
-        if self._must_copy or not target.has_copy():
+        if self._must_copy or self._must_empty() or not target.has_copy():
             return None
+        if self._source_loss and ownership.has_restarted(source_shards, target):
+            return None  # Each refused PSYNC would make a source shard write a snapshot.
         streams = []
         for source_shard in source_shards:
             if any(source_shard.name not in shard.positions for shard in target.shards):
@@ -265,7 +296,7 @@ class Follower:
             if link is None:
                 return None
             streams.append(Stream(source_shard, link, position))
-        self._has_begun = True
+        self._has_begun, self._foreign_keys = True, ""
         self.log_line("resuming from the replication offset stored on the target")
         return streams
 
@@ -284,8 +315,10 @@ class Follower:
 
     def _full_sync(self, target: Target, source_shards: list[SourceShard]) -> list[Stream]:
         """Copy everything. The target keeps its keys until the snapshots are known to be readable."""
-        self._protect_copy(target, source_shards)
-        self._close_links()
+        try:
+            self._protect_copy(target, source_shards)
+        finally:
+            self._close_links()
         has_keys, is_refresh = self._check(target, source_shards), self._keeps_copy(target)
         links = self._links
         try:
@@ -315,7 +348,7 @@ class Follower:
 
     def _keeps_copy(self, target: Target) -> bool:
         """Return whether the target has data of an earlier full sync, which must not be flushed."""
-        return (self._has_begun or not self.settings.replaces) and target.has_progress()
+        return not self._must_empty() and target.has_progress()
 
     def _refresh(self, target: Target, source_shards: list[SourceShard]) -> dict[str, StreamPosition]:
         # A key that moved between two snapshots is in neither. The source may also have restarted just now.
@@ -335,7 +368,7 @@ class Follower:
     ) -> dict[str, StreamPosition]:
         for link in self._links.values() if has_keys else ():
             self.log_line(f"checking the snapshot of {link.address} before emptying the target")
-            check_snapshot(link, self.stopped)
+            check_snapshot(link, target, self.stopped)
         self._claim(target)
         return {
             one.name: copy(one, self._links[one.name], target, self.progress, self.stopped, self.log_line)
@@ -344,12 +377,19 @@ class Follower:
 
     def _protect_copy(self, target: Target, source_shards: list[SourceShard]) -> None:
         """Raise TransferError rather than replace the possibly only copy of the data."""
-        is_requested = self.settings.replaces and not self._has_begun
-        if is_requested or not target.has_all_keys():
+        if self._must_empty() or not target.has_all_keys():
             self._source_loss = ""
-        elif loss := self._source_loss or source_data_loss(source_shards, target):
+        elif loss := self._source_loss or ownership.source_data_loss(source_shards, target, self._check_stop):
             self._source_loss, self._has_begun = loss, True
             raise TransferError(Reason.SOURCE_UNAVAILABLE, loss)
+        elif self._foreign_keys:
+            raise TransferError(Reason.TARGET_NOT_EMPTY, self._foreign_keys)
+        elif not self._has_begun:
+            ownership.check_older_copy(source_shards, target)
+
+    def _check_stop(self) -> None:
+        if self.stopped.is_set():
+            raise Interrupted
 
     def _check(self, target: Target, source_shards: list[SourceShard]) -> bool:
         return check_before_copy(source_shards, target, self._may_replace(target))
@@ -360,8 +400,7 @@ class Follower:
     def _claim(self, target: Target) -> None:
         """Empty the target. This is the first step that changes a target without progress keys."""
         self._check(target, [])  # A client may have written keys since the first check.
-        if self.stopped.is_set():
-            raise Interrupted
+        self._check_stop()
         replaces = self._may_replace(target)
         self._prepare(target)
         self._has_begun = True
@@ -388,8 +427,7 @@ class Follower:
         replicator = ScanReplicator(source_shards, target, lambda keys: self.progress.add(keys=keys))
         try:
             replicator.begin()
-            is_scanned = target.has_copy() and not any(shard.positions for shard in target.shards)
-            if is_scanned or self._keeps_copy(target):
+            if self._keeps_copy(target):
                 self._prepare(target)
                 self._has_begun = True  # A scan updates the earlier copy, which stays usable meanwhile.
                 target.begin_refresh()
@@ -397,8 +435,7 @@ class Follower:
                 self._claim(target)
             self.board.update("Copying")
             while replicator.is_scanning:
-                if self.stopped.is_set():
-                    raise Interrupted
+                self._check_stop()
                 replicator.step(is_complete=False)
                 self._evictions.check(target)
             replicator.save_progress()
@@ -420,11 +457,11 @@ class Follower:
                 self._evictions.check(target)
                 self._prepare(target)  # a replica may have joined
             if timers.now("progress", PROGRESS_S):
-                replicator.save_progress()
+                _save_progress(replicator, target)
             if timers.now("indexes", INDEXES_S):
                 self._copy_indexes(replicator.indexes)
             if timers.now("status", STATUS_S):
-                self.board.update("Following", **replicator.lag())
+                self._report_lag(replicator, target)
                 self.board.write(control_key)
                 requests.poll(control_key, replicator, target)
             is_busy = requests.step() or is_busy
@@ -437,10 +474,16 @@ class Follower:
             if not is_busy:
                 time.sleep(IDLE_S)
         requests.cancel(Reason.NOT_RUNNING, "`redoubt-follow start` was stopped during the cutover")
-        replicator.save_progress()
+        _save_progress(replicator, target)
         self.board.update("Stopped")
         self.board.write(control_key)
         return self.board.read()
+
+    def _report_lag(self, replicator: Replicator, target: Target) -> None:
+        lag = replicator.lag()
+        self.board.update("Following", **lag)
+        for shard in () if lag["trouble"] else target.shards:
+            shard.current_at_s = int(time.time() - (lag["behindMs"] or 0) / 1000)
 
     def _copy_indexes(self, indexes: IndexCopier) -> None:
         """Copy the search indexes. After a failure, the keys keep following and the next call tries again."""
@@ -501,6 +544,12 @@ class Follower:
             "cutover": self._requests.last,
             "targets": self._members or self.settings.target,
         }
+
+
+def _save_progress(replicator: Replicator, target: Target) -> None:
+    for shard in target.shards:
+        shard.keys_max = shard.key_count()
+    replicator.save_progress()
 
 
 def _begin(link: ReplicationLink, position: StreamPosition | None) -> bool:

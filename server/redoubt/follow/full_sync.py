@@ -1,7 +1,8 @@
 """Run a full sync: send a source shard's snapshot from the spool to the target, key by key.
 
 Because of the spool, the source never waits for the target. Before a target with keys is emptied,
-`check_snapshot` decodes the snapshot as a dry run. Reading the spool needs no connection to the source.
+`check_snapshot` decodes the snapshot as a dry run, and checks that the target can hold each value.
+Reading the spool needs no connection to the source.
 """
 
 from __future__ import annotations
@@ -10,20 +11,26 @@ import threading
 from collections.abc import Callable
 from typing import Final
 
+from redoubt.client.transfer.connections import text_of
 from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.client.transfer.follower_keys import is_own
 from redoubt.client.transfer.key_sender import Counts, KeySender
 from redoubt.client.transfer.progress import Progress
 from redoubt.client.transfer.replication_link import ReplicationLink, StreamPosition
 from redoubt.client.transfer.source import SourceShard
 from redoubt.client.transfer.targets import key_text
-from redoubt.data.types.value import Value
-from redoubt.follow.target_shards import Target, is_own
+from redoubt.data.types.value import Structure, Value, type_name
+from redoubt.follow.target_shards import Target, TargetShard
+from redoubt.follow.transactions import refusal
 from redoubt.follow.values import is_binary_json
-from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue
+from redoubt.persist.codec.constants import TYPE_MODULE, CorruptFile, UnsupportedValue
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
+from redoubt.persist.value_types.registry import type_of
+from redoubt.resp.replies import ErrorReply
 
 CHUNK_BYTES: Final = 256 * 1024
 WAIT_S: Final = 0.5
+UNREADABLE: Final = ("ERR Bad data format", "ERR DUMP payload version")
 
 
 class Interrupted(Exception):
@@ -41,6 +48,7 @@ class _Sender(KeySender):
     skipped_data: frozenset[str] = frozenset()
     rounded_count = 0
     first_rounded = b""
+    check: TargetCheck
 
     def field(self, name: bytes, text: bytes) -> None:
         """Read `repl-stream-db`. A replica's stream does not start with SELECT."""
@@ -62,17 +70,55 @@ class _Sender(KeySender):
         if is_own(database, key):
             self.empty_key(key)
         else:
+            self.check.entry(database, key, value, expires_ms)  # RESTORE's own error would name no key.
             super().entry(database, key, value, expires_ms)
 
 
-class _Discarder(RdbSink):
+class TargetCheck(RdbSink):
+    """Raises TransferError for a key or a library that the target cannot hold. The target stays unchanged."""
+
+    def __init__(self, target: Target) -> None:
+        self._target = target
+        self._tried: set[tuple[str, bytes]] = set()
+        """The module types that each master has accepted."""
+
     def entry(self, database: int, key: bytes, value: Value, expires_ms: int) -> None:
-        """Drop the key. Decoding was the check."""
+        """Check one key."""
+        if not isinstance(value, Structure) or not self._target.includes_database(database):
+            return
+        shard = self._target.shard(key)
+        shard.check_value(key, value)
+        kind = (shard.address, type_name(value))
+        if kind not in self._tried and type_of(value).type_byte(value) == TYPE_MODULE:
+            self._tried.add(kind)
+            _try_module_type(shard, key, value)
+
+    def function(self, library: bytes) -> None:
+        """Check that the target has functions."""
+        call = [b"FUNCTION", b"LOAD", b"REPLACE", b""]
+        for shard in self._target.shards:
+            if (error := shard.would_refuse(call)) and not error.startswith("OOM"):
+                raise refusal(shard.address, call, error)
 
 
-def check_snapshot(link: ReplicationLink, stopped: threading.Event) -> None:
-    """Wait for and decode the whole snapshot, without writing anything. Raises TransferError."""
-    read_snapshot(link, _Discarder(), stopped, None)
+def _try_module_type(shard: TargetShard, key: bytes, value: Value) -> None:
+    """Restore a value with an expiry time in the past. The server decodes the value and stores nothing."""
+    probe = shard.progress_key + b":probe:type"
+    call = [b"RESTORE", probe, b"1", shard.payload(key, value), b"ABSTTL"]
+    shard.reader.select(0)
+    reply = shard.reader.execute([call, [b"DEL", probe]])[0]
+    if isinstance(reply, ErrorReply) and text_of(reply).startswith(UNREADABLE):
+        raise TransferError(
+            Reason.TARGET_REFUSES,
+            f"{shard.address} cannot read the value of key {key_text(key)}, which has the type "
+            f"{type_name(value).decode()}. Load the module of that type on the target, choose Redoubt as the "
+            "target, or delete such keys on the source",
+        )
+
+
+def check_snapshot(link: ReplicationLink, target: Target, stopped: threading.Event) -> None:
+    """Wait for and check the whole snapshot, without changing the target. Raises TransferError."""
+    read_snapshot(link, TargetCheck(target), stopped, None)
 
 
 def copy(
@@ -93,6 +139,7 @@ def copy(
     # Copy expired keys too. The stream will either delete such a key or extend its TTL.
     counts, keys_before = Counts(), progress.counts()["keys"]
     sender = _Sender(target, source_shard.slots, counts, progress, keeps_expired=True, replaces=replaces)
+    sender.check = TargetCheck(target)
     read_snapshot(link, sender, stopped, progress, is_last=not replaces)
     for description in sorted(sender.skipped_data):
         log_line(f"skipped {description}, which cannot be copied")

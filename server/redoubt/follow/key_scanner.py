@@ -18,12 +18,13 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.client.transfer.follower_keys import CONTROL, is_own
 from redoubt.client.transfer.source import SourceShard
 from redoubt.follow.calls import KeyRef
 from redoubt.follow.changes import Changes
 from redoubt.follow.notifications import Listener, ListenerLost
 from redoubt.follow.reader import KEYS_AT_ONCE, Reader
-from redoubt.follow.target_shards import CONTROL, Target, is_own, require_database
+from redoubt.follow.target_shards import Target, require_database
 from redoubt.persist.rdb.payload import BadPayload, UntrustedPayload, restore
 
 EMPTYING: Final = ("flushdb", "flushall", "swapdb")

@@ -46,6 +46,8 @@ WITHDRAWAL_S_MAX: Final = 3.0
 POLL_S: Final = 0.05
 RENEWAL_S: Final = 1.0
 PROGRESS_S: Final = 5.0
+OLD_STATUS_S: Final = 1.0
+"""`start` reports twice within this time, so `status` prints the age of an older report."""
 
 Outcome = tuple[dict[str, Any], str]  # The JSON result and the text result.
 
@@ -81,7 +83,9 @@ def _start(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
 def _status(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
     target = target_shards.connect(login_of(args, environment), args.target.split(","))
     found = fresh_status(control_key_of(target))
-    return found, status_text(found)
+    age_s = time.time() - found["at"] + found.get("ageMs", 0) / 1000
+    is_old = age_s >= OLD_STATUS_S and found["step"] != "Done"
+    return found, status_text(found) + (f" (as of {age_s:.0f} s ago)" if is_old else "")
 
 
 def _cutover(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
@@ -144,7 +148,10 @@ def _await_outcome(
         time.sleep(POLL_S)
     control_key.renew(request_id, is_waiting=False)
     why = "interrupted" if is_withdrawn else "`redoubt-follow start` did not answer"
-    raise TransferError(Reason.NOT_RUNNING, f"{why}. The request is withdrawn. Check `redoubt-follow status`")
+    advice = "Check `redoubt-follow status`"
+    if is_source_lost and not is_withdrawn:
+        advice += ". If `start` is not running, run it as before, even without the source, and try again"
+    raise TransferError(Reason.NOT_RUNNING, f"{why}. The request is withdrawn. {advice}")
 
 
 def _on_signals(event: threading.Event) -> None:
@@ -169,6 +176,10 @@ def cutover_text(target: str, outcome: Mapping[str, Any]) -> str:
     words += [f"Did not copy {text}" for text in outcome.get("uncopiedIndexes", ())]
     if outcome.get("staleKeys"):
         words.append(f"{outcome['staleKeys']} keys may lack their last writes")
+    if "copyAgeSeconds" in outcome:
+        words.append(f"The target was last known to be current {outcome['copyAgeSeconds']} s ago")
+    if "databases" in outcome:
+        words.append(f"Only these databases were copied: {', '.join(map(str, outcome['databases']))}")
     if outcome.get("mixedCopy"):
         words.append("A full sync was interrupted, so some keys are older than others")
     if unclosed := outcome.get("unclosedReplicas"):

@@ -21,6 +21,7 @@ from typing import IO, Final
 from redoubt.client.transfer.connections import text_of
 from redoubt.client.transfer.error_hints import FREE_TEMPORARY_SPACE
 from redoubt.client.transfer.errors import Reason, TargetFull, TransferError
+from redoubt.client.transfer.follower_keys import CONTROL, is_own
 from redoubt.client.transfer.progress import Progress
 from redoubt.client.transfer.replication_link import ReplicationLink, StreamPosition
 from redoubt.client.transfer.source import SourceShard
@@ -29,7 +30,7 @@ from redoubt.data.key_slot import key_slot
 from redoubt.data.types.value import Value
 from redoubt.follow.calls import KeyRef
 from redoubt.follow.full_sync import Interrupted, copy, read_snapshot
-from redoubt.follow.target_shards import CONTROL, Target, TargetShard, is_own
+from redoubt.follow.target_shards import Target, TargetShard
 from redoubt.persist.rdb.reader import RdbSink
 from redoubt.resp.replies import ErrorReply
 

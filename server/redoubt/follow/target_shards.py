@@ -14,6 +14,12 @@ During a full sync over an earlier copy (`refresh.py`), the field `refreshing` r
 The field `slots` marks a complete copy of these slots. Resharding the target moves the progress keys like any
 other key. Their positions are then useless, but their marks still prove that the target has all keys.
 
+Three fields tell a later process what the copy is. Older releases neither read nor write them.
+
+- `origin` names the source and the databases (`origin.py`).
+- `keys-max` is an upper bound of the shard's keys. More keys prove that another client has written.
+- `current-at` is the last time at which the shard had all writes of the source.
+
 The key `redoubt:follow` holds the status and cutover requests (`control.py`). The cutover deletes the
 progress keys.
 
@@ -23,7 +29,6 @@ its TTL may still be in transit.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from functools import partial
 from itertools import count
@@ -41,32 +46,27 @@ from redoubt.client.transfer.connections import (
     transfer_error,
 )
 from redoubt.client.transfer.errors import Reason, TargetIsReplica, TransferError
+from redoubt.client.transfer.follower_keys import CONTROL
 from redoubt.client.transfer.replication_link import StreamPosition
 from redoubt.data.key_slot import SLOTS, key_slot
 from redoubt.follow import transactions
 from redoubt.follow.calls import Call, KeyRef
+from redoubt.follow.origin import Origin, decode_origin
 from redoubt.follow.reader import Reader
 from redoubt.follow.target_addresses import candidates
 from redoubt.follow.transactions import Queued, Result
 from redoubt.follow.values import Dumped, portable, restore_command
 from redoubt.resp.replies import ErrorReply
 
-CONTROL: Final = b"redoubt:follow"
-OWN_KEY: Final = re.compile(rb"redoubt:follow(:\{\d+\}(:probe:\w+)?)?")
 SLOTS_FIELD: Final = b"slots"
 NEW_SLOTS_FIELD: Final = b"new-slots"
 POSITION_FIELD: Final = b"place "
 CONFIRMED_FIELD: Final = b"confirmed "
 KEY_FIELD: Final = b"key "
 REFRESHING_FIELD: Final = b"refreshing"
-
-
-def is_own(database: int, key: bytes) -> bool:
-    """Return whether a key belongs to redoubt-follow. Such keys are neither copied nor compared.
-
-    A source has such keys after being the target of another redoubt-follow.
-    """
-    return key.startswith(CONTROL) and not database and OWN_KEY.fullmatch(key) is not None
+ORIGIN_FIELD: Final = b"origin"
+KEYS_MAX_FIELD: Final = b"keys-max"
+CURRENT_AT_FIELD: Final = b"current-at"
 
 
 def own_key(accepts: Callable[[bytes], bool]) -> bytes:
@@ -93,6 +93,14 @@ class TargetShard(targets.Master):
         """The replication IDs of the copy that an unfinished full sync is overwriting."""
         self.has_new_mark = False
         """Whether `add_new_mark` has vouched for the current slots."""
+        self.stored_origin: Origin | None = None
+        """The origin in the progress key."""
+        self.origin: Origin | None = None
+        """The origin that the next transaction stores. None leaves the stored origin."""
+        self.keys_max: int | None = None
+        """The last count of keys, plus all keys that the later transactions may have created."""
+        self.current_at_s = 0
+        """When the shard last had all writes of the source, in Unix time, or 0."""
         self._queued: list[Queued] = []
         self._sent: list[Queued] = []
 
@@ -112,12 +120,24 @@ class TargetShard(targets.Master):
             if name.startswith(KEY_FIELD):
                 database, _, key = name.removeprefix(KEY_FIELD).partition(b" ")
                 self.ahead[int(database), key] = int(value)
+        self.stored_origin = decode_origin(fields.get(ORIGIN_FIELD))
+        self.current_at_s = int(fields.get(CURRENT_AT_FIELD, 0))
+        bound, _, offsets = fields.get(KEYS_MAX_FIELD, b"").partition(b" ")
+        self.keys_max = int(bound) if bound and offsets == self._offsets_text() else None
         self.has_new_mark = fields.get(NEW_SLOTS_FIELD) == self._slots_text()
         return fields.get(SLOTS_FIELD) == self._slots_text()
 
     def followed_replids(self) -> set[str]:
         """Return the replication IDs of the source that the shard's data came from."""
         return {position.replid for position in self.positions.values()} | (self.earlier_replids or set())
+
+    def key_count(self) -> int:
+        """Count the keys, except for the progress key and the control key. Raises TransferError."""
+        self.reader.select(0)
+        names = [self.progress_key, *([CONTROL] if self._owns_control() else [])]
+        # In this order, a control key that the status thread creates in between cannot lower the count.
+        own: list[int] = self.reader.execute_checked([[b"EXISTS", name] for name in names])
+        return sum(keys for keys, _ in self.reader.databases().values()) - sum(own)
 
     def add_new_mark(self) -> None:
         """Mark the current slots as complete, and keep the mark from before a resharding."""
@@ -129,11 +149,11 @@ class TargetShard(targets.Master):
         """Drop the positions, and keep the mark of a complete copy. Raises TransferError and ClusterError."""
         is_complete = self.read_progress() or self.has_new_mark
         self.earlier_replids = self.followed_replids()
-        self.positions, self.confirmed, self.ahead = {}, {}, {}
+        self.positions, self.confirmed, self.ahead, self.keys_max = {}, {}, {}, None
         self.apply(0, [b"DEL", self.progress_key])
         mark = [SLOTS_FIELD, self._slots_text()] if is_complete else []
         replids = " ".join(sorted(self.earlier_replids)).encode()
-        self.apply(0, [b"HSET", self.progress_key, *mark, REFRESHING_FIELD, replids])
+        self.apply(0, [b"HSET", self.progress_key, *mark, REFRESHING_FIELD, replids, *self._about(True)])
         self._send_queued()
         self.result()
 
@@ -143,6 +163,23 @@ class TargetShard(targets.Master):
 
     def _slots_text(self) -> bytes:
         return ",".join(f"{first}-{last}" for first, last in self.slots).encode()
+
+    def _offsets_text(self) -> bytes:
+        """Tie `keys-max` to the positions, which an older release advances without updating the bound."""
+        return b"%d" % sum(position.offset for position in self.positions.values())
+
+    def _about(self, is_new_key: bool) -> list[bytes]:
+        """Return the fields and values that describe the copy."""
+        bound = b"" if self.keys_max is None else b"%d %b" % (self.keys_max, self._offsets_text())
+        words = [KEYS_MAX_FIELD, bound, CURRENT_AT_FIELD, b"%d" % self.current_at_s]
+        origin = self.origin or self.stored_origin
+        if origin is not None and (is_new_key or origin is not self.stored_origin):
+            self.stored_origin = origin
+            words += [ORIGIN_FIELD, origin.encoded()]
+        return words
+
+    def _owns_control(self) -> bool:
+        return not self.node.slots or key_slot(CONTROL) in self.node.slots
 
     # Transactions.
 
@@ -164,7 +201,7 @@ class TargetShard(targets.Master):
 
     def control(self) -> list[bytes]:
         """Return the control key's fields and values if this shard has the key. Raises TransferError."""
-        if self.node.slots and key_slot(CONTROL) not in self.node.slots:
+        if not self._owns_control():
             return []
         self.reader.select(0)
         found: list[bytes] = self.reader.execute_checked([[b"HGETALL", CONTROL]])[0]
@@ -178,11 +215,11 @@ class TargetShard(targets.Master):
             # A full server accepts FLUSHALL only outside a transaction.
             self.node.execute_checked("FLUSHALL")
         self.positions, self.confirmed, self.ahead = {}, {}, {}
-        self.earlier_replids = None
+        self.earlier_replids, self.keys_max, self.current_at_s = None, None, 0
         self.apply(0, [b"FLUSHALL"])
         if control:
             self.apply(0, [b"HSET", CONTROL, *control])
-        self.apply(0, [b"HSET", self.progress_key, b"copying", b"1"])
+        self.apply(0, [b"HSET", self.progress_key, b"copying", b"1", *self._about(True)])
         self._send_queued()
         self.result()
 
@@ -199,10 +236,13 @@ class TargetShard(targets.Master):
         `is_complete` means that the full sync has finished. `rewrites_progress` means that the transaction
         deletes the progress key.
         """
+        if self.keys_max is not None:  # A command creates at most one key per argument.
+            self.keys_max += sum([len(one.call) - 1 for one in self._queued])
         words = [
             b"HSET",
             self.progress_key,
             *([SLOTS_FIELD, self._slots_text()] if is_complete else [b"copying", b"1"]),
+            *self._about(rewrites_progress),
         ]
         if is_complete and self.earlier_replids is not None:
             self.earlier_replids = None
@@ -280,6 +320,19 @@ class Target(targets.Target):
         """Turn off `import-mode` on all members."""
         for node in members(self.shards):
             node.execute("CONFIG", "SET", "import-mode", "no")
+
+    def is_released(self) -> bool:
+        """Return whether every master has the directive `import-mode` and has it off. Raises ClusterError."""
+        replies = [shard.node.execute("CONFIG", "GET", "import-mode") for shard in self.shards]
+        return all(reply == [b"import-mode", b"no"] for reply in replies)
+
+    def origins(self) -> list[Origin]:
+        """Return the origins in the loaded progress keys."""
+        return [shard.stored_origin for shard in self.shards if shard.stored_origin is not None]
+
+    def followed_replids(self) -> set[str]:
+        """Return the source's replication IDs in the loaded progress keys."""
+        return {replid for shard in self.shards for replid in shard.followed_replids()}
 
     def shard(self, key: bytes) -> TargetShard:
         """Return the shard that owns a key."""

@@ -126,7 +126,8 @@ def start_snapshots(options: ConnectionOptions, address: str) -> list[SnapshotSt
 def read_shards(entry: Node) -> list[Shard]:
     """Read the current shards. Raises ClusterError, or TransferError for an uncovered or migrating slot."""
     if "redoubt_version" not in info_fields(entry, "server"):
-        raise ClusterError(f"{entry.address} is not a Redoubt server. A backup needs a Redoubt source")
+        text = f"{entry.address} is not a Redoubt server. A backup needs a Redoubt source"
+        raise TransferError(Reason.INVALID_OPTIONS, text)
     if info_fields(entry, "cluster").get("cluster_enabled") != "1":
         return [_standalone_shard(entry)]
     lines = entry.refresh()

@@ -17,6 +17,7 @@ from redoubt.backup.restore.large_values import LargeValues
 from redoubt.backup.restore.restore_point import RestorePoint
 from redoubt.client.transfer.error_hints import FREE_TEMPORARY_SPACE
 from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.client.transfer.follower_keys import is_own
 from redoubt.client.transfer.targets import RESTORE_MARKER_KEY, Master, Target
 from redoubt.data.key_slot import SLOTS, key_slot
 from redoubt.data.types.hash import Hash
@@ -102,7 +103,7 @@ class Inventory(RdbSink):
     def entry(self, database: int, key: bytes, value: Value, expires_ms: int) -> None:
         """Record one key."""
         slot = key_slot(key)
-        if slot not in self._slots:
+        if slot not in self._slots or is_own(database, key):
             return
         if key == RESTORE_MARKER_KEY and not database:
             self.marker_entry = (dump(value), expires_ms)

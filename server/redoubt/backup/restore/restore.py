@@ -36,6 +36,7 @@ from redoubt.backup.restore.target_verifier import TargetVerifier
 from redoubt.client.nodes import ClusterError, SlotRange
 from redoubt.client.transfer.connections import transfer_error
 from redoubt.client.transfer.errors import TEMPORARY_REASONS, Reason, TransferError
+from redoubt.client.transfer.follower_keys import is_own
 from redoubt.client.transfer.key_sender import Counts, KeySender, sender_slots
 from redoubt.client.transfer.progress import Progress
 from redoubt.client.transfer.targets import RESTORE_MARKER_KEY, Master, Target
@@ -227,7 +228,8 @@ class _Sender(KeySender):
         self._replaces = replaces
 
     def entry(self, database: int, key: bytes, value: Value, expires_ms: int) -> None:
-        if key == RESTORE_MARKER_KEY and not database:
+        # The keys of redoubt-follow would let a later migration overwrite the restored data.
+        if (key == RESTORE_MARKER_KEY and not database) or is_own(database, key):
             self._access_options = []
         else:
             super().entry(database, key, value, expires_ms)

@@ -55,6 +55,19 @@ class TransferClient(Client):
         super().connect()
         assert self.socket is not None
         self.socket.settimeout(self.timeout_s)
+        try:
+            refusal = self._log_in()
+        except LinkError as error:
+            if isinstance(error.__context__, TimeoutError) or (self.options.tls and self.options.certificate):
+                raise
+            missing = "a client certificate" if self.options.tls else "TLS"
+            raise LinkError(f"{error}. Check whether the server requires {missing}") from None
+        if refusal:
+            self.close()
+            raise LinkError(f"{self.address}: {refusal}")
+
+    def _log_in(self) -> str:
+        """Send the first commands. Return the server's error if it refuses the login. Raises LinkError."""
         reply: Any = None
         options = _with_current_password(self.options)
         # A variable that was set from a file may carry its BOM or line ending, but so may a real password.
@@ -67,11 +80,11 @@ class TransferClient(Client):
         for password, user in credentials:
             reply = self.exchange(auth_command(replace(options, user=user, password=password)))
             if not isinstance(reply, ErrorReply) or reply.text.startswith(NO_PASSWORD_SET):
-                return
+                return ""
         reply = reply or self.exchange([b"PING"])
         if isinstance(reply, ErrorReply) and reply.text.startswith((b"NOAUTH", b"WRONGPASS", b"NOPERM")):
-            self.close()
-            raise LinkError(f"{self.address}: {reply.text.decode(errors='replace')}")
+            return reply.text.decode(errors="replace")
+        return ""
 
     def interrupt(self) -> None:
         """Make another thread's read on this connection fail."""

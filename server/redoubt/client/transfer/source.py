@@ -55,6 +55,10 @@ class SourceTopology:
         self.is_cut_off = False
         self._clients: list[ref[TransferClient]] = []
 
+    def names(self) -> list[str]:
+        """Return the given addresses. One Sentinel monitors many masters, so the master's name is added."""
+        return [f"{self.master_name}@{one}" if self.master_name else one for one in self._named]
+
     def cut_off(self) -> None:
         """Break all connections from another thread, and refuse new ones until `is_cut_off` is reset."""
         self.is_cut_off = True

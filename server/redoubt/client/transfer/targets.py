@@ -58,6 +58,11 @@ class Master:
 
     def payload(self, key: bytes, value: Value) -> bytes:
         """Serialize a value for RESTORE. Raises TransferError if the server cannot hold the value."""
+        self.check_value(key, value)
+        return dump(value, True, self.rdb_format)
+
+    def check_value(self, key: bytes, value: Value) -> None:
+        """Raise TransferError if the server's version cannot hold a value."""
         if not self.rdb_format.has_field_ttls and isinstance(value, Hash) and value.next_due_ms():
             raise TransferError(
                 Reason.TARGET_REFUSES,
@@ -74,7 +79,6 @@ class Master:
             raise TransferError(
                 Reason.TARGET_REFUSES, f"{self.address}: key {key_text(key)} {TOO_DEEP_FOR_REDIS}"
             )
-        return dump(value, True, self.rdb_format)
 
     def flush(self) -> None:
         """Read the replies to the previous batch, then send the next batch."""

@@ -1,0 +1,172 @@
+"""Decide whether a migration may overwrite the data that an earlier migration left on the target.
+
+Progress keys vouch only for the source that wrote them, and only for the keys that came from that source.
+`follower.py` calls these checks unless the user passed `--replace`. They change neither side, and raise
+TransferError.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from itertools import islice
+from typing import Final, NamedTuple
+
+from redoubt.client.transfer import error_hints
+from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.client.transfer.follower_keys import is_own
+from redoubt.client.transfer.source import SourceShard, SourceTopology
+from redoubt.data.key_slot import SLOTS, key_slot
+from redoubt.follow.origin import Origin
+from redoubt.follow.reader import Reader
+from redoubt.follow.target_shards import Target
+
+SURVIVING_SHARE_MIN: Final = 0.5
+"""A restarted source shard with fewer keys than this share of their copies does not overwrite the target."""
+SAMPLE_BATCHES: Final = 10
+"""The number of SCAN batches that `check_older_copy` looks up on the source."""
+
+
+class _ShardState(NamedTuple):
+    shard: SourceShard
+    replids: set[str]
+    keys: int
+
+
+def origin_of(sources: SourceTopology, source_shards: list[SourceShard], target: Target) -> Origin:
+    """Describe the running migration."""
+    return Origin(
+        sources.names(),
+        sorted(replid for one in source_shards for replid in _state_of(one, target).replids),
+        None if target.databases is None else sorted(target.databases),
+    )
+
+
+def check_origin(origin: Origin, target: Target) -> None:
+    """Refuse a target that has the data of another source, or of a database that is now left out."""
+    for earlier in target.origins():
+        replids = {*earlier.replids, *target.followed_replids()}
+        is_other = set(earlier.addresses).isdisjoint(origin.addresses) and replids.isdisjoint(origin.replids)
+        if is_other and _has_keys(target, lambda _: True):
+            raise _other_source(f"another source, {','.join(earlier.addresses)}")
+        if earlier.databases != origin.databases and _has_keys(
+            target, lambda database: not origin.includes_database(database)
+        ):
+            raise TransferError(
+                Reason.TARGET_NOT_EMPTY,
+                "the target has keys in a database that is no longer selected, and a full sync would delete "
+                f"them. Select the same databases as before. {error_hints.COPY_ANYWAY}",
+            )
+
+
+def check_older_copy(source_shards: list[SourceShard], target: Target) -> None:
+    """Refuse an unknown source that lacks all of a sample of the target's keys.
+
+    The progress keys of older releases have no origin, so only the data can tell a restarted source from
+    another source.
+    """
+    followed = target.followed_replids()
+    if target.origins() or any(followed & _state_of(one, target).replids for one in source_shards):
+        return
+    batches = (batch for batch in _key_batches(target, target.includes_database) if batch[1])
+    sample = list(islice(batches, SAMPLE_BATCHES))
+    for source_shard in source_shards:
+        with closing(Reader(source_shard.find)) as source:
+            for database, found in sample:
+                keys = list(filter(source_shard.has_key, found))
+                if len(source.absent(database, keys)) < len(keys):
+                    return
+    if sample:
+        raise _other_source("another source")
+
+
+def adds_databases(origin: Origin, target: Target) -> bool:
+    """Return whether the migration now includes a database that the target's copy lacks."""
+    return any(
+        origin.databases is None or not all(map(earlier.includes_database, origin.databases))
+        for earlier in target.origins()
+        if earlier.databases is not None
+    )
+
+
+def foreign_keys(target: Target) -> str:
+    """Describe the keys that other clients have added since the last transaction of a migration."""
+    if not target.has_copy():
+        return ""  # The counts do not apply to an unfinished copy, or to other slots.
+    added = sum(
+        max(0, shard.key_count() - shard.keys_max) for shard in target.shards if shard.keys_max is not None
+    )
+    if not added:
+        return ""
+    return (
+        f"other clients have added at least {added} keys to the target since the migration last ran. "
+        f"{error_hints.EMPTY_TARGET}"
+    )
+
+
+def has_restarted(source_shards: list[SourceShard], target: Target) -> bool:
+    """Return whether a source shard has a replication stream that the target has not followed."""
+    followed = target.followed_replids()
+    return any(followed.isdisjoint(_state_of(one, target).replids) for one in source_shards)
+
+
+def source_data_loss(source_shards: list[SourceShard], target: Target, on_batch: Callable[[], None]) -> str:
+    """Describe a source, or one of its shards, that has restarted without most of the copied keys.
+
+    Counting a shard's keys on the target can take long. `on_batch` may raise an exception to end the count.
+    """
+    followed = target.followed_replids()
+    states = [_state_of(one, target) for one in source_shards]
+    unknown = [state for state in states if followed.isdisjoint(state.replids)]
+    if not followed or not unknown:
+        return ""
+    source_keys, copied = sum(state.keys for state in states), sum(one.key_count() for one in target.shards)
+    if source_keys < copied * SURVIVING_SHARE_MIN:
+        return _loss_text("the source", source_keys, copied)
+    if len(states) == 1 or followed <= {replid for state in states for replid in state.replids}:
+        return ""  # Every followed shard still exists, so resharding has added the unknown shards.
+    by_slot = [0] * SLOTS
+    for _, keys in _key_batches(target, target.includes_database):
+        on_batch()
+        for slot in map(key_slot, keys):
+            by_slot[slot] += 1
+    for state in unknown:
+        copied = sum(sum(by_slot[first : last + 1]) for first, last in state.shard.slots)
+        if state.keys < copied * SURVIVING_SHARE_MIN:
+            return _loss_text(f"the source's master of slots {state.shard.name}", state.keys, copied)
+    return ""
+
+
+def _other_source(name: str) -> TransferError:
+    text = f"the target has the data of {name}. {error_hints.CHECK_ADDRESSES}. {error_hints.COPY_ANYWAY}"
+    return TransferError(Reason.TARGET_NOT_EMPTY, text)
+
+
+def _loss_text(subject: str, source_keys: int, copied: int) -> str:
+    return (
+        f"{subject} seems to have restarted without its data: it had {source_keys} keys, and the target "
+        f"has {copied}. The target is unchanged. To keep its data, run `cutover --source-lost`. "
+        f"{error_hints.COPY_ANYWAY}"
+    )
+
+
+def _state_of(source_shard: SourceShard, target: Target) -> _ShardState:
+    with closing(Reader(source_shard.find)) as source:
+        fields = source.info("replication")
+        keys = sum(keys for db, (keys, _) in source.databases().items() if target.includes_database(db))
+    # A server that has had only one replication ID reports zeros as the second ID.
+    replids = {fields.get(name, "") for name in ("master_replid", "master_replid2")}
+    return _ShardState(source_shard, {replid for replid in replids if replid.strip("0")}, keys)
+
+
+def _has_keys(target: Target, includes_database: Callable[[int], bool]) -> bool:
+    return any(keys for _, keys in _key_batches(target, includes_database))
+
+
+def _key_batches(
+    target: Target, includes_database: Callable[[int], bool]
+) -> Iterator[tuple[int, list[bytes]]]:
+    for shard in target.shards:
+        for database in filter(includes_database, shard.reader.databases()):
+            for keys in shard.reader.scan(database):
+                yield database, [key for key in keys if not is_own(database, key)]
