@@ -104,3 +104,22 @@ def test_a_restarted_replica_saves_its_data_before_it_syncs_with_an_empty_master
     stage.world.run_until(lambda: stage.cluster(replica).state.replication.link_is_up, 30_000)
     [saved] = [data for path, data in stage.host(replica).disk.items() if "diverged-" in path]
     assert b"the last copy" in saved
+
+
+def test_a_replica_saves_its_data_although_the_empty_master_has_begun_a_stream():
+    stage = four_shards(1)
+    master, replica = stage.members[1]
+    for value in ("one", "two", "the last copy"):
+        stage.must(master, "SET", SECOND_SHARD_KEY, value)
+    stage.world.run(100)
+    stage.world.freeze(replica)
+    stage.kill(master)
+    stage.world.start(master)
+    stage.world.run(10)
+    stream = stage.cluster(master).state.replication.stream
+    stream.ensure_backlog()  # As another replica or synchronous replication does.
+    stream.feed(0, [b"PING"])
+    stage.world.thaw(replica)
+    stage.world.run_until(lambda: not len(stage.cluster(replica).state.keyspaces[0]), 30_000)
+    [saved] = [data for path, data in stage.host(replica).disk.items() if "diverged-" in path]
+    assert b"the last copy" in saved

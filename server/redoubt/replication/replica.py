@@ -73,8 +73,10 @@ class Replica:
 
     def must_preserve(self, offered_offset: int) -> bool:
         """Return whether a full sync would destroy writes that may exist only here."""
-        # Without the operator, a master that restarted without its data keeps its role. Its stream is new.
-        may_be_last_copy = offered_offset == 0 and not (self.state.config.await_role or self.is_expendable)
+        # Without the operator, a master that restarted without its data keeps its role. Its stream is new,
+        # but need not be empty: another replica or synchronous replication can have started it.
+        is_behind = offered_offset == 0 or offered_offset < self.replication.offset
+        may_be_last_copy = is_behind and not (self.state.config.await_role or self.is_expendable)
         if not (self.replication.has_own_writes or may_be_last_copy) or self.state.cluster is None:
             return False
         return self.state.config.diverged_size_max > 0 and any(map(len, self.state.keyspaces))
