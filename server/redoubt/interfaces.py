@@ -89,16 +89,24 @@ class Dial(Effect):
     """Connect `link` to host:port from the announced address, then call `owner.opened` or `owner.failed`.
 
     `uses_cluster_tls` is set for the bus and MIGRATE, whose TLS setting is independent of replication's.
+    `is_to_site` is set for links to other sites, which have a setting and CAs of their own.
     """
 
     def __init__(
-        self, link: Link, host: str, port: int, timeout_ms: int, uses_cluster_tls: bool = False
+        self,
+        link: Link,
+        host: str,
+        port: int,
+        timeout_ms: int,
+        uses_cluster_tls: bool = False,
+        is_to_site: bool = False,
     ) -> None:
         self.link = link
         self.host = host
         self.port = port
         self.timeout_ms = timeout_ms
         self.uses_cluster_tls = uses_cluster_tls
+        self.is_to_site = is_to_site
 
 
 class Close(Effect):

@@ -109,6 +109,7 @@ def serve(config: Config, damage_path: str) -> int:
     config.dir = os.path.abspath(config.dir)
     config.file_path = "" if config.file_path in ("", "-") else os.path.abspath(config.file_path)
     config.requirepass_file = config.requirepass_file and os.path.abspath(config.requirepass_file)
+    config.site_password_file = config.site_password_file and os.path.abspath(config.site_password_file)
     config.masterauth_file = config.masterauth_file and os.path.abspath(config.masterauth_file)
     try:
         os.chdir(config.dir)

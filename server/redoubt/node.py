@@ -150,6 +150,9 @@ from redoubt.search.commands import (  # noqa: F401
 )
 from redoubt.search.loader import DormantSearch
 from redoubt.shutdown import ABORTED, Shutdown
+from redoubt.sites import commands as site_commands  # noqa: F401
+from redoubt.sites import report as site_report  # noqa: F401
+from redoubt.sites.loader import start_sites
 from redoubt.state.server import ServerState, Session
 from redoubt.statistics.latency import LatencyMonitor
 from redoubt.statistics.slowlog import SlowLog
@@ -232,6 +235,7 @@ class Node(LifecycleHook):
         if state.config.cluster_enabled:
             state.cluster = create_cluster(state, nodes_conf, now_ms)
             state.cluster.start(now_ms)
+        start_sites(state)
         state.effects.append(OpenListener(LISTEN_CLIENT))
 
     # Driver interface.
@@ -321,6 +325,8 @@ class Node(LifecycleHook):
         tracking.tick(state)
         if state.cluster is not None:
             state.cluster.tick(now_ms)
+        if state.sites.is_active:
+            state.sites.tick(now_ms)
         state.replication.tick(now_ms)
         self.clients.tick(now_ms)
         self.governor.tick()
@@ -373,6 +379,8 @@ class Node(LifecycleHook):
         wanted_ms = sooner(wanted_ms, tracking.next_tick_ms(state))
         wanted_ms = sooner(wanted_ms, state.transfers.next_tick_ms())
         wanted_ms = sooner(wanted_ms, state.replication.next_tick_ms())
+        if state.sites.is_active:
+            wanted_ms = sooner(wanted_ms, state.sites.next_tick_ms())
         wanted_ms = sooner(wanted_ms, state.persistence.next_tick_ms())
         wanted_ms = sooner(wanted_ms, self.log.next_tick_ms())
         wanted_ms = sooner(wanted_ms, state.graph_builder.resume_ms)

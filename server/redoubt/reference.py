@@ -169,6 +169,7 @@ METRIC_SECTIONS: Final = {
     "Process": "^redis_up|_instance_|_start_time|_cpu_",
     "Memory and compression": "_mem|compress",
     "Search": "_search_",
+    "Standby sites": "_site_",
     "Keyspace": "_db_|_expired_|_evicted_keys|_keyspace_",
     "Clients": "_clients|_connections_|_net_|_pubsub|_tracking_|_script_busy",
     "Throughput and latency": "^redis_commands_|_command_latency|_ops_|_errors_",

@@ -25,6 +25,7 @@ INTERPRETED: Final = {
     **TOOLS,
     "config/config": "looks up its attributes by name, and is not on the hot path",
     "search": "spends its time in its libraries, and loads only with the first index",
+    "sites": "works once per read or tick, and loads only with a site name",
     "scripting/interpreted": "runs only in the interpreted server",
     "commands/json/inspection": "only arranges the results of compiled code",
     "data/encodings/json_text": "spends its time in orjson",

@@ -65,8 +65,8 @@ class Client:
 class Stage:
     """The base class of simulated managed clusters."""
 
-    def __init__(self, seed: int, shards: int) -> None:
-        self.world = World(seed)
+    def __init__(self, seed: int, shards: int, world: World | None = None) -> None:
+        self.world = world or World(seed)
         self.client = Client(self.world)
         self.shards = shards
         # Addresses of the members of each shard.
@@ -223,10 +223,11 @@ class Shards(Stage):
             self.members[shard] = [f"10.0.{shard}.{member + 1}" for member in range(replicas + 1)]
             for address in self.members[shard]:
                 self.world.add(address, **{**MANAGED, **config})
-        self._form()
+        self.form()
         self.invariants.watch()
 
-    def _form(self) -> None:
+    def form(self) -> None:
+        """Assign the slots and the roles, with the operator's commands."""
         width = SLOTS // self.shards
         self.world.run(10)
         for shard, (master, *_replicas) in enumerate(self.members):

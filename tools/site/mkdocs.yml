@@ -79,6 +79,7 @@ nav:
       - concepts/sharded-search.md
       - concepts/replication.md
       - concepts/synchronous-replication.md
+      - concepts/sites.md
       - concepts/persistence.md
       - concepts/memory.md
       - concepts/memory-limit.md

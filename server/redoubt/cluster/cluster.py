@@ -357,6 +357,8 @@ class Cluster(ClusterRouter):
             self.gossip.announce(now_ms)
         if self.synchronous.is_used():
             self.synchronous.settle(now_ms)
+        if self.state.sites.is_active:
+            self.state.sites.settle()
         self.availability.update(now_ms)
         if not self.availability.is_ok:
             self.fence.release_writes()

@@ -229,6 +229,8 @@ class MessageHandler(BusHandler):
             pubsub.publish(cluster.state.pubsub, message.channel, message.payload)
         elif kind == messages.PUBLISH_SHARD:
             pubsub.publish_to_shard(cluster.state.pubsub, message.channel, message.payload)
+        elif kind == messages.MODULE and message.payload:
+            cluster.state.sites.heard(sender.node_id, message.payload)
 
 
 def _matches_header(sender: ClusterNode, message: Message) -> bool:

@@ -63,11 +63,12 @@ class SlotSweeper:
         """Delete one slice of keys."""
         if not self.mask:
             return
-        if self.state.replication.is_replica:
-            self.mask = 0  # the master replicates its DELs
+        if self.state.replication.is_replica or self.state.replication.is_standby:
+            self.mask = 0  # the master or the primary site replicates its DELs
             return
         if self.state.gates & GATES_FROZEN:
             return
+        self.state.sites.before_sweep()
         # Granted slots may be reclaimed, even by a successor that never claimed them.
         self.mask &= ~(self.topology.myself.slots | self.topology.granted())
         left = KEYS_PER_TICK

@@ -215,7 +215,8 @@ def _require_replica_support(ctx: Session, value: Value) -> None:
 
 def _require_readers_of_forms(ctx: Session, value: Value, disputed_forms: int) -> None:
     replication = ctx.state.replication
-    if ctx.is_master_link and replication.is_replica:  # A replica relays its master's payload unchanged.
+    if ctx.is_master_link and (replication.is_replica or replication.is_standby):
+        # A replica relays its master's payload unchanged.
         if disputed_forms & LONG_FORM:
             replication.admit_newer("RESTORE of this value", NEEDS_LONG_BACK_LENGTHS, True)
         if disputed_forms & SHORT_FORM:

@@ -31,6 +31,7 @@ PERCENTILES: Final = [50.0, 99.0, 99.9]
 OOM_SCORES: Final = [0, 200, 800]  # The Redis defaults for a master, a replica and a save child.
 NO_WORDS: Final[list[str]] = []
 NO_ADDRESSES: Final[dict[str, tuple[str, int]]] = {}
+NO_SITES: Final[list[tuple[str, str, int]]] = []
 # The Redis defaults. Only replicas and subscribers have a limit.
 OUTPUT_LIMITS: Final = {
     "normal": OutputLimit(0, 0, 0),
@@ -40,7 +41,11 @@ OUTPUT_LIMITS: Final = {
 # The Redis minimum. A smaller limit would disconnect every client.
 CLIENTS_LIMIT_BYTES_MIN: Final = 128 * 1024
 # Maps each password file directive to the directive that the file's content sets.
-SECRET_FILES: Final = {"requirepass-file": "requirepass", "masterauth-file": "masterauth"}
+SECRET_FILES: Final = {
+    "requirepass-file": "requirepass",
+    "masterauth-file": "masterauth",
+    "site-password-file": "site-password",
+}
 
 
 class ConfigError(Exception):
@@ -324,6 +329,17 @@ class Config:
     synchronous_timeout: int = 10_000
     synchronous_buffer_limit: int = 67_108_864
     diverged_size_max: int = 1_073_741_824
+
+    # Sites
+    site_name: str = ""
+    site_primary: str = ""
+    site_members: list[tuple[str, str, int]] = NO_SITES
+    site_shard: int = -1
+    site_user: str = ""
+    site_password: str = ""
+    site_password_file: str = ""
+    site_ca_cert_file: str = ""
+    site_compression: bool = False
 
     # Cluster
     cluster_enabled: bool = False

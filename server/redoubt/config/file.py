@@ -245,6 +245,8 @@ def _check_combinations(config: Config, lines: list[_Line]) -> None:
         _reject_directive(lines, "sentinel-port", SENTINEL_PORT_NEEDS_CLUSTER)
     if config.external_port and not config.cluster_enabled:
         _reject_directive(lines, "external-port", EXTERNAL_PORT_NEEDS_CLUSTER)
+    if config.site_name and not config.cluster_enabled:
+        _reject_directive(lines, "site-name", "site-name requires cluster-enabled yes")
 
 
 def _reject_directive(lines: list[_Line], name: str, reason: str) -> None:

@@ -377,23 +377,58 @@ class NodeAddresses(Kind):
     def parse(self, words: list[str]) -> dict[str, tuple[str, int]]:
         addresses: dict[str, tuple[str, int]] = {}
         for word in words if words != [""] else []:
-            node_id, _, address = word.partition("=")
-            host, _, port = address.rpartition(":")
-            host = host.strip("[]")
-            is_host = bool(host) and all((one.isascii() and one.isalnum()) or one in "-.:" for one in host)
-            is_port = port.isascii() and port.isdigit() and 0 < int(port) < 65536
+            node_id, _, text = word.partition("=")
+            address = _host_and_port(text)
             is_id = len(node_id) == 40 and all(one in "0123456789abcdef" for one in node_id)
-            if not (is_id and is_host and is_port):
+            if not is_id or address is None:
                 raise ValueError(f"expected NODE-ID=HOST:PORT, found {word!r}")
-            addresses[node_id] = (host, int(port))
+            addresses[node_id] = address
         return addresses
 
     def render(self, value: Any) -> str:
-        shown = {node_id: f"[{host}]" if ":" in host else host for node_id, (host, _) in value.items()}
-        return " ".join([f"{node_id}={shown[node_id]}:{port}" for node_id, (_, port) in value.items()])
+        return " ".join([_named_address(node_id, host, port) for node_id, (host, port) in value.items()])
 
     def split(self, text: str) -> list[str]:
         return text.split() or [""]
+
+
+SITE_NAME: Final = Name(
+    "Site names", "-", 63, "Site names may only contain alphanumeric characters or hyphens"
+)
+
+
+class SiteAddresses(Kind):
+    """A list of `NAME=HOST:PORT` entries, in which a name can repeat."""
+
+    form = "name=host:port ..."
+
+    def parse(self, words: list[str]) -> list[tuple[str, str, int]]:
+        entries: list[tuple[str, str, int]] = []
+        for word in words if words != [""] else []:
+            name, _, text = word.partition("=")
+            address = _host_and_port(text)
+            if not name or address is None:
+                raise ValueError(f"expected NAME=HOST:PORT, found {word!r}")
+            entries.append((SITE_NAME.parse_word(name), address[0], address[1]))
+        return entries
+
+    def render(self, value: Any) -> str:
+        return " ".join([_named_address(name, host, port) for name, host, port in value])
+
+    def split(self, text: str) -> list[str]:
+        return text.split() or [""]
+
+
+def _host_and_port(text: str) -> tuple[str, int] | None:
+    host, _, port = text.rpartition(":")
+    host = host.strip("[]")
+    is_host = bool(host) and all((one.isascii() and one.isalnum()) or one in "-.:" for one in host)
+    is_port = port.isascii() and port.isdigit() and 0 < int(port) < 65536
+    return (host, int(port)) if is_host and is_port else None
+
+
+def _named_address(name: str, host: str, port: int) -> str:
+    return f"{name}=[{host}]:{port}" if ":" in host else f"{name}={host}:{port}"
 
 
 class SavePoints(Kind):

@@ -30,6 +30,8 @@ class ReplicationHook:
         self.offset = 0  # bytes of the replication stream produced or applied
         self.offset2 = -1
         self.is_replica = False
+        # Another site decides this node's data. A master then neither accepts writes nor expires keys.
+        self.is_standby = False
         # A sync has completed since the start and none is running. Always True on a master.
         self.is_synced = True
         # Why this replica's dataset differs from its master's, or "". A full sync clears the reason.

@@ -105,7 +105,7 @@ class Maintenance(MaintenanceHook):
     def has_room(self) -> bool:
         if self.state.memory.unmeasured_bytes_left < 0:
             self.state.memory.check()
-        if self.state.replication.is_replica:
+        if self.state.replication.is_replica or self.state.replication.is_standby:
             if self.state.config.replica_ignore_maxmemory:
                 return True  # the master evicts for its replicas
             # A replica never evicts on its own, so it can only refuse the command.

@@ -314,6 +314,10 @@ def replconf(ctx: Session, argv: list[bytes]) -> Reply:
                 elif argv[-2] == b"CONFIRM" and not replication.is_replica:
                     # The mode has ended. The replica drops its roster in the next handshake.
                     ctx.state.close(ctx)
+                if ctx.state.sites.is_active:
+                    if argv[-2] == b"SITE":
+                        ctx.state.sites.standby_acknowledged(ctx, argv[-1])
+                    ctx.state.sites.settle()
             return NO_REPLY
         if option == b"getack":
             return NO_REPLY

@@ -15,16 +15,17 @@ from __future__ import annotations
 import logging
 
 from redoubt.clients import key_waits
+from redoubt.command_table.gates import GATES_FROZEN
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.hooks.replication import ChangeListener, ReplicationHook
 from redoubt.interfaces import FindFiles, Link
 from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD
-from redoubt.persist.replay.markers import TIMESTAMPS_FIELD
+from redoubt.persist.replay.markers import SITE_FIELD, TIMESTAMPS_FIELD, UPSTREAM_FIELD
 from redoubt.replication.diverged import PREFIX, DivergedFileScan
 from redoubt.replication.failover import Failover
 from redoubt.replication.gates import GATE_DIRECTIVES, refresh_gates
 from redoubt.replication.master import Master
-from redoubt.replication.master_link import STREAMING, MasterLink
+from redoubt.replication.master_link import MasterLink
 from redoubt.replication.older_replicas import OlderReplicas
 from redoubt.replication.out_of_sync import accept_dataset, lose_sync, note_marked_files
 from redoubt.replication.replica import Replica
@@ -159,10 +160,12 @@ class Replication(ReplicationHook):
     def request_full_sync(self) -> None:
         """Go out of sync because the master has imported slots whose keys this replica lacks."""
         reason = "CLUSTER SYNCSLOTS COMMIT failed: the imported keys are missing"
-        if self.link is not None and self.link.stage == STREAMING:
-            self.link.failure = reason
+        if self.link is not None and self.link.applier is not None:
+            self.link.applier.failure = reason
         elif self.is_replica:
             lose_sync(self.master, reason)
+        else:
+            self.state.sites.lose_position(reason)
 
     def replicas_support_migration(self) -> bool:
         return all(peer.is_redoubt or peer.is_observer for peer in self.master.peers)
@@ -179,7 +182,8 @@ class Replication(ReplicationHook):
 
     def side_keyspaces(self) -> list[Keyspace]:
         receiver = None if self.link is None else self.link.receiver
-        return self.replica.discard.keyspaces + ([] if receiver is None else receiver.keyspaces)
+        loading = self.state.sites.side_keyspaces() if receiver is None else receiver.keyspaces
+        return self.replica.discard.keyspaces + loading
 
     def backlog_bytes(self) -> int:
         return 0 if self.stream.backlog is None else self.stream.backlog.size_bytes
@@ -188,7 +192,8 @@ class Replication(ReplicationHook):
         return 0 if self.stream.backlog is None else self.stream.backlog.retained_bytes
 
     def unapplied_bytes(self) -> int:
-        return 0 if self.link is None else self.link.unapplied_bytes
+        applier = None if self.link is None else self.link.applier
+        return self.state.sites.unapplied_bytes() if applier is None else applier.unapplied_bytes
 
     def replica_capacity_bytes(self) -> int:
         return 0 if self.is_replica else lowest_capacity(self.master.peers)
@@ -226,6 +231,14 @@ class Replication(ReplicationHook):
         self.master.lose(link)
         if self.synchronous.is_on:
             self.synchronous_master.acknowledged(0)
+
+    def set_standby(self, is_standby: bool) -> None:
+        """Refuse or accept client writes, as this node's site requires."""
+        if is_standby != self.is_standby:
+            self.is_standby = is_standby
+            refresh_gates(self.master)
+            if is_standby and not self.is_replica:
+                key_waits.unblock_all_after_demotion(self.state)
 
     # Roles.
 
@@ -306,6 +319,9 @@ class Replication(ReplicationHook):
             self.stream.timestamps.enable(now_ms)
         replid = fields.get(b"repl-id", b"").decode("latin-1")
         offset = int(fields.get(b"repl-offset", b"-1"))
+        self.stream.replace_site_fields(fields)
+        if OUT_OF_SYNC_FIELD in fields or self.out_of_sync or len(replid) != 40 or offset < 0:
+            self.stream.site_fields.pop(UPSTREAM_FIELD, None)
         if OUT_OF_SYNC_FIELD in fields or self.out_of_sync:
             replid = self.stream.new_replid()
             note_marked_files(self.master)
@@ -335,6 +351,8 @@ class Replication(ReplicationHook):
             self._ping(now_ms)
             self._free_idle_backlog(now_ms)
             self.stream.timestamps.expire(now_ms)
+            if self.stream.site_fields and not self.state.sites.is_active:
+                self._erase_site_fields()
         refresh_gates(self.master)
 
     def next_tick_ms(self) -> int:
@@ -374,13 +392,20 @@ class Replication(ReplicationHook):
             self.master.pinged_ms = now_ms
             self.stream.append(encode_command([b"PING"]))
 
+    def _erase_site_fields(self) -> None:
+        """Forget the data's place in a group of sites, which this master's own writes make untrue."""
+        cluster = self.state.cluster
+        if not (self.state.gates & GATES_FROZEN or (cluster is not None and cluster.is_stream_frozen())):
+            self.stream.put_site_field(UPSTREAM_FIELD, b"")
+            self.stream.put_site_field(SITE_FIELD, b"")
+
     def _free_idle_backlog(self, now_ms: int) -> None:
         """Free the backlog after repl-backlog-ttl without replicas. Uncounted writes then need a new ID."""
         ttl_ms = self.state.config.repl_backlog_ttl * 1000
         since_ms = self.master.alone_since_ms
         if self.stream.backlog is None or ttl_ms == 0 or since_ms == 0 or now_ms - since_ms < ttl_ms:
             return
-        if self.stream.watchers or self.state.log.needs_stream:
+        if self.stream.watchers or self.state.log.needs_stream or self.state.sites.is_active:
             return
         self.before_flush(now_ms)
         self.stream.backlog = None

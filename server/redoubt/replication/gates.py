@@ -1,7 +1,7 @@
 """Sets the admission gates that depend on replication.
 
-The gates refuse writes on a read-only replica (READONLY), commands on a stale replica (MASTERDOWN), and
-writes without enough good replicas (NOREPLICAS).
+The gates refuse writes on a read-only replica and at a standby site (READONLY), commands on a stale replica
+(MASTERDOWN), and writes without enough good replicas (NOREPLICAS).
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def refresh_gates(master: Master) -> None:
     wanted = config.min_replicas_to_write
     # A member of a synchronous shard may be promoted as an exact copy, even if it lacks the directive.
     is_read_only = config.replica_read_only or master.replication.synchronous.settings().replicas > 0
-    _set_gate(state, GATE_REPLICA, is_replica and is_read_only)
+    _set_gate(state, GATE_REPLICA, (is_replica and is_read_only) or master.replication.is_standby)
     _set_gate(
         state,
         GATE_STALE,

@@ -299,10 +299,16 @@ class Master:
         budget = self.budget
         return bool(self.syncs) or self.is_lagging or budget.throttle.is_paused or budget.is_trimming
 
+    def set_horizon(self, peer: Peer, offset: int) -> None:
+        """Send a replica the stream only up to `offset`, or without a limit if `offset` is -1."""
+        peer.horizon = offset
+        if peer.state == ONLINE and peer.queue_bytes and peer.is_fed():
+            self._send_queued(peer, CATCH_UP_BYTES)
+
     def _send_queued(self, peer: Peer, size_bytes_max: int) -> None:
         assert self.stream.backlog is not None
         peer.send_queued(self.stream.backlog, size_bytes_max)
-        if peer.queue_bytes and not peer.is_stalled(self.state.now_ms):
+        if peer.due_bytes(self.stream.backlog) and not peer.is_stalled(self.state.now_ms):
             self.is_lagging = True
 
     def _enlist(self, session: Session) -> Peer:

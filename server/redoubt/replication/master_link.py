@@ -9,10 +9,9 @@ Any failure returns to IDLE and reconnects, at first immediately and then with b
 replication ID and the offset stay, so the next PSYNC asks only for the rest. A full sync replaces the dataset
 only when it is complete (`redoubt.replication.sync_receiver`).
 
-In STREAMING, a session without gates and replies runs the commands, and the same bytes are relayed to this
-server's replicas. A transaction is applied as a whole. Only the master expires keys. If a command fails, the
-replica is out of sync: its offset stops before that command or transaction, and it requests a full sync with
-back-off. Source: Redis `src/replication.c` (syncWithMaster).
+In STREAMING, `redoubt.replication.applier` runs the commands, and the same bytes are relayed to this server's
+replicas. Only the master expires keys. If a command fails, the replica is out of sync, and requests a full
+sync with back-off. Source: Redis `src/replication.c` (syncWithMaster).
 """
 
 from __future__ import annotations
@@ -21,20 +20,15 @@ import logging
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.gates import GATE_LOADING
-from redoubt.command_table.renaming import with_original_name
-from redoubt.hooks.memory import request_bytes
 from redoubt.interfaces import LANE_REPLICA, Dial, Link, LinkOwner
 from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue
 from redoubt.persist.codec.formats import BOTH_FORMS_CAPABILITY, CAPABILITY, VALKEY_RELEASE_READ
-from redoubt.persist.replay.databases import NONE_MISSING, Databases
-from redoubt.persist.replay.errors import describe_failure, is_harmless
-from redoubt.persist.replay.markers import SPECIAL, announced_epoch, catalog_records, is_timestamp
-from redoubt.persist.replay.transaction import OpenTransaction
+from redoubt.replication.applier import Applier
 from redoubt.replication.diverged import DivergedSave
 from redoubt.replication.out_of_sync import ResyncBackoff, lose_sync
 from redoubt.replication.replica_capacity import capacity_words
 from redoubt.replication.sync_receiver import DoesNotFit, SyncReceiver
-from redoubt.resp.replies import ErrorReply, ProtocolError, encode_command
+from redoubt.resp.replies import encode_command
 from redoubt.resp.requests import RequestParser
 from redoubt.state.server import Session
 
@@ -60,10 +54,6 @@ RETRY_MS_MAX: Final = 1000
 ACKNOWLEDGE_MS: Final = 1000
 # Far longer than any valid handshake line.
 LINE_BYTES_MAX: Final = 16 * 1024
-# The number of harmless failures that are logged. More would repeat the same message.
-FAILURES_LOGGED: Final = 10
-# The replica makes room for a command or transaction above this size.
-LARGE_UNIT_BYTES: Final = 1024 * 1024
 
 
 class MasterLink(LinkOwner):
@@ -91,19 +81,7 @@ class MasterLink(LinkOwner):
         # Why no further full sync is requested. Empty unless the master has a value that cannot be loaded.
         self.stop_reason = ""
         self._backoff = ResyncBackoff()
-        self._begin_stream()
-        # The master sent GETACK. The ACK follows all commands that arrived in the same read.
-        self._owes_acknowledgement = False
-
-    def _begin_stream(self) -> None:
-        # Received bytes that do not yet form a complete command or transaction.
-        self._unapplied: list[bytes] = []
-        self.unapplied_bytes = 0
-        self._applied_bytes = 0
-        # Why the stream cannot be applied any further. Empty while it can.
-        self.failure = ""
-        self._transaction: OpenTransaction | None = None
-        self._databases = Databases(len(self.state.keyspaces), self.stream.database)
+        self.applier: Applier | None = None  # set while STREAMING
 
     def name(self) -> str:
         """Return the master's address for log messages."""
@@ -241,7 +219,6 @@ class MasterLink(LinkOwner):
         session = Session(state, 0, parser, self.name(), "", is_master_link=True)
         session.owner = self
         session.lane = LANE_REPLICA
-        session.now_ms = 0  # the local clock expires nothing while the stream is applied
         self.session = session
         self.stage = CONNECTING
         self._line = b""
@@ -410,11 +387,8 @@ class MasterLink(LinkOwner):
         assert session is not None
         self.stage = STREAMING
         self._pause_ms = 0
-        self._begin_stream()
+        self.applier = Applier(self.replica, session, self.stream.database)
         session.is_paused = self.state.memory.holds_writes
-        session.database = self._databases.selected
-        if session.database < len(self.state.keyspaces):  # otherwise no command runs before the next SELECT
-            session.db = self.state.keyspaces[session.database]
         self.replica.synced(self.received_ms)
         self.acknowledge()
         if self.state.cluster is not None:
@@ -422,120 +396,25 @@ class MasterLink(LinkOwner):
 
     def _apply(self, data: bytes) -> None:
         """Run the complete commands, and relay their bytes."""
-        session = self.session
-        if not data or session is None:
+        applier = self.applier
+        if not data or applier is None:
             return
-        self._unapplied.append(data)
-        self.unapplied_bytes += len(data)
-        if self.unapplied_bytes > LARGE_UNIT_BYTES:
-            self.replica.displace_backlog(self.unapplied_bytes)
-        session.parser.feed(data)
-        whole_bytes = self._run_commands(session)
-        if self.session is not session:
+        applier.feed(data)
+        applied = applier.run()
+        if self.applier is not applier:
             return  # a command has closed the link
-        size = whole_bytes - self._applied_bytes
-        self._applied_bytes = whole_bytes
-        self.stream.database = session.database
-        if size:
-            # Any earlier read ended inside a command or transaction, so the applied bytes end in this read.
-            applied, rest_bytes = self._unapplied, self.unapplied_bytes - size
-            self._unapplied, self.unapplied_bytes = [], rest_bytes
-            if rest_bytes:
-                applied[-1] = data[:-rest_bytes]
-                self._unapplied.append(data[-rest_bytes:])
+        self.stream.database = applier.session.database
+        if applied:
             self.replica.relay(applied)
-        if self.failure:
-            self._owes_acknowledgement = False
-            lose_sync(self.replica.master, self.failure)
+        if applier.failure:
+            lose_sync(self.replica.master, applier.failure)
             self._fail("this replica is out of sync")
             return
-        if size and self.state.cluster is not None:
+        if applied and self.state.cluster is not None:
             self.state.cluster.stream_applied(self.state.now_ms)
-        if self._owes_acknowledgement:
-            self._owes_acknowledgement = False
+        if applier.owes_acknowledgement:  # The ACK follows all commands that arrived in the same read.
+            applier.owes_acknowledgement = False
             self.acknowledge()
-
-    def _run_commands(self, session: Session) -> int:
-        """Run the complete commands up to the first failure. Return the end of the last that took effect."""
-        parser = session.parser
-        whole_bytes = self._applied_bytes
-        try:
-            argv = parser.next()
-            while argv is not None:
-                missing = NONE_MISSING if argv[0] in SPECIAL else self._databases.missing(argv)
-                if missing == NONE_MISSING:
-                    self._run(session, argv)
-                else:
-                    count = self._databases.count
-                    self.failure = f"the master writes to database {missing}, but this replica has {count}"
-                if self.failure or self.session is not session:
-                    break
-                if self._transaction is None:
-                    whole_bytes = parser.consumed_bytes()
-                argv = parser.next()
-        except ProtocolError as error:
-            self.failure = f"the replication stream is invalid: {error.text.decode('latin-1')!a}"
-        return whole_bytes
-
-    def _run(self, session: Session, argv: list[bytes]) -> None:
-        if argv[0] in SPECIAL and self._run_special(session, argv):
-            return
-        if self._transaction is not None:
-            self._transaction.add(argv, session.parser.consumed_bytes())
-            return
-        try:
-            reply = self.state.dispatcher.execute(session, with_original_name(argv))
-        except Exception as error:
-            # The command may have made half of its change, so a partial resync must not repeat it.
-            log.exception("A replicated command raised an exception")
-            reply = ErrorReply(type(error).__name__.encode())
-        self.state.statistics.commands_processed += 1
-        session.commands_processed += 1
-        if isinstance(reply, ErrorReply):
-            self._note_failure(argv, reply)
-
-    def _run_special(self, session: Session, argv: list[bytes]) -> bool:
-        """Handle PING, REPLCONF, MULTI or EXEC. Return False for a PING that must run as a command."""
-        name = argv[0].upper()
-        if name == b"PING":
-            if catalog_records(argv):
-                return False
-            epoch = announced_epoch(argv)
-            if epoch >= 0:
-                self.replication.data_epoch = epoch
-            elif is_timestamp(argv):
-                self.stream.timestamps.enable(self.state.now_ms)
-        elif name == b"REPLCONF":
-            if len(argv) > 1 and argv[1].upper() == b"GETACK":
-                self._owes_acknowledgement = True
-        elif name == b"MULTI":
-            self._transaction = OpenTransaction(session.parser.consumed_bytes())
-        elif self._transaction is not None:
-            self._run_transaction(session, self._transaction)
-        return True
-
-    def _run_transaction(self, session: Session, transaction: OpenTransaction) -> None:
-        self._transaction = None
-        self.state.dispatcher.begin_unit()
-        if transaction.unknown is not None:
-            # An unknown command runs first and fails, so that no part of its transaction takes effect.
-            self._run(session, transaction.unknown)
-        else:
-            bulk_bytes_max = self.state.config.proto_max_bulk_len
-            for command in transaction.commands(self._unapplied, self._applied_bytes, bulk_bytes_max):
-                if not self.failure:
-                    self.state.memory.before_replay(request_bytes(command))
-                    self._run(session, command)
-        self.state.dispatcher.end_unit()
-
-    def _note_failure(self, argv: list[bytes], reply: ErrorReply) -> None:
-        """Count a replicated command that failed, and stop the stream unless the failure is harmless."""
-        self.replica.failed_commands += 1
-        failure = describe_failure(argv, reply.text)
-        if not is_harmless(argv):
-            self.failure = failure
-        elif self.replica.failed_commands <= FAILURES_LOGGED:
-            log.warning("Skipping a replicated command that changes no key: %s", failure)
 
     # Failures.
 
@@ -559,6 +438,7 @@ class MasterLink(LinkOwner):
 
     def _drop_link(self) -> None:
         """Close the link and abandon any running full sync."""
+        self.applier = None
         session, self.session = self.session, None
         if session is not None:
             self.state.close(session)

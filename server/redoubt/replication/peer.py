@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.command_table.replica_guard import NEEDS_MODULES
+from redoubt.hooks.sites import Framing
 from redoubt.interfaces import LANE_REPLICA
 from redoubt.persist.codec.constants import VERSION_WRITTEN
 from redoubt.persist.codec.formats import (
@@ -90,8 +91,11 @@ class Peer:
         self.reads_newest_format = False
         self.reads_both_forms = False  # of a listpack's back length
         self.has_announced_port = False
-        # An archiver or a follower. It reads the stream but can never take over, so nothing waits for it.
+        # An archiver, a follower or a standby master. It cannot take over here, so nothing waits for it.
         self.is_observer = False
+        # For a standby master: the link's encoding, and the offset beyond which nothing is sent, or -1.
+        self.framing: Framing | None = None
+        self.horizon = -1
         self.wants_snapshot_only = False
         # The content of the snapshot. Tools can omit either part.
         self.wants_data = True
@@ -263,7 +267,7 @@ class Peer:
 
     def feed(self, data: bytes) -> None:
         """Send a new chunk of the stream if the link has room. Otherwise leave the chunk in the backlog."""
-        is_current = self.state == ONLINE and not self.queue_bytes
+        is_current = self.state == ONLINE and not self.queue_bytes and self.horizon < 0
         if is_current and len(data) <= WINDOW_BYTES and self.link_bytes() < WINDOW_BYTES:
             self.send(data)
         elif not self.wants_snapshot_only or self.state == ONLINE:
@@ -271,7 +275,7 @@ class Peer:
 
     def send_queued(self, backlog: Backlog, size_bytes_max: int) -> None:
         """Send the oldest queued bytes to an online replica, as far as the link has room."""
-        size_bytes = min(size_bytes_max, self.queue_bytes, WINDOW_BYTES - self.link_bytes())
+        size_bytes = min(size_bytes_max, self.due_bytes(backlog), WINDOW_BYTES - self.link_bytes())
         if size_bytes > 0:
             for piece in backlog.since(backlog.offset + 1 - self.queue_bytes, size_bytes):
                 self.send(piece)
@@ -280,8 +284,18 @@ class Peer:
         if not self.queue_bytes:
             self.is_in_full_sync = False
 
+    def due_bytes(self, backlog: Backlog) -> int:
+        """Return the queued bytes that are not beyond the horizon."""
+        if self.horizon < 0:
+            return self.queue_bytes
+        return max(0, self.queue_bytes - max(0, backlog.offset - self.horizon))
+
     def send(self, data: bytes) -> None:
         """Queue output for the end of this iteration."""
+        self.send_encoded(data if self.framing is None else self.framing.wrap(data))
+
+    def send_encoded(self, data: bytes) -> None:
+        """Queue output that already has the link's encoding."""
         state = self.session.state
         state.statistics.net_repl_output_bytes += len(data)
         self._sent_bytes += len(data)

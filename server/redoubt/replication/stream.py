@@ -20,11 +20,21 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.hooks.replication import ChangeListener, ReplicationHook
 from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD
-from redoubt.persist.replay.markers import TIMESTAMPS_FIELD, epoch_ping, slots_ping, time_ping
+from redoubt.persist.replay.markers import (
+    SITE_FIELD,
+    SITE_FIELDS,
+    TIMESTAMPS_FIELD,
+    UPSTREAM_FIELD,
+    epoch_ping,
+    site_ping,
+    slots_ping,
+    time_ping,
+)
 from redoubt.persist.replay.renames import RENAMES_FIELD, encode_renames
 from redoubt.replication.backlog import Backlog
 from redoubt.replication.timestamps import Timestamps
 from redoubt.replication.unit import CHUNK_BYTES, Unit, encoded, select
+from redoubt.replication.upstream_position import Position, missing_bytes, position_at
 from redoubt.resp.bulks import take_joined
 from redoubt.resp.replies import encode_command
 
@@ -63,6 +73,8 @@ class ReplicationStream:
         self.is_new = True
         # Slot migrations that receive each write.
         self.watchers: list[ChangeListener] = []
+        # The data's place in a group of sites, by the names in SITE_FIELDS.
+        self.site_fields: dict[bytes, bytes] = {}
         self.forget_replids()
 
     def feed(self, database: int, argv: list[bytes]) -> None:
@@ -147,6 +159,57 @@ class ReplicationStream:
             self.stamp()
             self.append(slots_ping(self.replication.offset, ranges, is_complete))
 
+    def put_site_field(self, name: bytes, value: bytes) -> None:
+        """Set a site field here and on the replicas. An empty value removes the field."""
+        self._set_site_field(name, value)
+        if self.replication.is_feeding:
+            self.append(site_ping(name, value))
+
+    def take_site_fields(self, fields: dict[bytes, bytes]) -> None:
+        """Set the site fields that the files or this replica's master have."""
+        for name in SITE_FIELDS:
+            if name in fields:
+                self._set_site_field(name, fields[name])
+        if SITE_FIELD in fields:
+            self.state.sites.record_changed()
+
+    def replace_site_fields(self, fields: dict[bytes, bytes]) -> None:
+        """Take the site fields of another dataset."""
+        self.take_site_fields({name: fields.get(name, b"") for name in SITE_FIELDS})
+
+    def _set_site_field(self, name: bytes, value: bytes) -> None:
+        if value:
+            self.site_fields[name] = value
+        else:
+            self.site_fields.pop(name, None)
+
+    def upstream_position(self) -> Position | None:
+        """Return the position of this dataset in the primary site's stream, if it has one."""
+        return position_at(self.site_fields.get(UPSTREAM_FIELD, b""), self.replication.offset, self.database)
+
+    def append_upstream(self, run: list[bytes], database: int, end: Position) -> None:
+        """Append bytes of the primary site's stream, which begin in `database` and lead to `end`."""
+        if run and self.timestamps.is_enabled:
+            self.stamp()
+        if run and database != self._selected:
+            self._select(database)
+        size = sum([len(chunk) for chunk in run])
+        self.put_site_field(UPSTREAM_FIELD, end.marker(size, self.replication.offset))
+        for chunk in run:
+            self.append(chunk)
+        if run:
+            self.database = self._selected = end.database
+
+    def restart_backlog(self) -> None:
+        """Leave a gap in the stream, so that every replica needs a full sync. The dataset was replaced.
+
+        A new replication ID would do the same, but replicas in managed mode take that for a lost dataset.
+        """
+        self.replication.before_flush(self.state.now_ms)
+        self.replication.offset += 1
+        self._selected = -1
+        self._create_backlog()
+
     def request_acks(self) -> None:
         """Send GETACK at the end of this iteration."""
         self.wants_acknowledgements = True
@@ -190,6 +253,10 @@ class ReplicationStream:
         if self.backlog is None:
             self._create_backlog()
         self.replication.is_feeding = True
+        # The rest of a run from the primary site will not come, and later bytes must not count as that rest.
+        position = self.upstream_position()
+        if position is not None and missing_bytes(self.site_fields[UPSTREAM_FIELD], self.replication.offset):
+            self.append_upstream([], 0, position)
 
     def forget_replids(self) -> None:
         """Take a replication ID that no other server knows, so that no partial resync is possible."""
@@ -223,4 +290,4 @@ class ReplicationStream:
             fields.append((RENAMES_FIELD, encode_renames()))
         if self.replication.synchronous.is_on and self.state.cluster is not None:
             fields += self.state.cluster.dump_fields()
-        return fields
+        return fields + list(self.site_fields.items())

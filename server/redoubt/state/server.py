@@ -23,6 +23,7 @@ from redoubt.hooks.memory import UNGUARDED, MemoryBudget
 from redoubt.hooks.persistence import AppendLogHook
 from redoubt.hooks.process import ProcessHook
 from redoubt.hooks.search import SearchHook
+from redoubt.hooks.sites import SitesHook
 from redoubt.hooks.synchronous import AWAITS_WRITES
 from redoubt.interfaces import LANE_CLIENT, LANES, Close, Effect, Link, LinkOwner
 from redoubt.resp.replies import NO_REPLY, NULL_ARRAY, Reply
@@ -124,17 +125,18 @@ class ServerState:
         self.transfers: TransfersHook
         self.maintenance = MaintenanceHook()
         self.search = SearchHook()
+        self.sites = SitesHook()
         self.cluster: ClusterRouter | None = None  # None unless cluster mode is enabled
 
     def may_expire(self) -> bool:
         """Return whether this server may expire or evict keys and hash fields now.
 
-        Otherwise expired data is only hidden. A replica and a server in import mode leave the decision to the
-        source of their data.
+        Otherwise expired data is only hidden. A replica, a standby and a server in import mode leave the
+        decision to the source of their data.
         """
         if self.replication.is_replica and not self.maintenance.is_expiring_locally:
             return False
-        return not (self.gates & GATES_FROZEN or self.maintenance.is_importing)
+        return not (self.gates & GATES_FROZEN or self.maintenance.is_importing or self.replication.is_standby)
 
     def request(self, effect: Effect) -> None:
         """Queue an effect for the end of this event-loop iteration."""

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 REDACTED: Final = b"(redacted)"
 # Directives whose values are secrets.
-_SECRET_DIRECTIVES: Final = (b"requirepass", b"masterauth", b"masteruser")
+_SECRET_DIRECTIVES: Final = (b"requirepass", b"masterauth", b"masteruser", b"site-password")
 
 
 class SlowEntry:

@@ -5,7 +5,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from redoubt.persist.rdb.writer import RdbWriter
-from redoubt.replication.master_link import FAILURES_LOGGED, RECEIVING, STREAMING
+from redoubt.replication.applier import FAILURES_LOGGED
+from redoubt.replication.master_link import RECEIVING, STREAMING
 from redoubt.resp.replies import encode_command
 from tests.redoubt.harness import Client, Harness
 from tests.redoubt.replication.network import dataset, replication_of

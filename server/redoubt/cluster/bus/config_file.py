@@ -57,7 +57,7 @@ class ConfigFile(FileJob):
         self._written_ms = self._state.now_ms
         chunks = [nodes_conf.render(self._bus.topology)]
         # A power failure can empty a file that was replaced without an fsync, and promises must survive.
-        self._is_urgent = self._is_urgent or self._bus.topology.synchronous.is_used()
+        self._is_urgent = self._is_urgent or self._has_promises()
         pending = self._pending
         if pending is not None and any(effect is pending for effect in self._state.effects):
             pending.chunks = chunks
@@ -67,6 +67,10 @@ class ConfigFile(FileJob):
             self._pending = pending
             self._state.effects.append(pending)
         self._is_urgent = False
+
+    def _has_promises(self) -> bool:
+        """Return whether the file has a roster or a site term, on which other nodes rely."""
+        return self._bus.topology.synchronous.is_used() or bool(self._bus.topology.site)
 
     def _has_paused(self) -> bool:
         topology = self._bus.topology
@@ -78,12 +82,12 @@ class ConfigFile(FileJob):
         if error:
             log.critical("Cannot write the cluster configuration to %s: %s. Exiting.", self.path, error)
             self._bus.drop_unsent()
-            if self._bus.topology.synchronous.is_used():
+            if self._has_promises():
                 self._drop_confirmations()
             self._state.effects.append(Exit(1))
 
     def _drop_confirmations(self) -> None:
-        """Close the client and replication links, whose output may rely on the unwritten roster."""
+        """Close the client and replication links, whose output may rely on the unwritten file."""
         for link in [*self._state.sessions.values(), *self._state.dirty_lanes[LANE_REPLICA]]:
             link.out.clear()
             self._state.close(link)

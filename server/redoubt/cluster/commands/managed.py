@@ -122,6 +122,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("out-of-sync", replication.out_of_sync),
         *cluster.state.search.build_status(),
         *replication.synchronous.status(),
+        *cluster.state.sites.status(),
     ]
 
 

@@ -83,6 +83,8 @@ def refuse_unable(cluster: Cluster) -> None:
     topology = cluster.topology
     if not topology.myself.is_master:
         raise CommandError(NOT_MASTER)
+    if cluster.state.replication.is_standby:
+        raise CommandError(b"ERR This site is a standby. Migrate the slots at the primary site")
     if topology.importing:
         raise CommandError(b"ERR Slots are being manually imported")
     if topology.migrating:

@@ -164,6 +164,8 @@ class SlotClaims:
             self._follow_successor(claimant, mine_before)
             return
         may_move = self.state.config.cluster_allow_replica_migration or lost_by_my_shard == claimant.slots
+        if self.state.replication.is_standby:
+            may_move = False  # a standby shard can lose all slots before it gains others
         successor = claimant if may_move else self._shard_successor()
         if not mine_before.slots and successor is not None:
             # One node took all slots of this shard, or a successor took the rest. Follow that node.

@@ -353,7 +353,8 @@ class Migrations(Coordinator):
 
     def _promoted(self, now_ms: int) -> None:
         """Abort the former master's imports, claim its takings and resolve its open grants."""
-        self._abort_inherited_imports(now_ms)
+        if not self.state.replication.is_standby:  # The primary site continues a standby's imports.
+            self.abort_inherited_imports(now_ms)
         for grant in self.topology.grants.values():
             self._list_open_grant(grant, now_ms)
         self._promoted_offset = self.state.replication.offset
@@ -363,7 +364,8 @@ class Migrations(Coordinator):
     def _resume_after_restart(self, now_ms: int) -> None:
         """Finish the imports that the loaded files describe. No election has raised this master's epoch."""
         self._awaits_term = False
-        self._abort_inherited_imports(now_ms)
+        if not self.state.replication.is_standby:
+            self.abort_inherited_imports(now_ms)
         self._forget_takings(now_ms)
         topology = self.topology
         epochs = [one.epoch for one in topology.takings.values() if one.mask & ~topology.myself.slots]
@@ -371,7 +373,8 @@ class Migrations(Coordinator):
             self._claim_epoch = self.context.reserve_epoch(max(epochs))
             self._promoted_offset = self.state.replication.offset
 
-    def _abort_inherited_imports(self, now_ms: int) -> None:
+    def abort_inherited_imports(self, now_ms: int) -> None:
+        """Abort the imports that this node has followed as a replica or a standby."""
         for arriving in list(self.imports.values()):
             if arriving.job.state == job_state.FOLLOWING:
                 arriving.fail("A failover occurred during slot import", now_ms)

@@ -44,6 +44,8 @@ UNCLAIMED_VARIABLE: Final = "redoubt-unclaimed"
 # The pairs together hold the record of synchronous replication (`roster.py`).
 SYNCHRONOUS_VARIABLE: Final = "redoubt-synchronous"
 SETTINGS_VARIABLE: Final = "redoubt-synchronous-settings"
+# The bytes of `Topology.site`, as one decimal number.
+SITE_VARIABLE: Final = "redoubt-site"
 _ID_LENGTH: Final = 40
 _FLAGS: Final = {
     "myself": MYSELF,
@@ -81,6 +83,8 @@ def render(topology: Topology) -> bytes:
     variables += "".join(f" {SYNCHRONOUS_VARIABLE} {number}" for number in topology.synchronous.numbers())
     if topology.synchronous.settings is not None:
         variables += f" {SETTINGS_VARIABLE} {topology.synchronous.settings.number()}"
+    if topology.site:
+        variables += f" {SITE_VARIABLE} {int.from_bytes(topology.site, 'big')}"
     return "\n".join([*lines, variables, ""]).encode()
 
 
@@ -267,6 +271,8 @@ def _parse_variables(topology: Topology, number: int, words: list[str]) -> None:
             topology.voters_version = int(value)
         elif name == VOTER_VARIABLE:
             topology.voter_ids.append(f"{int(value):040x}")
+        elif name == SITE_VARIABLE:
+            topology.site = int(value).to_bytes((int(value).bit_length() + 7) // 8, "big")
         elif name == UNCLAIMED_VARIABLE:
             _parse_unclaimed(topology, number, int(value))
 

@@ -48,6 +48,8 @@ class Topology:
         # The highest Lease transition count of any operator that sent a command (managed mode).
         self.lease_transitions = 0
         self.synchronous = SynchronousRecord()
+        # The name of this node's site and the newest site term, as `redoubt.sites` encodes them.
+        self.site = b""
         # The blacklist: node ID -> when the entry expires.
         self.forgotten: dict[str, int] = {}
         # When a node was last added or completed its handshake.

@@ -91,6 +91,9 @@ EXTENSION: Final = Struct(">IHH")
 EXTENSION_BYTES: Final = 8
 UPDATE_BODY: Final = Struct(">Q40s2048s")
 PUBLISH_BODY: Final = Struct(">II")
+# The module ID, the payload's length and a type. Servers without that module ignore the message.
+MODULE_BODY: Final = Struct(">8sIB")
+SITE_MODULE: Final = b"RDBTsite"
 FORGOTTEN_BODY: Final = Struct(">40sQ")
 MARK: Final = Struct(">4sBBHQIHQ")
 MARK_MAGIC: Final = b"RDBT"
@@ -177,7 +180,7 @@ class Message:
         self.about = ""
         self.about_epoch = 0
         self.about_slots = 0
-        # PUBLISH, PUBLISHSHARD.
+        # PUBLISH, PUBLISHSHARD. A MODULE message has a payload only if it is a site report.
         self.channel = b""
         self.payload = b""
 
@@ -261,6 +264,8 @@ def _encode_body(message: Message, is_encrypted: bool) -> bytes:
     if kind in (PUBLISH, PUBLISH_SHARD):
         lengths = PUBLISH_BODY.pack(len(message.channel), len(message.payload))
         return lengths + message.channel + message.payload
+    if kind == MODULE and message.payload:
+        return MODULE_BODY.pack(SITE_MODULE, len(message.payload), 0) + message.payload
     return b""
 
 
@@ -374,6 +379,8 @@ def _decode_body(
         message.payload = packet[start + channel_length :]
     elif kind != MODULE:
         _expect(size, 0)
+    elif packet.startswith(SITE_MODULE, body):
+        message.payload = packet[body + MODULE_BODY.size :]
 
 
 def _expect(size: int, expected: int) -> None:

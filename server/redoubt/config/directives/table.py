@@ -18,6 +18,7 @@ from redoubt.config.directives import (
     replication,
     search,
     security,
+    sites,
     tls,
 )
 from redoubt.config.directives.directive import Directive
@@ -33,6 +34,7 @@ TOPICS: Final[dict[str, list[Directive]]] = {
     "Persistence": persistence.ROWS,
     "Replication": replication.ROWS,
     "Cluster": cluster.ROWS,
+    "Sites": sites.ROWS,
     "Search": search.ROWS,
 }
 

@@ -297,7 +297,8 @@ class Governor(Budget):
 
     def _must_keep_waiting(self, taken: int) -> bool:
         """Return whether writes wait although no pass runs. A master's policy handles all other cases."""
-        if taken > self.levels.critical and self.state.replication.is_replica:
+        replication = self.state.replication
+        if taken > self.levels.critical and (replication.is_replica or replication.is_standby):
             return True
         return taken > self.levels.writes and self._is_relief_coming(taken)
 

@@ -35,11 +35,13 @@ from redoubt.persist.replay.errors import (
     is_local_fault,
 )
 from redoubt.persist.replay.markers import (
+    SITE_FIELDS,
     SPECIAL,
     TIMESTAMPS_FIELD,
     announced_epoch,
     catalog_records,
     is_timestamp,
+    site_field,
 )
 from redoubt.persist.replay.transaction import OpenTransaction
 from redoubt.resp.replies import ErrorReply, ProtocolError
@@ -279,18 +281,18 @@ class AofLoader(FileJob):
             return
         fields = read_position(line)
         if fields is not None:
-            self._fields = fields
+            self._fields = fields | {name: self._fields[name] for name in SITE_FIELDS if name in self._fields}
             self._offset = int(fields.get(b"repl-offset", b"-1"))
 
     def take_ping(self, ping: list[bytes]) -> None:
-        """Record what a PING announces: the config epoch of later writes, or that the stream has
-        timestamps.
-        """
+        """Record what a PING announces: the config epoch of later writes, timestamps or a site field."""
         epoch = announced_epoch(ping)
         if epoch >= 0:
             self._fields[b"redoubt-epoch"] = b"%d" % epoch
         elif is_timestamp(ping):
             self._fields[TIMESTAMPS_FIELD] = b"1"
+        elif name := site_field(ping):
+            self._fields[name] = ping[1][len(name) + 1 :]
 
     def count(self, size_bytes: int) -> None:
         """Advance the replication offset."""

@@ -25,10 +25,12 @@ async def dial(network: Network, effect: Dial) -> None:
     local = (source, 0) if source else None
     config = network.config
     timeout_s = effect.timeout_ms / 1000
-    if dials_tls(config) if effect.uses_cluster_tls else config.tls_replication:
-        context = network.credentials.for_outgoing
+    uses_tls = dials_tls(config) if effect.uses_cluster_tls else config.tls_replication
+    if bool(config.site_ca_cert_file) if effect.is_to_site else uses_tls:
+        context = network.credentials.for_sites if effect.is_to_site else network.credentials.for_outgoing
         assert context is not None, "nobody may ask for TLS without certificates"
-        make: Callable[[], Any] = lambda: TlsStream(network, link, -1, context, timeout_s)  # noqa: E731
+        name = effect.host if effect.is_to_site else ""  # A gateway routes by the server name (SNI).
+        make: Callable[[], Any] = lambda: TlsStream(network, link, -1, context, timeout_s, name)  # noqa: E731
     else:
         make = lambda: Stream(network, link, -1)  # noqa: E731
     connecting = network.reactor.loop.create_connection(make, effect.host, effect.port, local_addr=local)

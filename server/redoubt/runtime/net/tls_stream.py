@@ -45,10 +45,11 @@ class TlsStream(Stream):
         kind: int,
         context: ssl.SSLContext,
         handshake_s_max: float = HANDSHAKE_S_MAX,
+        server_name: str = "",
     ) -> None:
         super().__init__(network, link, kind)
         self.handshake_s_max = handshake_s_max
-        self.session = TlsSession(context, link is None)
+        self.session = TlsSession(context, link is None, server_name)
         self.tls = self.session.tls
         self.outgoing = self.session.outgoing
         self.is_established = False  # the handshake has completed

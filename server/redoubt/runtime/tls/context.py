@@ -102,15 +102,39 @@ def client_context(config: Config) -> tuple[ssl.SSLContext, list[str]]:
     """Return a context for outgoing connections, and warnings. Raise TlsError on failure."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
-    own = own_identity(config)
-    if config.tls_client_cert_file or config.tls_client_key_file:
-        password = config.tls_client_key_file_pass
-        own = Identity("tls-client", config.tls_client_cert_file, config.tls_client_key_file, password)
-    found = _load_own(context, own)
+    found = _load_own(context, _client_identity(config))
     _load_cas(context, config, config.tls_replication or dials_tls(config))
     _choose_protocols(context, config.tls_protocols)
     _choose_ciphers(context, config)
     return context, found
+
+
+def site_context(config: Config) -> ssl.SSLContext:
+    """Return a context for connections to other sites. Raise TlsError on failure.
+
+    The server presents its certificate if it has one, in case the other site requires one.
+    """
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    if config.tls_cert_file or config.tls_client_cert_file:
+        _load_own(context, _client_identity(config))
+    try:
+        read_pem("site-ca-cert-file", config.site_ca_cert_file, CERTIFICATE)
+        context.load_verify_locations(config.site_ca_cert_file)
+    except UnusableFile as unusable:
+        raise TlsError(str(unusable)) from None
+    except OSError as error:
+        raise TlsError(f"site-ca-cert-file '{config.site_ca_cert_file}': {error_reason(error)}") from None
+    _choose_protocols(context, config.tls_protocols)
+    _choose_ciphers(context, config)
+    return context
+
+
+def _client_identity(config: Config) -> Identity:
+    if not config.tls_client_cert_file and not config.tls_client_key_file:
+        return own_identity(config)
+    password = config.tls_client_key_file_pass
+    return Identity("tls-client", config.tls_client_cert_file, config.tls_client_key_file, password)
 
 
 class Identity:

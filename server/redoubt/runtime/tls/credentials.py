@@ -16,7 +16,7 @@ import ssl
 from typing import TYPE_CHECKING, Final
 
 from redoubt.cluster.model.ports import dials_tls
-from redoubt.runtime.tls.context import TlsError, client_context, server_context
+from redoubt.runtime.tls.context import TlsError, client_context, server_context, site_context
 
 if TYPE_CHECKING:
     import asyncio
@@ -27,7 +27,7 @@ log = logging.getLogger("redoubt")
 
 FILES: Final = (
     "tls-cert-file", "tls-key-file", "tls-client-cert-file", "tls-client-key-file", "tls-ca-cert-file",
-    "tls-ca-cert-dir", "tls-dh-params-file",
+    "tls-ca-cert-dir", "tls-dh-params-file", "site-ca-cert-file",
 )  # fmt: skip
 DIRECTIVES: Final = (
     "tls-port", "tls-replication", "tls-cluster", *FILES, "tls-key-file-pass", "tls-client-key-file-pass",
@@ -49,6 +49,7 @@ class Credentials:
         self.for_clients: ssl.SSLContext | None = None
         self.for_nodes: ssl.SSLContext | None = None  # always requires a client certificate
         self.for_outgoing: ssl.SSLContext | None = None
+        self.for_sites: ssl.SSLContext | None = None
         self.for_metrics: ssl.SSLContext | None = None
         self.file_stats: FileStats = []
         self.timer: asyncio.TimerHandle | None = None
@@ -66,6 +67,7 @@ class Credentials:
         """Rebuild the contexts. On failure, raise TlsError and keep the current contexts."""
         config = self.config
         file_stats = self.stat_files()  # before reading, so that the next check finds a concurrent change
+        for_sites = site_context(config) if config.site_ca_cert_file else None
         if self.is_wanted():
             if config.cluster_enabled:
                 check_ports(config)
@@ -86,13 +88,18 @@ class Credentials:
             self.for_outgoing = for_outgoing
             for text in dict.fromkeys([*warnings, *conflicting_directives(config)]):
                 log.warning("TLS: %s", text)
+        self.for_sites = for_sites
         self.file_stats = file_stats
 
     def is_wanted(self) -> bool:
-        """Return whether any kind of connection uses TLS."""
+        """Return whether any connection within this site uses TLS."""
         config = self.config
         serves = bool(config.tls_port) or self.serves_metrics()
         return serves or config.tls_replication or config.tls_cluster != "no"
+
+    def has_files(self) -> bool:
+        """Return whether any context is built from files."""
+        return self.is_wanted() or bool(self.config.site_ca_cert_file)
 
     def serves_metrics(self) -> bool:
         """Return whether the metrics port accepts TLS."""
@@ -138,13 +145,13 @@ class Credentials:
 
     def check_files(self) -> None:
         """Reload if any file has changed, and schedule the next check."""
-        if self.is_wanted() and self.stat_files() != self.file_stats:
+        if self.has_files() and self.stat_files() != self.file_stats:
             self.reload()
         self.schedule_check()
 
     def reload(self) -> None:
         """Reload the files and log the outcome."""
-        if not self.is_wanted():
+        if not self.has_files():
             return
         file_stats = self.stat_files()
         try:

@@ -23,10 +23,10 @@ BUFFERED_BYTES_MAX: Final = 32 * 1024
 class TlsSession:
     """The TLS state of one connection."""
 
-    def __init__(self, context: ssl.SSLContext, is_server: bool) -> None:
+    def __init__(self, context: ssl.SSLContext, is_server: bool, server_name: str = "") -> None:
         self.incoming = ssl.MemoryBIO()
         self.outgoing = ssl.MemoryBIO()
-        self.tls = context.wrap_bio(self.incoming, self.outgoing, server_side=is_server)
+        self.tls = context.wrap_bio(self.incoming, self.outgoing, is_server, server_name or None)
         # The peer has sent close_notify.
         self.is_peer_closed = False
 

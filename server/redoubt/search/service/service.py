@@ -271,7 +271,8 @@ class SearchService(SearchHook):
         """Return whether this server may add to its replication stream outside a write command."""
         if self.state.cluster is not None and self.state.cluster.is_stream_frozen():
             return False
-        return not (self.state.replication.is_replica or self.state.gates & GATES_FROZEN)
+        replication = self.state.replication
+        return not (replication.is_replica or replication.is_standby or self.state.gates & GATES_FROZEN)
 
     def _replicate(self, records: list[Record]) -> None:
         replication = self.state.replication

@@ -1,0 +1,13 @@
+"""Replication between sites: one cluster accepts writes, and the others are read-only standbys.
+
+Read `messages.py` first for the model, and then `service.py`, which composes the parts.
+
+    transitions   founds a group, and changes the primary site
+    upstream      a standby master's link to the primary site, with `replica_stream` and `full_sync`
+    downstream    a primary master's links to its standbys
+    slots         makes a standby's slot map follow the primary's
+    directory     the reports that the masters of one site exchange
+    probes        looks for a newer term at the other sites
+
+docs/decisions/0045 has the safety argument, and `tests/sim/site_schedules.py` checks it.
+"""

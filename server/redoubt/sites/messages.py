@@ -1,0 +1,180 @@
+"""The values that sites store and exchange, and their JSON encoding.
+
+A `Term` says which site is the primary. It belongs to a whole site, and is stored in nodes.conf. A `Record`
+says under which term a shard's data was written. It is stored with the data, and travels in the replication
+stream. Decoding ignores unknown fields, so that a later release can add fields.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict, dataclass, fields
+from typing import Any, Final, TypeVar
+
+from redoubt.cluster.slots import format_ranges, mask_of_ranges, parse_ranges, ranges_of
+
+
+class BadMessage(Exception):
+    """A value from another node cannot be decoded."""
+
+
+@dataclass(frozen=True, slots=True)
+class Term:
+    """A period in which one site is the primary."""
+
+    group: str
+    """A random ID that the first primary chooses. Terms of different groups are not comparable."""
+    epoch: int
+    primary: str
+    previous: str = ""
+    """The site that hands over in a switchover. Empty after a forced promotion and in the first term."""
+    is_active: bool = False
+    """The primary has finished its promotion, and accepts writes."""
+
+    def order(self) -> tuple[int, bool, str, bool]:
+        """Return a key that sorts newer terms last. A forced promotion beats a concurrent switchover."""
+        return (self.epoch, not self.previous, self.primary, self.is_active)
+
+    def is_same(self, other: Term | None) -> bool:
+        """Return whether both are one term, whether or not it is active yet."""
+        return other is not None and self.group == other.group and self.order()[:3] == other.order()[:3]
+
+
+@dataclass(frozen=True, slots=True)
+class Origin:
+    """The point in a new primary's stream at which its data equaled the sealed data of the previous term."""
+
+    seal: str
+    replid: str
+    offset: int
+    database: int
+
+
+@dataclass(frozen=True, slots=True)
+class Record:
+    """The history of one shard's data. Only a master of the primary site writes a record."""
+
+    lineage: str
+    """A random ID of the shard's data. A master that starts without data begins a new lineage."""
+    shard: int
+    term: Term
+    """The term under which the data was written."""
+    known: Term
+    """The newest term that the writer knew."""
+    slots: int = 0
+    slots_epoch: int = 0
+    """The writer's config epoch. Within a term, the claim with the higher epoch is newer."""
+    heirs: tuple[tuple[int, int], ...] = ()
+    """The number and the config epoch of each shard that took slots since the previous record."""
+    seal: str = ""
+    """A random ID, once the writer has ended `term` for the sake of `known`. No write follows."""
+    origin: Origin | None = None
+    inherited_ms: int = 0
+    """The promoted standby had every write of the previous primary from before this time."""
+
+    def rank(self) -> tuple[int, int]:
+        """Return a key that sorts newer claims to a slot last."""
+        return (self.term.epoch, self.slots_epoch)
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """What a master tells the other nodes of its site."""
+
+    site: str
+    shard: int
+    term: Term | None = None
+    slots: int = 0
+    rank: tuple[int, int] = (0, 0)
+    """`slots` and `rank` are those of the newest record that the shard's replicas have too."""
+    ready_for: str = ""
+    """The standby site to which this shard could hand over now."""
+    is_drained: bool = False
+    """This shard has all data that it will get before `term` becomes active."""
+
+
+@dataclass(frozen=True, slots=True)
+class Hello:
+    """The first request on a link between sites."""
+
+    site: str
+    to: str
+    term: Term | None = None
+    shard: int = -1
+    """The shard that the sender wants to replicate, or -1 if it only asks for the term."""
+    compresses: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """The reply to a `Hello`. The requested master sends its record, and another node a redirect."""
+
+    term: Term | None = None
+    record: Record | None = None
+    used_bytes: int = 0
+    host: str = ""
+    port: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """What a standby master adds to each acknowledgement."""
+
+    wanted_primary: str
+    lag_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class Membership:
+    """What a node stores in nodes.conf."""
+
+    site: str
+    term: Term
+
+
+Message = TypeVar("Message", Term, Origin, Record, Report, Hello, Answer, Progress, Membership)
+_NESTED: Final[dict[str, type]] = {"Term": Term, "Origin": Origin, "Record": Record}
+_PLAIN: Final[dict[str, type]] = {"str": str, "int": int, "bool": bool}
+
+
+def encode(message: Message) -> bytes:
+    """Encode a message. Slots are written as ranges."""
+    return json.dumps(asdict(message, dict_factory=_with_ranges), separators=(",", ":")).encode()
+
+
+def decode(kind: type[Message], data: bytes) -> Message:
+    """Decode a message. Raise BadMessage if a field is missing or has the wrong type."""
+    try:
+        found: Message = _build(kind, json.loads(data))
+    except (ValueError, TypeError, AttributeError, RecursionError) as error:
+        raise BadMessage(f"invalid {kind.__name__.lower()}: {error}") from error
+    return found
+
+
+def _with_ranges(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    return {name: format_ranges(ranges_of(value)) if name == "slots" else value for name, value in pairs}
+
+
+def _build(kind: Any, values: dict[str, Any]) -> Any:
+    known = [one for one in fields(kind) if values.get(one.name) is not None]
+    return kind(**{one.name: _field(one.name, str(one.type), values[one.name]) for one in known})
+
+
+def _field(name: str, annotation: str, value: Any) -> Any:
+    kind = annotation.removesuffix(" | None")
+    if name == "slots":
+        return mask_of_ranges(parse_ranges(value)) if value else 0
+    if name == "rank":
+        return _pair(value)
+    if name == "heirs":
+        return tuple(map(_pair, value))
+    if kind in _NESTED:
+        return _build(_NESTED[kind], value)
+    if type(value) is not _PLAIN[kind]:
+        raise TypeError(f"{name} is not of type {kind}")
+    return value
+
+
+def _pair(value: Any) -> tuple[int, int]:
+    first, second = value
+    return int(first), int(second)

@@ -1,0 +1,195 @@
+"""The state that all parts of site replication share: this node's site, the newest term and the record.
+
+`accepts_writes` is the one place that decides whether a node is read-only. A promotion within the site
+changes nothing about that, because replicas evaluate the same rule.
+"""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+from redoubt.cluster.cluster import Cluster
+from redoubt.cluster.slots import ALL_SLOTS
+from redoubt.command_table.gates import GATE_BUSY, GATES_FROZEN
+from redoubt.persist.replay.markers import SITE_FIELD
+from redoubt.replication.commands import replication_of
+from redoubt.sites.messages import BadMessage, Membership, Record, Term, decode, encode
+
+log = logging.getLogger("redoubt")
+
+# A busy script is in the middle of its writes.
+_GATES_HOLDING: Final = GATES_FROZEN | GATE_BUSY
+
+
+class Reason(StrEnum):
+    """The codes of `site-problem`. The operator decides by these codes."""
+
+    UNREACHABLE = "Unreachable"
+    REFUSED = "Refused"
+    MISCONFIGURED = "Misconfigured"
+    DIFFERENT_GROUP = "DifferentGroup"
+    DIFFERENT_DATA = "DifferentData"
+    WAITING_FOR_SHARD = "WaitingForShard"
+    SAVE_FAILED = "SaveFailed"
+    SYNC_FAILED = "SyncFailed"
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    """Why this node does not replicate as it should."""
+
+    reason: Reason
+    message: str
+
+
+class Site:
+    """One node's view of its site."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.state = cluster.state
+        self.config = cluster.state.config
+        self.topology = cluster.topology
+        self.replication = replication_of(cluster.state)
+        self.stream = self.replication.stream
+        stored = decode(Membership, self.topology.site) if self.topology.site else None
+        self._stored_name = stored.site if stored else ""
+        self.term = stored.term if stored else None
+        self.term_since_ms = self.state.now_ms
+        # A node that starts without a term may belong to a site that was replaced as the primary.
+        self.awaits_probes = False
+        # Commands of the primary site are running, and their bytes are not in the stream yet.
+        self.is_applying = False
+        self.problem: Problem | None = None
+        self._record_bytes = b""
+        self._record: Record | None = None
+        self._record_offset = 0
+
+    @property
+    def name(self) -> str:
+        """Return the name of this site. A stored name wins, so that a lost directive permits no writes."""
+        return self._stored_name or self.config.site_name
+
+    @property
+    def record(self) -> Record | None:
+        """Return the record of this node's data."""
+        data = self.stream.site_fields.get(SITE_FIELD, b"")
+        if data is not self._record_bytes:
+            self._record_bytes, self._record = data, _decoded_record(data)
+        return self._record
+
+    @property
+    def is_master(self) -> bool:
+        return self.topology.myself.is_master and self.cluster.role.is_assigned
+
+    @property
+    def is_writer(self) -> bool:
+        """Return whether this site wrote the data, and has not sealed it. The term may be over."""
+        record = self.record
+        return record is not None and record.term.primary == self.name and not record.seal
+
+    def other_sites(self) -> list[str]:
+        """Return the names of the other members."""
+        return [
+            name for name in dict.fromkeys(one[0] for one in self.config.site_members) if name != self.name
+        ]
+
+    def shard(self) -> int:
+        """Return the number of this node's shard, or -1 if it is unknown."""
+        if self.config.site_shard >= 0:
+            return self.config.site_shard
+        if self.record is not None and self.record.shard >= 0:
+            return self.record.shard
+        return 0 if self.topology.owned_by_shard() == ALL_SLOTS else -1
+
+    def accepts_writes(self) -> bool:
+        """Return whether the term and the record let this node accept writes when it is a master."""
+        term, record = self.term, self.record
+        if term is None:
+            return not self.name or (self.config.site_primary == self.name and not self.awaits_probes)
+        if term.primary != self.name or not term.is_active:
+            return False
+        return record is None or (term.is_same(record.term) and not record.seal)
+
+    def is_handing_over(self) -> bool:
+        """Return whether a switchover waits for the seal of this data."""
+        term, record = self.term, self.record
+        if term is None or record is None or term.is_active or not self.is_writer:
+            return False
+        return term.previous == self.name and record.term.epoch == term.epoch - 1
+
+    def refresh(self) -> None:
+        """Make the admission of writes match the term and the record."""
+        self.replication.set_standby(not self.accepts_writes())
+
+    # Terms.
+
+    def learn(self, term: Term | None) -> None:
+        """Take a term that is newer than the known term of the same group."""
+        known = self.term
+        if term is not None and (
+            known is None or (term.group == known.group and term.order() > known.order())
+        ):
+            self.adopt(term)
+
+    def adopt(self, term: Term | None) -> None:
+        """Replace the term. nodes.conf is durable before any message of this iteration leaves."""
+        if term is not None and not term.is_same(self.term):
+            self.term_since_ms = self.state.now_ms
+            log.warning("Site %s is the primary site from site epoch %d on", term.primary, term.epoch)
+        self._stored_name = self.name if term is not None else ""
+        self.term = term
+        self.topology.site = b"" if term is None else encode(Membership(self.name, term))
+        self.cluster.file.mark(is_urgent=True)
+        self.cluster.file.flush()
+        self.refresh()
+
+    # The stream.
+
+    def may_append(self) -> bool:
+        """Return whether this node is a master that may add to its replication stream now."""
+        if not self.is_master or self.state.gates & _GATES_HOLDING or self.replication.is_exiting:
+            return False
+        return not (self.is_applying or self.stream.is_in_unit() or self.cluster.is_stream_frozen())
+
+    def write(self, record: Record) -> None:
+        """Store a record with the data, and ask the replicas to acknowledge it."""
+        self.stream.ensure_backlog()
+        self.stream.put_site_field(SITE_FIELD, encode(record))
+        self.await_replicas()
+        self.refresh()
+
+    def await_replicas(self) -> None:
+        """Treat the record as unreplicated until the replicas acknowledge the current offset."""
+        self._record_offset = self.replication.offset
+        if self.may_append():
+            self.replication.request_acks()
+
+    def is_record_replicated(self) -> bool:
+        """Return whether every online replica has the record."""
+        return self.replication.is_acknowledged(self._record_offset)
+
+    def is_record_everywhere(self) -> bool:
+        """Return whether every member of this shard has the record, including those that are down."""
+        members = len(self.topology.myself.replicas)
+        return self.is_record_replicated() and self.replication.successor_count() >= members
+
+    # Problems.
+
+    def report(self, reason: Reason, message: str) -> None:
+        """Record a problem, and log it unless it is the current problem."""
+        problem = Problem(reason, message)
+        if problem != self.problem:
+            log.warning("Site replication: %s", message)
+        self.problem = problem
+
+
+def _decoded_record(data: bytes) -> Record | None:
+    try:
+        return decode(Record, data) if data else None
+    except BadMessage as error:
+        log.warning("Ignoring the site record of this dataset: %s", error)
+        return None

@@ -1,0 +1,208 @@
+"""Changes the term and writes the records of a primary master.
+
+A switchover only moves forward:
+
+1. Every shard of the primary site reports that the wanted standby agrees and has nearly caught up.
+2. The owner of slot 0 begins the next term. Each node that learns of the term stores it and refuses writes.
+3. Each master writes the term into its stream. Once all members of its shard have stored the term, it seals
+   the data.
+4. Each standby master applies the stream up to the seal, and reports that it is drained.
+5. When the drained shards cover all slots, the term becomes active. Each master writes a record with the
+   origin from which the other sites continue, and accepts writes.
+
+A forced promotion begins at step 4, with the data that the standby has.
+"""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import replace
+from typing import Final
+
+from redoubt.cluster.model.nodes import new_id
+from redoubt.cluster.slots import ALL_SLOTS
+from redoubt.interfaces import Exit
+from redoubt.persist.replay.markers import UPSTREAM_FIELD
+from redoubt.sites import sources
+from redoubt.sites.directory import Directory
+from redoubt.sites.downstream import Downstream
+from redoubt.sites.messages import Origin, Record, Term
+from redoubt.sites.site import Site
+from redoubt.sites.slots import SlotFollower
+from redoubt.sites.upstream import Upstream
+
+log = logging.getLogger("redoubt")
+
+# How long a forced promotion waits for shards that are down. The others then serve without them.
+FORCED_WAIT_MS: Final = 3_000
+
+
+class Transitions:
+    """The rules of one master."""
+
+    def __init__(
+        self,
+        site: Site,
+        directory: Directory,
+        slots: SlotFollower,
+        upstream: Upstream,
+        downstream: Downstream,
+    ) -> None:
+        self.site = site
+        self.directory = directory
+        self.slots = slots
+        self.upstream = upstream
+        self.downstream = downstream
+
+    def advance(self, may_found: bool, now_ms: int) -> None:
+        """Take the next steps. `may_found` means that no other site is known to have a term."""
+        site = self.site
+        if site.term is None:
+            if may_found and site.config.site_primary == site.name and self._is_decider():
+                site.adopt(Term(new_id(site.state.random), 1, site.name, is_active=True))
+        elif site.term.primary == site.name and not site.term.is_active and self._is_site_drained(now_ms):
+            site.adopt(replace(site.term, is_active=True))
+        elif self._is_decider() and self._is_site_ready():
+            site.adopt(Term(site.term.group, site.term.epoch + 1, site.config.site_primary, site.name))
+        term = site.term
+        if term is None:
+            return
+        if term.primary == site.name and term.is_active and not (site.record and site.accepts_writes()):
+            self._activate(term, now_ms)
+        elif site.is_handing_over():
+            self._hand_over(term, now_ms)
+        elif site.accepts_writes():
+            self.record_slots()
+
+    def force(self) -> None:
+        """Begin a forced promotion of this site."""
+        term = self.site.term
+        assert term is not None
+        self.site.adopt(Term(term.group, term.epoch + 1, self.site.name))
+
+    def record_slots(self) -> None:
+        """Write a record if the slots, the config epoch or the number of this shard have changed."""
+        site, record, topology = self.site, self.site.record, self.site.topology
+        if record is None or not site.is_writer or not site.may_append():
+            return
+        lost = record.slots & ~topology.myself.slots
+        heirs = list(topology.owners_of(lost)) if lost else []
+        slots = record.slots | topology.myself.slots  # A slot without an owner stays where its keys are.
+        for heir in heirs:
+            slots &= ~heir.slots
+        # The target of an open grant may already own the slots, and a higher epoch would beat its claim.
+        epoch = record.slots_epoch if topology.grants else topology.myself.config_epoch
+        if (slots, epoch, site.shard()) != (record.slots, record.slots_epoch, record.shard):
+            reports = [(self.directory.report_of(heir), heir.config_epoch) for heir in heirs]
+            known = tuple((report.shard if report else -1, heir_epoch) for report, heir_epoch in reports)
+            site.write(replace(record, shard=site.shard(), slots=slots, slots_epoch=epoch, heirs=known))
+
+    # The old primary.
+
+    def ready_for(self) -> str:
+        """Return the standby site to which this shard could hand over now, or an empty string."""
+        site, wanted = self.site, self.site.config.site_primary
+        if wanted == site.name or not site.accepts_writes() or not site.cluster.is_confirmed_master():
+            return ""
+        is_stable = site.is_record_everywhere() and not self._is_migrating() and site.may_append()
+        return wanted if is_stable and self.downstream.is_ready_for(wanted) else ""
+
+    def _is_decider(self) -> bool:
+        site = self.site
+        return (
+            site.topology.myself.slots & 1 != 0 and site.cluster.is_confirmed_master() and site.may_append()
+        )
+
+    def _is_site_ready(self) -> bool:
+        wanted = self.ready_for()
+        if not wanted:
+            return False
+        ready = self.site.topology.myself.slots
+        for node, report in self.directory.others():
+            is_current = report.term == self.site.term and self.directory.is_fresh(node)
+            if report.ready_for == wanted and is_current:
+                ready |= node.slots
+        return ready == ALL_SLOTS
+
+    def _is_migrating(self) -> bool:
+        migrations = self.site.cluster.migrations
+        topology = self.site.topology
+        is_manual = bool(topology.migrating or topology.importing)
+        return bool(migrations.exports or migrations.imports or topology.grants) or is_manual
+
+    def _hand_over(self, term: Term, now_ms: int) -> None:
+        site, migrations = self.site, self.site.cluster.migrations
+        if not site.may_append():
+            return
+        migrations.abort_for_switchover(now_ms)
+        migrations.abort_inherited_imports(now_ms)
+        self.record_slots()
+        record = site.record
+        assert record is not None
+        if not record.known.is_same(term):
+            site.write(replace(record, known=term, heirs=()))
+        has_open_migration = bool(migrations.exports or migrations.imports or site.topology.grants)
+        # A member that does not know the term could be promoted, and accept writes beside the new primary.
+        if site.is_record_everywhere() and not has_open_migration and site.cluster.is_confirmed_master():
+            site.write(replace(record, known=term, heirs=(), seal=new_id(site.state.random)))
+            self.downstream.expedite()
+
+    # The new primary.
+
+    def is_drained(self) -> bool:
+        """Return whether this shard of the next primary site has all data that it will get."""
+        site, term, record = self.site, self.site.term, self.site.record
+        if term is None or term.primary != site.name or term.is_active or site.cluster.is_loading:
+            return False
+        if not site.is_record_replicated() or self.slots.missing():
+            return False
+        if not term.previous:
+            return True
+        return (
+            record is not None
+            and sources.is_sealed_for_term(site)
+            and record.slots == site.topology.myself.slots
+        )
+
+    def _is_site_drained(self, now_ms: int) -> bool:
+        site, term = self.site, self.site.term
+        assert term is not None
+        reports = self.directory.everyone()
+        drained = [(node, report) for node, report in reports if report.is_drained and report.term == term]
+        covered = 0
+        for node, report in drained:
+            covered |= report.slots if term.previous else node.slots
+        if term.previous:
+            return covered == ALL_SLOTS
+        # A shard that is not drained may be about to take slots.
+        is_complete = covered == ALL_SLOTS and len(drained) == len(reports)
+        return is_complete or now_ms - site.term_since_ms >= FORCED_WAIT_MS
+
+    def _activate(self, term: Term, now_ms: int) -> None:
+        """Make this master the writer of its shard."""
+        site, record, replication = self.site, self.site.record, self.site.replication
+        self.upstream.settle(now_ms)
+        if replication.is_dataset_dropped:
+            if not replication.is_exiting:
+                log.critical("Exiting, so that a replica or the files supply the last complete dataset")
+                replication.is_exiting = True
+                site.state.request(Exit(1))
+            return
+        if not site.may_append() or not self.slots.take_missing(now_ms):
+            return
+        if record is not None:
+            site.cluster.migrations.abort_inherited_imports(now_ms)
+        inherited_ms = (
+            0 if record is None or record.term.primary == site.name else self.upstream.complete_ms()
+        )
+        site.stream.ensure_backlog()
+        site.stream.put_site_field(UPSTREAM_FIELD, b"")
+        origin = None
+        if record is not None and record.seal:
+            origin = Origin(record.seal, replication.replid, replication.offset, site.stream.database)
+        myself = site.topology.myself
+        lineage = record.lineage if record is not None else new_id(site.state.random)
+        written = Record(lineage, site.shard(), term, term, myself.slots, myself.config_epoch)
+        site.write(replace(written, origin=origin, inherited_ms=inherited_ms))
+        site.cluster.migrations.sweeper.add_foreign()
+        log.warning("This shard accepts writes as part of the primary site, in site epoch %d", term.epoch)

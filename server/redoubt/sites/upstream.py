@@ -1,0 +1,342 @@
+"""A standby master's link to the master of the same shard at the primary site.
+
+    idle -> calling -> PSYNC sent -- CONTINUE ----------------------> streaming
+                                  -- FULLRESYNC -> receiving -------> streaming
+
+Any failure closes the link, and the next attempt asks the site for the shard's current master. The node stays
+a master of its own cluster throughout. `sources.py` has the decisions.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from typing import Final
+
+from redoubt.command_table.gates import GATE_LOADING
+from redoubt.interfaces import Link, LinkOwner
+from redoubt.persist.codec.constants import CorruptFile
+from redoubt.persist.replay.markers import UPSTREAM_FIELD
+from redoubt.replication.out_of_sync import ResyncBackoff
+from redoubt.replication.sync_receiver import DoesNotFit
+from redoubt.replication.upstream_position import Position
+from redoubt.resp.replies import encode_command
+from redoubt.sites import sources
+from redoubt.sites.call import Call
+from redoubt.sites.frames import FrameReader, Heartbeat
+from redoubt.sites.full_sync import IncomingSync, Safeguards
+from redoubt.sites.messages import Answer, BadMessage, Hello, Progress, Record, encode
+from redoubt.sites.probes import different_group
+from redoubt.sites.replica_stream import ReplicaStream
+from redoubt.sites.site import Problem, Reason, Site
+from redoubt.sites.slots import SlotFollower
+
+log = logging.getLogger("redoubt")
+
+RETRY_MS_MIN: Final = 50
+RETRY_MS_MAX: Final = 1_000
+ACKNOWLEDGE_MS: Final = 190
+# Heartbeats arrive ten times per second. A lost node at the primary site closes no connection.
+SILENT_MS_MAX: Final = 3_000
+LINE_BYTES_MAX: Final = 1_024
+
+
+class Upstream(LinkOwner):
+    """The state machine of the link."""
+
+    def __init__(self, site: Site, slots: SlotFollower, on_change: Callable[[], None]) -> None:
+        self.site = site
+        self.state = site.state
+        self.slots = slots
+        self.safeguards = Safeguards(site, slots)
+        self.stream: ReplicaStream | None = None
+        self.sync: IncomingSync | None = None
+        # The source's lineage that this node has refused, and the one that the user has accepted.
+        self.refused_lineage = ""
+        self.accepted_lineage = ""
+        self.full_syncs = 0
+        self.received_bytes = 0
+        self._on_change = on_change
+        self._source_site = ""
+        self._call: Call | None = None
+        self._link: Link | None = None
+        self._answer = Answer()
+        self._start: Position | None = None
+        self._frames = FrameReader()
+        self._line = b""
+        self._complete_ms = 0
+        self._attempts = self._pause_ms = self._retry_ms = self._received_ms = self._sent_ms = 0
+        self._backoff = ResyncBackoff()
+
+    def stage(self) -> str:
+        """Return the state of the link for the status."""
+        if self.stream is not None:
+            return "up"
+        return "syncing" if self.sync is not None else "down" if self._source_site else "none"
+
+    def complete_ms(self) -> int:
+        """Return the primary's time before which this node has every write, or 0."""
+        position = self.stream.position if self.stream else self.site.stream.upstream_position()
+        self._complete_ms = max(self._complete_ms, position.complete_ms if position else 0)
+        return self._complete_ms
+
+    def lag_ms(self) -> int:
+        """Return the age of the data, or -1 if it is unknown. Silence counts even if the clocks differ."""
+        complete_ms, now_ms = self.complete_ms(), self.state.now_ms
+        return max(0, now_ms - min(complete_ms, self._received_ms or complete_ms)) if complete_ms else -1
+
+    def settle(self, now_ms: int) -> None:
+        """Follow a change of the source, and continue held commands."""
+        name = sources.source_site(self.site)
+        if name != self._source_site:
+            self.stop()
+            self._source_site, self._pause_ms, self._retry_ms = name, 0, now_ms
+        if self.stream is not None and self.stream.is_held:
+            self._apply()
+        elif name and self._link is None and self._call is None and now_ms >= self._retry_ms:
+            self._dial(now_ms)
+
+    def tick(self, now_ms: int) -> None:
+        """Load, acknowledge or time out."""
+        if self._call is not None:
+            self._call.tick(now_ms)
+        if self._link is not None and self.sync is not None:
+            self._load()
+        if self._link is None:
+            return
+        limit_ms = SILENT_MS_MAX if self.stream is not None else self.site.config.repl_timeout * 1000
+        if now_ms - self._received_ms > limit_ms and not self._link.is_paused:
+            self._fail(Reason.UNREACHABLE, f"site {self._source_site} has sent nothing for {limit_ms} ms")
+        elif now_ms - self._sent_ms >= ACKNOWLEDGE_MS:
+            self._acknowledge()
+
+    def is_busy(self) -> bool:
+        """Return whether frequent ticks are needed."""
+        is_paused = self._link is not None and self._link.is_paused
+        return self.safeguards.is_busy() or (self.sync is not None and is_paused)
+
+    def stop(self) -> None:
+        """Close the link, and forget the preparation of a full sync."""
+        self._close()
+        self._source_site = self.refused_lineage = ""
+        self.site.problem = None
+        self._renew_safeguards()
+        if self.site.replication.is_dataset_dropped and not self.site.is_master:
+            # This node now replicates locally, and must not claim the offset of the dropped dataset.
+            self.site.replication.replica.full_sync_failed()
+            self.state.set_gate(GATE_LOADING, False)
+
+    def accept_loss(self, lineage: str) -> None:
+        """Let the next full sync from this lineage replace the dataset."""
+        self.accepted_lineage = lineage
+        self.safeguards.is_expendable = True
+        self._retry_ms = self.state.now_ms
+
+    # The handshake.
+
+    def _dial(self, now_ms: int) -> None:
+        site = self.site
+        if site.cluster.is_loading and not site.replication.is_dataset_dropped:
+            return  # The files have the position.
+        if site.shard() < 0:
+            site.report(Reason.MISCONFIGURED, "site-shard is not set, and this cluster has several shards")
+        elif self.safeguards.permits_attempt(now_ms):
+            hello = Hello(site.name, self._source_site, site.term, site.shard(), site.config.site_compression)
+            self._call = Call(site, hello, self._call_ended)
+            self._attempts += 1
+            self._call.begin(self._attempts)
+
+    def _call_ended(self, call: Call, outcome: Answer | Problem) -> None:
+        self._call = None
+        if isinstance(outcome, Problem):
+            self._fail(outcome.reason, outcome.message)
+            return
+        self._link, call.link.owner = call.link, self
+        self._received_ms = self._sent_ms = self.state.now_ms
+        self.site.learn(outcome.term)
+        if problem := self._objection(outcome):
+            self._fail(problem.reason, problem.message)
+        else:
+            self._answer, self._frames, self._line = outcome, FrameReader(), b""
+            start = self._start
+            words = [start.replid.encode(), b"%d" % (start.offset + 1)] if start else [b"?", b"-1"]
+            self._send(encode_command([b"PSYNC", *words]))
+        self._on_change()
+
+    def _objection(self, answer: Answer) -> Problem | None:
+        """Choose the start position. Return why this node cannot replicate the master that has answered."""
+        site, name, source = self.site, self._source_site, answer.record
+        if answer.term and site.term and answer.term.group != site.term.group:
+            return different_group(name)
+        if source is None:
+            return Problem(Reason.REFUSED, f"site {name} has no master for shard {site.shard()} yet")
+        self._start = sources.position_in(site, source)
+        if self._start is None and not sources.is_authoritative(site, name, source):
+            return Problem(Reason.REFUSED, f"site {name} is not the primary site yet")
+        is_related = site.record is not None and site.record.lineage == source.lineage
+        has_data = any(map(len, site.state.keyspaces)) or site.replication.is_dataset_dropped
+        if has_data and not is_related and self.accepted_lineage not in (source.lineage, source.term.group):
+            self.refused_lineage = source.lineage
+            return Problem(
+                Reason.DIFFERENT_DATA,
+                f"shard {site.shard()} of site {name} does not descend from the data here, and may have lost "
+                "its data. Promote this site, or send REDOUBT SITE-RESYNC to replace the data here",
+            )
+        return None
+
+    def _take_reply(self, data: bytes) -> bytes:
+        """Read the reply to PSYNC, and return the data that follows it."""
+        line, newline, rest = (self._line + data).lstrip(b"\r\n").partition(b"\n")
+        self._line = b"" if newline else line
+        words, source, start = line.decode("latin-1").split(), self._answer.record, self._start
+        assert source is not None
+        if not newline and len(line) <= LINE_BYTES_MAX:
+            return b""
+        if len(words) == 2 and words[0] == "+CONTINUE" and start is not None:
+            log.info("Partial resynchronization with site %s", self._source_site)
+            self._begin_stream(Position(words[1], start.offset, start.database, start.complete_ms))
+        elif len(words) > 2 and words[0] == "+FULLRESYNC" and words[2].isdigit():
+            self._begin_full_sync(source, words[1], int(words[2]))
+        else:
+            raise BadMessage(line[:200].decode("latin-1"))
+        return rest
+
+    def _begin_full_sync(self, source: Record, replid: str, offset: int) -> None:
+        site, name = self.site, self._source_site
+        may_be_ahead = sources.may_be_ahead(site, source, replid, offset)
+        if not sources.is_authoritative(site, name, source):
+            self._fail(Reason.REFUSED, f"site {name} no longer has the writes that this shard lacks")
+        elif self.safeguards.permit_sync(source, self._answer.used_bytes, may_be_ahead, self.state.now_ms):
+            log.info("Full resynchronization with site %s", name)
+            site.problem = None
+            self.sync = IncomingSync(site, f"site {name}", replid, offset)
+        else:
+            self._close()
+
+    # LinkOwner.
+
+    def received(self, link: Link, data: bytes, now_ms: int) -> None:
+        self._received_ms = now_ms
+        self.received_bytes += len(data)
+        self.state.statistics.net_repl_input_bytes += len(data)
+        try:
+            for item in self._frames.read(data):
+                if link is self._link:
+                    self._take(item)
+        except (BadMessage, CorruptFile) as error:
+            self._fail(Reason.REFUSED, f"site {self._source_site} answered: {error}")
+        if self.sync is not None:
+            self._load()
+        elif self.stream is not None:
+            self._apply()
+
+    def closed(self, link: Link, now_ms: int) -> None:
+        if link is self._link:
+            self._fail(Reason.UNREACHABLE, f"site {self._source_site} closed the connection")
+
+    def _take(self, item: bytes | Heartbeat) -> None:
+        if self.stream is None and self.sync is None and isinstance(item, bytes):
+            item = self._take_reply(item)
+        if self.stream is not None:
+            self.stream.take(item)
+        elif self.sync is not None and isinstance(item, bytes):
+            self.sync.receiver.feed(item)
+
+    # The snapshot and the stream.
+
+    def _load(self) -> None:
+        site, sync, link = self.site, self.sync, self._link
+        assert sync is not None and link is not None
+        if site.cluster.is_stream_frozen():  # A replica is taking over at the current offset.
+            link.is_paused = True
+            return
+        try:
+            link.is_paused = sync.advance()
+            if not sync.receiver.is_done:
+                return
+            position = sync.install(self.safeguards.has_saved_dump and not site.config.save)
+        except (CorruptFile, DoesNotFit, BadMessage) as error:
+            self._fail_with_backoff(f"the full sync failed: {error}")
+            return
+        self.sync, self.accepted_lineage, self._complete_ms = None, "", 0
+        self.full_syncs += 1
+        self._backoff.synced(self.state.now_ms)
+        self._begin_stream(position).take(sync.receiver.rest())
+        self._apply()
+        self._on_change()
+
+    def _begin_stream(self, start: Position) -> ReplicaStream:
+        self.site.problem, self.refused_lineage, self._pause_ms = None, "", 0
+        self._renew_safeguards()
+        self.stream = ReplicaStream(self.site, self.slots, start)
+        self._acknowledge()
+        return self.stream
+
+    def _apply(self) -> None:
+        stream, link, record = self.stream, self._link, self.site.record
+        assert stream is not None and link is not None
+        try:
+            stream.advance()
+        except BadMessage:
+            self._fail(Reason.REFUSED, f"site {self._source_site} has left the group")
+            return
+        if link.is_paused and not stream.is_held:
+            self._received_ms = self.state.now_ms  # The silence was this node's own doing.
+        link.is_paused = stream.is_held
+        if stream.applier.failure:
+            self._lose_position(stream.applier.failure)
+        elif stream.is_sealed:
+            self._close()
+        if self.site.record is not record or stream.is_held:
+            self._on_change()
+
+    def _lose_position(self, failure: str) -> None:
+        """Require a full sync. The replicas copy this master, because it may have half of a transaction."""
+        self.site.replication.master.disconnect_all()
+        self.site.stream.put_site_field(UPSTREAM_FIELD, b"")
+        self.site.stream.restart_backlog()
+        self.state.log.mark_outdated()
+        self._fail_with_backoff(f"a command of the primary site failed, so a full sync follows: {failure}")
+
+    def _acknowledge(self) -> None:
+        if self.stream is not None:
+            lag_ms = self.lag_ms()
+            words = [b"REPLCONF", b"ACK", b"%d" % self.stream.position.offset]
+            if lag_ms >= 0:
+                words += [b"SITE", encode(Progress(self.site.config.site_primary, lag_ms))]
+            self._send(encode_command(words))
+        elif self.sync is not None:
+            self._send(b"\n")
+
+    def _send(self, data: bytes) -> None:
+        assert self._link is not None
+        self._sent_ms = self.state.now_ms
+        self.state.send(self._link, data)
+
+    # Failures.
+
+    def _fail(self, reason: Reason, message: str) -> None:
+        self.site.report(reason, message)
+        self._close()
+        self._retry_ms = self.state.now_ms + self._pause_ms
+        self._pause_ms = min(max(2 * self._pause_ms, RETRY_MS_MIN), RETRY_MS_MAX)
+
+    def _fail_with_backoff(self, message: str) -> None:
+        """Fail, and space out the next full syncs, each of which costs the primary a snapshot."""
+        self._fail(Reason.SYNC_FAILED, message)
+        self._retry_ms = self.state.now_ms + self._backoff.next_delay_ms(self.state.now_ms)
+
+    def _close(self) -> None:
+        self.complete_ms()
+        if self._call is not None:
+            self._call.abandon()
+        if self._link is not None:
+            self.state.close(self._link)
+        if self.sync is not None:
+            self.sync.abandon()
+        self._call = self._link = self.sync = self.stream = None
+
+    def _renew_safeguards(self) -> None:
+        self.safeguards.abandon()
+        self.safeguards = Safeguards(self.site, self.slots)
+        self.safeguards.is_expendable = bool(self.accepted_lineage)

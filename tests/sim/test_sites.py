@@ -1,0 +1,319 @@
+"""Replication between sites, one behavior at a time. `site_schedules.py` combines them at random."""
+
+from __future__ import annotations
+
+from itertools import count
+
+import pytest
+
+from redoubt.resp.replies import OK, ErrorReply
+from redoubt.sites.downstream import Downstream
+from redoubt.sites.site import Site
+from redoubt.sites.slots import SlotFollower
+from redoubt.sites.transitions import Transitions
+from tests.marks import SLOW_MODULE
+from tests.sim.seeds import seeds
+from tests.sim.shards import tag_in
+from tests.sim.site_schedules import Schedule
+from tests.sim.sites import Group, SiteCluster
+
+pytestmark = SLOW_MODULE
+
+KEY = "{" + tag_in(100, 199) + "}"
+
+
+def filled(shards: int = 3, replicas: int = 1, **options) -> Group:
+    """Return a group whose primary had keys before it got a site name."""
+    group = Group(1, shards=shards, replicas=replicas, **options)
+    for shard in range(shards):
+        group.eu.write(shard)
+    group.eu.must(group.eu.master_of(0), "SET", KEY, "old")
+    return group
+
+
+def get(site: SiteCluster, key: str = KEY):
+    return site.client.ask(site.master_of(site.owner_of(100)), "GET", key)
+
+
+def error_code(reply) -> bytes:
+    assert isinstance(reply, ErrorReply), reply
+    return reply.text.split()[0]
+
+
+def restart(site: SiteCluster, addresses: list[str]) -> None:
+    for address in addresses:
+        site.world.kill(address)
+    for address in addresses:
+        site.world.start(address)
+
+
+def wait_for_problem(group: Group, site: SiteCluster, reason: str) -> None:
+    group.wait(lambda: site.masters() and site.status(site.masters()[0])["problem"] == reason, 20_000, reason)
+
+
+@pytest.mark.parametrize("seed", seeds(200, 2))
+def test_random_schedules_lose_nothing(seed):
+    Schedule(seed).run()
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "fault", "message"),
+    [
+        (Site, "accepts_writes", lambda self: True, "accept writes at once"),
+        (Transitions, "_is_site_drained", lambda self, now_ms: True, "accept writes at once|lacks"),
+    ],
+)
+def test_the_schedules_notice_a_broken_rule(monkeypatch, owner, name, fault, message):
+    def run_schedules() -> None:
+        for seed in range(30):
+            schedule = Schedule(seed)
+            schedule.group.join()
+            with monkeypatch.context() as patch:
+                patch.setattr(owner, name, fault)
+                schedule.run()
+
+    with pytest.raises(AssertionError, match=message):
+        run_schedules()
+
+
+def test_a_standby_serves_reads_refuses_writes_and_leaves_expiry_to_the_primary():
+    group = filled().join()
+    eu, us = group.sites
+    eu.must(eu.master_of(0), "SET", KEY + "ttl", "1", "PX", 2_000)
+    group.wait_equal()
+    assert get(us) == b"old"
+    assert error_code(us.client.ask(us.master_of(0), "SET", KEY, "new")) == b"READONLY"
+    assert eu.client.ask(eu.master_of(0), "WAIT", 2, 300) == 1
+    group.isolate(us)
+    keys = us.client.ask(us.master_of(0), "DBSIZE")
+    group.world.run(5_000)
+    assert get(us, KEY + "ttl") is None
+    assert us.client.ask(us.master_of(0), "DBSIZE") == keys
+    assert us.status(us.master_of(0))["lag-ms"] >= 5_000
+    group.world.heal()
+    group.wait_equal()
+
+
+@pytest.mark.parametrize("config", [{"save": "3600 1"}, {"appendonly": "yes"}], ids=["rdb", "aof"])
+def test_failovers_restarts_resharding_and_switchovers_need_no_full_sync(config):
+    group = filled(sites=3, **config).join()
+    before = group.full_syncs()
+    for site in group.sites[:2]:
+        for stop in (group.world.terminate, group.world.kill):
+            master = site.master_of(0)
+            group.eu.write(0)
+            stop(master)
+            group.world.run_until(lambda: not site.is_running(master), 10_000)  # noqa: B023
+            group.world.start(master)
+            group.wait_settled(group.eu)
+    assert group.eu.migrate(100, 199, 1) == OK
+    group.wait(lambda: group.us.owner_of(100) == 1, 5_000, "the standby follows the migration")
+    group.switch_over(group.us)
+    group.us.must(group.us.master_of(1), "SET", KEY, "new")
+    group.switch_over(group.eu)
+    group.wait_equal()
+    assert (get(group.eu), group.full_syncs()) == (b"new", before)
+
+
+@pytest.mark.parametrize("is_held_back", [True, False])
+def test_a_standby_is_never_ahead_of_the_replicas_that_can_take_over(monkeypatch, is_held_back):
+    if not is_held_back:
+        monkeypatch.setattr(Downstream, "_horizon", lambda self, current: -1)
+    group = filled().join()
+    eu, before = group.eu, group.full_syncs()
+    master, replica = eu.members[0]
+    group.world.cut(master, replica)
+    eu.must(master, "SET", KEY, "lost in the failover")
+    group.world.run(300)
+    group.world.kill(master)
+    group.world.drop_unsent()
+    group.world.heal()
+    group.world.start(master)
+    group.wait_equal(30_000)
+    assert get(group.us) == b"old"
+    assert (group.full_syncs() == before) == is_held_back
+
+
+def test_the_primary_serves_until_both_sites_agree():
+    group = filled().join()
+    eu, us = group.sites
+    for first, second, to in ((eu, us, us), (eu, us, eu)):
+        primary = eu if to is us else us
+        first.configure(site_primary=to.name)
+        group.world.run(3_000)
+        assert primary.all_masters(role="primary")
+        second.configure(site_primary=to.name)
+        group.world.run_until(lambda: not primary.accepts_writes(), 5_000)  # noqa: B023
+        pause_ms = group.world.run_until(lambda: to.all_masters(role="primary"), 5_000)  # noqa: B023
+        assert pause_ms < 500  # Simulated time, in which a round trip takes 80 ms.
+        group.wait_settled(to)
+
+
+@pytest.mark.parametrize("waits_for_heir", [True, False])
+def test_a_standby_shard_keeps_moved_slots_until_another_shard_has_them(monkeypatch, waits_for_heir):
+    if not waits_for_heir:
+        monkeypatch.setattr(SlotFollower, "orphaned_by", lambda self, later: 0)
+    group = filled().join()
+    eu, us = group.sites
+    group.isolate(us, us.members[1])
+    assert eu.migrate(100, 199, 1) == OK
+    group.world.run(2_000)
+    assert (us.status(us.master_of(0))["problem"] == "WaitingForShard") == waits_for_heir
+    group.isolate(eu)
+    group.force(us)
+    assert (get(us) == b"old") == waits_for_heir
+
+
+def test_a_replaced_primary_stops_saves_its_writes_and_follows():
+    group = filled().join()
+    eu, us = group.sites
+    group.isolate(eu)
+    isolated_ms = group.world.now_ms
+    group.world.run(100)
+    eu.must(eu.master_of(0), "SET", KEY, "only in eu")
+    assert error_code(us.client.ask(us.master_of(0), "REDOUBT", "SITE-PROMOTE", 1)) == b"ERR"
+    assert group.force(us) < 500
+    assert isolated_ms - 500 < us.status(us.master_of(0))["complete-until-ms"] <= isolated_ms
+    group.world.heal()
+    group.wait_settled(us)  # site-primary still names eu there.
+    group.wait_equal()
+    [saved] = [data for path, data in eu.host(eu.master_of(0)).disk.items() if "diverged-" in path]
+    assert b"only in eu" in saved
+    assert get(eu) == b"old"
+
+
+def test_a_forced_promotion_does_not_wait_for_a_shard_that_is_down():
+    group = filled().join()
+    us = group.us
+    group.isolate(group.eu)
+    for address in us.members[2]:
+        group.world.kill(address)
+    us.configure(site_primary="us")
+    us.must(us.master_of(0), "REDOUBT", "SITE-PROMOTE", 1)
+    us.write(0, limit_ms=10_000)
+
+
+def test_a_primary_that_lost_its_data_erases_nothing_without_the_override():
+    group = filled(shards=1, replicas=0).join()
+    eu, us = group.sites
+    restart(eu, eu.addresses())
+    wait_for_problem(group, us, "DifferentData")
+    assert get(us) == b"old"
+    us.must(us.master_of(0), "REDOUBT", "SITE-RESYNC")
+    group.wait_equal()
+    assert get(us) is None
+
+
+def test_a_cluster_with_data_of_its_own_erases_nothing_without_the_override():
+    group = filled(shards=1, replicas=0)
+    eu, us = group.sites
+    us.must(us.master_of(0), "SET", KEY, "mine")
+    for site in group.sites:
+        group.enroll(site, eu)
+    wait_for_problem(group, us, "DifferentData")
+    assert get(us) == b"mine"
+
+
+def test_two_primaries_of_different_groups_keep_serving_until_one_is_overridden():
+    group = filled(shards=1)
+    eu, us = group.sites
+    group.isolate(us)
+    for site in group.sites:
+        group.enroll(site, site)
+    group.wait(lambda: all(site.all_masters(has_data=1) for site in group.sites), 10_000, "two groups")
+    group.world.heal()
+    us.configure(site_primary="eu")
+    wait_for_problem(group, us, "DifferentGroup")
+    us.must(us.master_of(0), "SET", KEY, "mine")
+    us.must(us.master_of(0), "REDOUBT", "SITE-RESYNC")
+    group.wait_settled(eu)
+    group.wait_equal()
+    assert get(us) == b"old"
+
+
+def test_a_recreated_old_primary_joins_as_a_standby():
+    group = filled(shards=1, replicas=0).join()
+    eu, us = group.sites
+    [address] = eu.addresses()
+    group.world.kill(address)
+    group.force(us)
+    group.world.lose_disk(address)
+    group.world.start(address)
+    group.world.watchers.append(lambda world: eu.accepts_writes() and pytest.fail("eu accepts writes"))
+    eu.form()
+    group.wait_equal()
+    assert get(eu) == b"old"
+
+
+def test_a_standby_without_its_directives_stays_read_only_until_it_leaves():
+    group = filled(shards=1, replicas=0, appendonly="yes").join()
+    us, [address] = group.us, group.us.addresses()
+    group.world.run(1_000)
+    us.host(address).config = {
+        name: one for name, one in us.host(address).config.items() if "site" not in name
+    }
+    restart(us, [address])
+    wait_for_problem(group, us, "Misconfigured")
+    assert error_code(us.client.ask(address, "SET", KEY, "new")) == b"READONLY"
+    us.must(address, "REDOUBT", "SITE-LEAVE")
+    us.must(address, "APPEND", KEY, " and new")
+    restart(us, [address])
+    group.world.run(1_000)
+    assert (get(us), us.status(address)) == (b"old and new", {})
+    group.enroll(us, group.eu)  # Its own write must not pass for the primary's data.
+    wait_for_problem(group, us, "DifferentData")
+
+
+def test_a_standby_that_has_half_of_a_run_continues_exactly():
+    """Cut a standby master's AOF at each command of its last run."""
+    group = filled(shards=1, replicas=0, appendonly="yes", cluster_databases="4").join()
+    eu, us = group.sites
+    [address], before = us.addresses(), group.full_syncs()
+    for cut_commands in range(1, 5):
+        end = group.world.connect(eu.master_of(0))
+        group.world.send(end, b"INCR a\r\nSELECT 2\r\nINCR b\r\nINCR b\r\nSELECT 0\r\nINCR a\r\n")
+        group.wait_equal()
+        group.world.run(200)
+        group.world.kill(address)
+        disk = us.host(address).disk
+        path = max(one for one in disk if one.endswith(".incr.aof"))
+        for _ in range(cut_commands):
+            disk[path] = disk[path][: disk[path].rindex(b"*2\r\n")]
+        group.world.start(address)
+        group.wait_equal()
+    assert group.full_syncs() == before
+
+
+@pytest.mark.parametrize("replicas", [0, 1])
+def test_an_interrupted_full_sync_that_dropped_the_old_dataset_loses_nothing(replicas):
+    group = filled(shards=1, replicas=replicas, repl_backlog_size="16384")
+    eu, us = group.sites
+    if replicas:  # A single shard elects its master only among three members.
+        us.configure(cluster_replica_no_failover="yes")
+    numbers = count()
+
+    def fill(keys: int) -> None:
+        for _ in range(keys):
+            number = next(numbers) % 300
+            eu.must(eu.master_of(0), "SET", f"{KEY}{number}", group.world.random.randbytes(5_000).hex())
+
+    fill(300)
+    group.join()
+    master = us.master_of(0)
+    us.configure(maxmemory="3500000")
+    group.isolate(us)
+    group.world.run(5_000)
+    fill(50)
+    group.world.heal()
+    group.world.run_until(lambda: us.cluster(master).state.replication.is_dataset_dropped, 60_000)
+    group.isolate(us)
+    us.configure(site_primary="us")
+    us.must(master, "REDOUBT", "SITE-PROMOTE", 1)
+    group.world.run_until(lambda: not us.is_running(master), 10_000, "the master exits")
+    if replicas:
+        [master] = us.replicas_of(0)[-1:]
+        us.must(master, "REDOUBT", "ROLE", "MASTER", 100, us.lease)
+    else:
+        group.world.start(master)
+    group.wait(lambda: us.all_masters(role="primary", has_data=1), 10_000, "the promotion ends")
+    assert us.client.ask(master, "DBSIZE") == 302
