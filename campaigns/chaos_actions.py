@@ -183,7 +183,7 @@ class ChaosActions:
 
     def follow_hints(self) -> None:
         """Perform the repairs that the operator leaves to a person by design."""
-        self._incidents.retire_beyond_bound()
+        self._incidents.retire_left_volumes()
 
     def revert_all(self) -> None:
         """Revert every active fault."""

@@ -75,12 +75,21 @@ class Incidents:
             )
         return f"{node} {held}, then {' and '.join(steps)}, repaired after {took_s:.0f} s"
 
-    def retire_beyond_bound(self) -> None:
-        """Act as the person on call once the operator has used up a shard's replacements: follow the hint."""
+    def retire_left_volumes(self) -> None:
+        """Follow the hint for a volume that the operator leaves to a person by design.
+
+        Either the shard's replacements are used up, or an updated Pod rejects the files, which proves no
+        damage. In any other case, the operator must repair the shard by itself.
+        """
         for blocker in self._deployment.blockers("VolumeUnusable"):
             replaced = self._deployment.status("replacedVolumes") or []
             is_used_up = sum(one["shard"] == blocker["shard"] for one in replaced) >= REPLACEMENTS_MAX
-            if is_used_up and (command := re.search("`kubectl (label pvc .+?)`", blocker["hint"])):
+            is_halted = any(
+                one["shard"] == blocker["shard"] for one in self._deployment.blockers("RollHalted")
+            )
+            if (is_used_up or is_halted) and (
+                command := re.search("`kubectl (label pvc .+?)`", blocker["hint"])
+            ):
                 self._deployment.platform.kubectl(*shlex.split(command[1]), check=False)
 
     def busy_script(self, role: str) -> str:
@@ -156,7 +165,7 @@ class Incidents:
 
     def _is_repaired_without(self, node: str) -> bool:
         """Return whether all shards are complete, and no Pod is on the node or waits for it."""
-        self.retire_beyond_bound()
+        self.retire_left_volumes()
         is_redundant = self._truth.health().is_redundant
         return is_redundant and not self._uids(lambda one: one["spec"].get("nodeName", node) == node)
 
