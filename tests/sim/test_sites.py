@@ -149,19 +149,19 @@ def test_the_primary_serves_until_both_sites_agree():
         group.wait_settled(to)
 
 
-@pytest.mark.parametrize("waits_for_heir", [True, False])
-def test_a_standby_shard_keeps_moved_slots_until_another_shard_has_them(monkeypatch, waits_for_heir):
-    if not waits_for_heir:
+@pytest.mark.parametrize("waits_for_recipient", [True, False])
+def test_a_standby_shard_keeps_moved_slots_until_another_shard_has_them(monkeypatch, waits_for_recipient):
+    if not waits_for_recipient:
         monkeypatch.setattr(SlotFollower, "orphaned_by", lambda self, later: 0)
     group = filled().join()
     eu, us = group.sites
     group.isolate(us, us.members[1])
     assert eu.migrate(100, 199, 1) == OK
     group.world.run(2_000)
-    assert (us.status(us.master_of(0))["problem"] == "WaitingForShard") == waits_for_heir
+    assert (us.status(us.master_of(0))["problem"] == "WaitingForShard") == waits_for_recipient
     group.isolate(eu)
     group.force(us)
-    assert (get(us) == b"old") == waits_for_heir
+    assert (get(us) == b"old") == waits_for_recipient
 
 
 def test_a_replaced_primary_stops_saves_its_writes_and_follows():

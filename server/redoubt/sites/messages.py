@@ -64,7 +64,7 @@ class Record:
     slots: int = 0
     slots_epoch: int = 0
     """The writer's config epoch. Within a term, the claim with the higher epoch is newer."""
-    heirs: tuple[tuple[int, int], ...] = ()
+    recipients: tuple[tuple[int, int], ...] = ()
     """The number and the config epoch of each shard that took slots since the previous record."""
     seal: str = ""
     """A random ID, once the writer has ended `term` for the sake of `known`. No write follows."""
@@ -166,7 +166,7 @@ def _field(name: str, annotation: str, value: Any) -> Any:
         return mask_of_ranges(parse_ranges(value)) if value else 0
     if name == "rank":
         return _pair(value)
-    if name == "heirs":
+    if name == "recipients":
         return tuple(map(_pair, value))
     if kind in _NESTED:
         return _build(_NESTED[kind], value)

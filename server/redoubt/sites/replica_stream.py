@@ -84,7 +84,7 @@ class ReplicaStream:
         if site_field(argv) == SITE_FIELD:
             # A primary that leaves the group erases its record.
             record = decode(Record, argv[1][len(SITE_FIELD) + 1 :])
-            if (orphaned := self.slots.orphaned_by(record)) and not self.slots.have_heirs_passed(record):
+            if (orphaned := self.slots.orphaned_by(record)) and not self.slots.have_recipients_passed(record):
                 self.site.report(Reason.WAITING_FOR_SHARD, waiting_for(orphaned))
                 self.is_held = True
                 return

@@ -83,13 +83,13 @@ class SlotFollower:
                 lost &= ~report.slots
         return lost
 
-    def have_heirs_passed(self, later: Record) -> bool:
+    def have_recipients_passed(self, later: Record) -> bool:
         """Return whether the shards that took this shard's slots are beyond that moment.
 
-        An heir's full sync can skip the whole period in which the heir had the slots.
+        A recipient's full sync can skip the whole period in which the recipient had the slots.
         """
         ranks = [(report.shard, report.rank) for _, report in self.directory.others()]
-        return bool(later.heirs) and all(
+        return bool(later.recipients) and all(
             any(number == shard and rank >= (later.term.epoch, epoch) for number, rank in ranks)
-            for shard, epoch in later.heirs
+            for shard, epoch in later.recipients
         )

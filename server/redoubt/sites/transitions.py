@@ -86,16 +86,20 @@ class Transitions:
         if record is None or not site.is_writer or not site.may_append():
             return
         lost = record.slots & ~topology.myself.slots
-        heirs = list(topology.owners_of(lost)) if lost else []
+        recipients = list(topology.owners_of(lost)) if lost else []
         slots = record.slots | topology.myself.slots  # A slot without an owner stays where its keys are.
-        for heir in heirs:
-            slots &= ~heir.slots
+        for recipient in recipients:
+            slots &= ~recipient.slots
         # The target of an open grant may already own the slots, and a higher epoch would beat its claim.
         epoch = record.slots_epoch if topology.grants else topology.myself.config_epoch
         if (slots, epoch, site.shard()) != (record.slots, record.slots_epoch, record.shard):
-            reports = [(self.directory.report_of(heir), heir.config_epoch) for heir in heirs]
-            known = tuple((report.shard if report else -1, heir_epoch) for report, heir_epoch in reports)
-            site.write(replace(record, shard=site.shard(), slots=slots, slots_epoch=epoch, heirs=known))
+            reports = [
+                (self.directory.report_of(recipient), recipient.config_epoch) for recipient in recipients
+            ]
+            known = tuple(
+                (report.shard if report else -1, recipient_epoch) for report, recipient_epoch in reports
+            )
+            site.write(replace(record, shard=site.shard(), slots=slots, slots_epoch=epoch, recipients=known))
 
     # The old primary.
 
@@ -140,11 +144,11 @@ class Transitions:
         record = site.record
         assert record is not None
         if not record.known.is_same(term):
-            site.write(replace(record, known=term, heirs=()))
+            site.write(replace(record, known=term, recipients=()))
         has_open_migration = bool(migrations.exports or migrations.imports or site.topology.grants)
         # A member that does not know the term could be promoted, and accept writes beside the new primary.
         if site.is_record_everywhere() and not has_open_migration and site.cluster.is_confirmed_master():
-            site.write(replace(record, known=term, heirs=(), seal=new_id(site.state.random)))
+            site.write(replace(record, known=term, recipients=(), seal=new_id(site.state.random)))
             self.downstream.expedite()
 
     # The new primary.
