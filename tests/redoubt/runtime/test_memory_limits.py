@@ -77,8 +77,10 @@ def test_a_full_member_that_saves_stays_within_the_limit_that_its_maxmemory_was_
         connection.ask("BGSAVE")
         subprocess.run(writing, capture_output=True, check=True)
         until(lambda: b"rdb_bgsave_in_progress:0" in connection.ask("INFO", "persistence"))
-        peak_kib = Path(f"/proc/{server.process.pid}/status").read_text().split("VmHWM:")[1].split()[0]
-        assert limit * 0.6 < int(peak_kib) << 10 < limit * 0.9
+        status = Path(f"/proc/{server.process.pid}/status").read_text()
+        peak_kib, code_kib = (int(status.split(name)[1].split()[0]) for name in ("VmHWM:", "RssFile:"))
+        # How much code is mapped depends on the page cache. The code needs a tenth of the limit.
+        assert limit * 0.5 < (peak_kib - code_kib) << 10 < limit * 0.8
 
 
 def resident_bytes(connection: Connection) -> int:

@@ -217,7 +217,8 @@ def test_a_real_server_forks_while_it_builds_and_keeps_its_file_without_the_libr
                 if number % 50 == 0:
                     assert client.ask("VSIM", "v", "ELE", number // 2, "EF", 30)[0] == b"%d" % (number // 2)
             assert not isinstance(client.ask("BGSAVE"), ErrorReply)
-            until(lambda: b"rdb_changes_since_last_save:0\r\n" in client.ask("INFO", "persistence"))
+            until(lambda: b"rdb_bgsave_in_progress:0\r\n" in client.ask("INFO", "persistence"))
+            assert b"rdb_changes_since_last_save:0\r\n" in client.ask("INFO", "persistence"), server.log()
         server.kill()
         server.start()
         with closing(server.connect()) as client:
