@@ -25,6 +25,7 @@ from redoubt_operator.kube.events import ClusterEvent
 from redoubt_operator.kubectl.overview.entry import Entry
 from redoubt_operator.kubectl.overview.related import Related
 from redoubt_operator.kubectl.overview.related_entries import related_entries
+from redoubt_operator.kubectl.overview.sites import site_cell
 from redoubt_operator.kubectl.overview.status_entries import status_entries
 from redoubt_operator.kubectl.stored_specs import STORED_SPECS
 from redoubt_operator.model.names import Key
@@ -185,7 +186,10 @@ class ConsoleState:
 def _headline(status: Mapping[str, Any]) -> dict[str, Any]:
     """Return the status fields that the cluster list shows."""
     names = ("phase", "message", "members", "slots", "memory")
-    return {name: status[name] for name in names if name in status}
+    headline = {name: status[name] for name in names if name in status}
+    if site := site_cell(dict(status)):
+        headline["site"] = site
+    return headline
 
 
 def _node(node: HostNode) -> dict[str, Any]:

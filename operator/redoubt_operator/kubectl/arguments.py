@@ -7,11 +7,14 @@ working and are hidden from the help and from shell completion.
 from __future__ import annotations
 
 import argparse
+import math
 import sys
+from contextlib import suppress
 from textwrap import fill
 from typing import Final
 
 from redoubt.backup.times import parse_time
+from redoubt_operator.kubectl.operations import RESULT_TIMEOUT_S
 from redoubt_operator.kubectl.rotation import DEFAULT
 from redoubt_operator.kubectl.top import SORT_KEYS
 
@@ -24,6 +27,7 @@ VERBS: Final = {
     "connect": "Run redoubt-cli against a cluster",
     "report": "Collect diagnostics for a bug report",
     "switchover": "Promote a replica to master of its shard",
+    "promote": "Make a standby site the primary site",
     "rebalance": "Rebalance slots by memory usage and load",
     "backup": "Create an on-demand backup",
     "backups": "List backups and recoverable time ranges",
@@ -44,6 +48,13 @@ DETAILS: Final = {
     ),
     "report": ("The archive holds manifests, Events and logs, but no Secrets.", ("demo",)),
     "switchover": ("The command waits for the result.", ("demo 0", "demo 0/demo-0-1")),
+    "promote": (
+        (
+            "The command sets spec.sites.primary to this site and waits for the switchover, which loses no "
+            "write and needs the same edit at the other site. If the primary site is lost, use --force."
+        ),
+        ("demo --context us", "demo --context us --force"),
+    ),
     "rebalance": ("The command waits up to 90 seconds. A longer rebalance continues afterwards.", ("demo",)),
     "backup": (
         (
@@ -76,7 +87,7 @@ DETAILS: Final = {
     ),
 }
 DEFAULT_NAMESPACE: Final = "redoubt-system"
-MUTATING_VERBS: Final = frozenset({"switchover", "rebalance", "backup", "restore", "rotate"})
+MUTATING_VERBS: Final = frozenset({"switchover", "promote", "rebalance", "backup", "restore", "rotate"})
 DEPRECATED_SORT_KEYS: Final = {"full": "memory-percent", "behind": "lag"}
 HELP_COLUMNS: Final = 78
 GLOBAL_FLAGS: Final = ("-n", "--namespace", "--context", "--kubeconfig")
@@ -183,6 +194,8 @@ def _add_own(verb: str, added: argparse.ArgumentParser) -> None:
             _add_restore(added)
         case "cutover":
             _add_cutover(added)
+        case "promote":
+            _add_promote(added)
         case "events":
             add("-w", "--watch", action="store_true", help="keep printing new Events")
         case "report":
@@ -222,6 +235,22 @@ def _add_cutover(added: argparse.ArgumentParser) -> None:
     add("--skip-verify", dest="unchecked", action="store_true", help="do not compare the data")
     add("--unchecked", action="store_true", help=argparse.SUPPRESS)
     add("--repair", action="store_true", help="overwrite or delete keys that differ from the source")
+
+
+def _add_promote(added: argparse.ArgumentParser) -> None:
+    about = "promote without the primary site, and lose the writes that this site has not received"
+    added.add_argument("--force", action="store_true", help=about)
+    waiting = added.add_mutually_exclusive_group()
+    about = f"fail if the site is not the primary after this time (default: {RESULT_TIMEOUT_S:g})"
+    waiting.add_argument("--timeout", type=_seconds, default=RESULT_TIMEOUT_S, metavar="SECONDS", help=about)
+    waiting.add_argument("--no-wait", action="store_true", help="exit as soon as the request is submitted")
+
+
+def _seconds(text: str) -> float:
+    with suppress(ValueError):
+        if 0 < (value := float(text)) < math.inf:
+            return value
+    raise argparse.ArgumentTypeError(f"{text!r} is not a positive number of seconds")
 
 
 def _sort_key(text: str) -> str:

@@ -13,6 +13,7 @@ from typing import Final
 from rich.text import Text
 
 from redoubt_operator.kube.resources import Json
+from redoubt_operator.kubectl.overview.sites import site_cell
 from redoubt_operator.kubectl.table import Column, Row, hidden_columns_line, lay_out
 
 COLUMNS: Final = (
@@ -24,11 +25,15 @@ COLUMNS: Final = (
     Column("MEMORY", is_right=True, hide_order=3),
     Column("MESSAGE", wraps=True),
 )
+SITE: Final = Column("SITE", hide_order=4)
+"""Precedes MESSAGE if some cluster has sites."""
 
 
 def list_page(manifests: Sequence[Json], is_of_all: bool, width: int | None) -> list[Text]:
     """Render the table. `is_of_all` adds the namespaces. `width` is the terminal's width, or None."""
     first = 0 if is_of_all else 1
+    has_sites = any(site_cell(one.get("status") or {}) for one in manifests)
+    columns = (*COLUMNS[:-1], SITE, COLUMNS[-1]) if has_sites else COLUMNS
     rows = []
     for manifest in manifests:
         metadata, status = manifest["metadata"], manifest.get("status") or {}
@@ -38,8 +43,9 @@ def list_page(manifests: Sequence[Json], is_of_all: bool, width: int | None) -> 
             str(metadata["name"]),
             phase,
             *(str(status.get(field, "")) for field in ("members", "slots", "memory")),
+            *([site_cell(status)] if has_sites else []),
             str(status.get("message", "Not reconciled yet")),
         ]
         rows.append(Row(cells[first:], "" if phase == "Running" else "yellow"))
-    table = lay_out(COLUMNS[first:], rows, width)
+    table = lay_out(columns[first:], rows, width)
     return [*table.lines, *hidden_columns_line(table, width)]

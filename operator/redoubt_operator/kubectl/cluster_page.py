@@ -49,6 +49,8 @@ EXPECTED: Final = {
     "CertificateExpires": "False",
     "Archived": "True",
     "SearchReady": "True",
+    "SitesLinked": "True",
+    "PrimarySiteApplied": "True",
     "Paused": "False",
     "DataLost": "False",
 }

@@ -23,6 +23,7 @@ from redoubt_operator.kube.resources import Json
 from redoubt_operator.kubectl.ages import format_duration
 from redoubt_operator.kubectl.cluster_page import EXPECTED, headline, move_lines
 from redoubt_operator.kubectl.event_log import event_lines
+from redoubt_operator.kubectl.overview.sites import SITE_REQUESTS
 from redoubt_operator.model.slot_migrations import MigrationState
 from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.plan.failover.switchover import ACCEPTED
@@ -93,9 +94,10 @@ def _blocked(status: Json, now_s: float) -> Iterator[str]:
 
 
 def _requests(status: Json) -> Iterator[str]:
-    """Yield the requested switchover and rebalance that are still in progress."""
-    for what, row in (("switchover", "lastSwitchover"), ("rebalance", "lastRebalance")):
-        last = status.get(row) or {}
+    """Yield the requested operations that are still in progress."""
+    rows = {**status, **(status.get("sites") or {})}
+    for row, what in {"lastSwitchover": "switchover", "lastRebalance": "rebalance", **SITE_REQUESTS}.items():
+        last = rows.get(row) or {}
         if last.get("result") == ACCEPTED:
             yield f"The requested {what} is in progress: {last.get('message')}"
 

@@ -39,6 +39,7 @@ class Outcome:
 
     text: str
     is_success: bool
+    details: tuple[str, ...] = ()  # Further lines after a success.
 
 
 def switchover(where: str, token: str) -> Operation:

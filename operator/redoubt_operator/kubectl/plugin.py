@@ -35,6 +35,7 @@ from redoubt_operator.kubectl.explanation import explain
 from redoubt_operator.kubectl.kubeconfig import KubeconfigError, connect
 from redoubt_operator.kubectl.operations import Outcome, Refused
 from redoubt_operator.kubectl.passthrough import client_command, cutover_command, kubectl, show_console
+from redoubt_operator.kubectl.promotion import Promotion, promote
 from redoubt_operator.kubectl.restore import RestoreOptions, begin_restore, follow_restore
 from redoubt_operator.kubectl.staleness import operator_warning
 from redoubt_operator.kubectl.terminal import open_console, print_lines, width_of
@@ -182,6 +183,10 @@ async def _operate(kube: Kube, namespace: str, options: argparse.Namespace, cons
         outcome = await follow_backup(
             kube, namespace, await begin_backup(kube, namespace, options.name), _print_progress
         )
+    elif options.verb == "promote":
+        timeout_s = None if options.no_wait else options.timeout
+        wanted = Promotion(namespace, options.name, options.force, timeout_s)
+        outcome = await promote(kube, wanted, _print_progress)
     elif options.verb == "restore":
         outcome = await _restore(kube, namespace, options)
     else:
@@ -194,7 +199,8 @@ async def _operate(kube: Kube, namespace: str, options: argparse.Namespace, cons
         outcome = await operations.submit(kube, namespace, options.name, operation)
     if not outcome.is_success:
         raise Refused(outcome.text)
-    console.out(readable(outcome.text))
+    for line in (outcome.text, *outcome.details):
+        console.out(readable(line))
 
 
 async def _restore(kube: Kube, namespace: str, options: argparse.Namespace) -> Outcome:

@@ -149,11 +149,13 @@ class Page {
 }
 
 function showFleet({ leader, clusters }) {
-  const rows = clusters.map(({ namespace, name, phase, members, memory, message }) => h("tr", { class: phase === "Running" ? "good" : "coming" },
-    h("td", {}, namespace), h("th", { scope: "row" }, h("a", { href: `#${namespace}/${name}` }, name)), h("td", { class: "state" }, phase ?? "–"), h("td", {}, members ?? "–"), h("td", {}, memory ?? "–"), h("td", {}, message ?? "")));
+  const hasSites = clusters.some(({ site }) => site);
+  const columns = ["Namespace", "Name", "Phase", "Members", "Memory", ...(hasSites ? ["Site"] : []), "Status"];
+  const rows = clusters.map(({ namespace, name, phase, members, memory, site, message }) => h("tr", { class: phase === "Running" ? "good" : "coming" },
+    h("td", {}, namespace), h("th", { scope: "row" }, h("a", { href: `#${namespace}/${name}` }, name)), h("td", { class: "state" }, phase ?? "–"), h("td", {}, members ?? "–"), h("td", {}, memory ?? "–"), hasSites && h("td", {}, site ?? "–"), h("td", {}, message ?? "")));
   const standby = leader && h("p", {}, `This operator Pod is on standby. Connect to the leader: `, h("code", {}, `kubectl port-forward -n NAMESPACE pod/${leader} 8081`));
   main.replaceChildren(h("h1", {}, "Clusters"), standby || (rows.length
-    ? h("div", { class: "wide", tabindex: 0, role: "region", "aria-label": "Clusters" }, h("table", {}, h("thead", {}, h("tr", {}, ["Namespace", "Name", "Phase", "Members", "Memory", "Status"].map((name) => h("th", { scope: "col" }, name)))), h("tbody", {}, rows)))
+    ? h("div", { class: "wide", tabindex: 0, role: "region", "aria-label": "Clusters" }, h("table", {}, h("thead", {}, h("tr", {}, columns.map((name) => h("th", { scope: "col" }, name)))), h("tbody", {}, rows)))
     : h("p", {}, "No clusters found. To create a cluster, run ", h("code", {}, "kubectl apply -f manifests/samples/cluster.yaml"))));
 }
 

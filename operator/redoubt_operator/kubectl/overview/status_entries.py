@@ -10,19 +10,26 @@ from redoubt_operator.kubectl.ages import format_age
 from redoubt_operator.kubectl.overview.archive import CONDITION as ARCHIVED
 from redoubt_operator.kubectl.overview.archive import archive_entry
 from redoubt_operator.kubectl.overview.entry import DETAILS_MAX, Entry, Tone, entry
+from redoubt_operator.kubectl.overview.sites import SITE_CONDITIONS, sites_entry
 from redoubt_operator.model.names import LABEL_RETIRED
 from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.plan.core.conditions import INVALID_SPEC
 
 SEARCH_READY: Final = "SearchReady"
-COVERED_CONDITIONS: Final = frozenset({ARCHIVED, SEARCH_READY})
+COVERED_CONDITIONS: Final = frozenset({ARCHIVED, SEARCH_READY, *SITE_CONDITIONS})
 """The entries report these conditions, so a page does not repeat them."""
 RECENT_S: Final = 86_400.0  # The next person on call still learns about a replaced volume.
 
 
 def status_entries(status: Json, now_s: float) -> list[Entry]:
-    """Return the entries for an invalid spec, an index rebuild, replaced volumes and the archive."""
-    found = (_spec(status), _search(status), _volumes(status, now_s), archive_entry(status, now_s))
+    """Return the entries for an invalid spec, sites, an index rebuild, replaced volumes and the archive."""
+    found = (
+        _spec(status),
+        sites_entry(status),
+        _search(status),
+        _volumes(status, now_s),
+        archive_entry(status, now_s),
+    )
     return [one for one in found if one is not None]
 
 
