@@ -14,8 +14,10 @@ from pathlib import Path
 import pytest
 import yaml
 
+from redoubt_operator.model.names import Key
+from redoubt_operator.telemetry.metrics import Metrics
 from testbed.utilities import program
-from tests.charts.installation import OPERATOR_CHART
+from tests.charts.installation import OPERATOR_CHART, Json
 
 ALERTS = {one["alert"]: one for one in yaml.safe_load((OPERATOR_CHART / "files" / "alerts.yaml").read_text())}
 SHARD = 'namespace="shop",cluster="cache",shard="1"'
@@ -61,7 +63,89 @@ def condition(type_, reason):
 
 UNSYNCED = condition("ReplicationHealthy", "ReplicasNotInSync")
 ASLEEP = {condition("Ready", "Hibernated"): "0x20", UNSYNCED: "0x20"}
+
+
+def site(role: str, link: str = "Up", lag_s: int = 0, is_applied: bool = True) -> dict[str, str]:
+    """Return what the operator exports for a site whose status stays the same for 30 minutes."""
+    held = {"Ready": True, "SitesLinked": link == "Up", "PrimarySiteApplied": is_applied}
+    conditions = [{"type": type_, "status": str(is_true), "reason": "Any"} for type_, is_true in held.items()]
+    return exported({"conditions": conditions, "sites": {"role": role, "link": link, "lagSeconds": lag_s}})
+
+
+def exported(status: Json) -> dict[str, str]:
+    metrics = Metrics()
+    metrics.leader.set(1)
+    metrics.set_status(Key("shop", "cache"), status)
+    lines = [one for one in metrics.render().decode().splitlines() if one.startswith("redoubt_")]
+    return {name: f"{value}x30" for name, value in map(str.split, lines)}
+
+
+def link_state(state: str) -> str:
+    return f'redoubt_operator_site_link{{{CLUSTER},link="{state}"}}'
+
+
+def site_role(role: str) -> str:
+    return f'redoubt_operator_site_role{{{CLUSTER},role="{role}"}}'
+
+
+ANY = ".+"  # Matches the name of every alert.
+MEMORY = f"redoubt_pod_memory_share{{{POD}}}"
+FULL_CACHE = {MEMORY: "1.01x30", f"redoubt_pod_evicted_per_second{{{POD}}}": "0x30"}
+RECONNECTING = {
+    site_role("Standby"): "1x20",
+    link_state("Down"): "1 stale " * 10,
+    link_state("Syncing"): "stale 1 " * 10,
+    f"redoubt_operator_site_lag_seconds{{{CLUSTER}}}": "60x20",
+}
+HIBERNATED = {condition("Ready", "Hibernated"): "0x30"}
+QUIET_CASES = {
+    "a healthy primary site": Case(ANY, site("Primary"), 25, False),
+    "a healthy standby site of a full cache": Case(ANY, site("Standby", lag_s=10) | FULL_CACHE, 25, False),
+    "a cluster without sites": Case(ANY, exported({}), 25, False),
+    **{
+        f"a hibernated site in the role {role}": Case(
+            ANY, site(role, "Down", 600, False) | HIBERNATED, 25, False
+        )
+        for role in ("Primary", "Standby", "Promoting")
+    },
+}
 CASES = {
+    "a standby has no link": Case("RedoubtSiteLinkDown", site("Standby", "Down"), 3, True),
+    "a standby gets a full sync": Case("RedoubtSiteLinkDown", site("Standby", "Syncing"), 9, False),
+    "a primary has no link to lose": Case("RedoubtSiteLinkDown", site("Primary", "Down"), 9, False),
+    "a link returns at once": Case("RedoubtSiteLinkDown", RECONNECTING, 9, False),
+    "a standby stays behind": Case("RedoubtSiteLags", site("Standby", lag_s=30), 6, True),
+    "a link never stays up": Case("RedoubtSiteLags", RECONNECTING, 9, True),
+    "a lost link is one alert": Case("RedoubtSiteLags", site("Standby", "Down", 300), 9, False),
+    "a primary has lost its standby": Case("RedoubtStandbyMissing", site("Primary", "Down"), 11, True),
+    "a standby never completes a sync": Case(
+        "RedoubtStandbyMissing",
+        {site_role("Primary"): "1x20", link_state("Down"): "1x5 stale", link_state("Syncing"): "_x6 1x9"},
+        11,
+        True,
+    ),
+    "a standby needs no standby": Case("RedoubtStandbyMissing", site("Standby", "Down"), 11, False),
+    "one site was edited": Case("RedoubtSiteSwitchoverPending", site("Primary", is_applied=False), 16, True),
+    "the edits are ten minutes apart": Case(
+        "RedoubtSiteSwitchoverPending", {condition("PrimarySiteApplied", "Any"): "0x10 1x9"}, 16, False
+    ),
+    "a promotion is stuck": Case("RedoubtNoPrimarySite", site("Promoting", "Down"), 2, True),
+    "a scrape meets a switchover": Case(
+        "RedoubtNoPrimarySite", {site_role("Promoting"): "1 stale"}, 1, False
+    ),
+    "a standby gets its first copy": Case(
+        "RedoubtNotReady", {condition("Ready", "AwaitingPrimarySite"): "0x20"}, 15, False
+    ),
+    "a standby is smaller than its primary": Case(
+        "RedoubtMemoryNearlyFull", site("Standby") | {MEMORY: "1.3x9"}, 7, True
+    ),
+    "a primary site is nearly full": Case("RedoubtMemoryNearlyFull", site("Primary") | FULL_CACHE, 7, True),
+    "a replica is as full as its evicting master": Case(
+        "RedoubtMemoryNearlyFull",
+        FULL_CACHE | {f'redoubt_pod_evicted_per_second{{{SHARD},pod="cache-1-1",role="master"}}': "3x9"},
+        7,
+        False,
+    ),
     "a cluster stays unready for changing reasons": Case(
         "RedoubtNotReady",
         {condition("Ready", "SlotsNotServed"): "0x5 stale", condition("Ready", "NotSeen"): "_x6 0x9"},
@@ -247,13 +331,13 @@ def test_alerts_fire_when_needed_and_only_then(tmp_path: Path) -> None:
             # A count of the alerts, since their texts are not what is tested here.
             "promql_expr_test": [
                 {
-                    "expr": f'count(ALERTS{{alertname="{case.alert}",alertstate="firing"}}) or vector(0)',
+                    "expr": f'count(ALERTS{{alertname=~"{case.alert}",alertstate="firing"}}) or vector(0)',
                     "eval_time": f"{case.minute}m",
                     "exp_samples": [{"labels": "{}", "value": int(case.fires)}],
                 }
             ],
         }
-        for title, case in CASES.items()
+        for title, case in (CASES | QUIET_CASES).items()
     ]
     script = tmp_path / "tests.json"
     script.write_text(json.dumps({"rule_files": [str(rules)], "evaluation_interval": "1m", "tests": tests}))

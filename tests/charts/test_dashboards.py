@@ -21,12 +21,14 @@ from grafana_foundation_sdk.models.dashboard import Dashboard
 from prometheus_client.parser import text_string_to_metric_families
 
 from redoubt.reports import metrics
+from redoubt.state.server import ServerState
 from redoubt_operator.model.names import Key
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.telemetry.metrics import BackupHealth, Metrics, PodSample
 from testbed.utilities import program
 from tests.charts.installation import OPERATOR_CHART, Json
 from tests.redoubt.harness import Harness
+from tests.sim.sites import Group
 
 BOARDS = {
     path.stem: json.loads(path.read_text()) for path in sorted(OPERATOR_CHART.glob("files/dashboards/*.json"))
@@ -58,7 +60,19 @@ def of_server(pod: str, *words: str) -> Iterator[Series]:
         client.ask(*command)
     client.ask("FT.CREATE", "products", "SCHEMA", "name", "TEXT")
     harness.connect().send(b"PSYNC ? -1\r\n")
-    text = "".join(metrics.render(harness.node.state, set()))
+    return of_member(pod, harness.node.state)
+
+
+def of_sites() -> Iterator[Series]:
+    """Scrape the masters of a primary site and of its standby."""
+    group = Group(1, shards=1, replicas=0).join()
+    group.wait(lambda: group.us.status(group.us.master_of(0))["lag-ms"] != -1, 5_000, "a heartbeat")
+    for site in group.sites:
+        yield from of_member(f"cache-{site.name}", site.cluster(site.master_of(0)).state)
+
+
+def of_member(pod: str, state: ServerState) -> Iterator[Series]:
+    text = "".join(metrics.render(state, set()))
     [added] = re.findall(r"podTargetLabels: \[(.*)\]", MONITORS)
     labels = dict.fromkeys((re.sub(r"\W", "_", name) for name in added.split(", ")), "cache")
     return scraped(text, namespace="shop", pod=pod, **labels)
@@ -72,6 +86,7 @@ def of_operator() -> Iterator[Series]:
     told.record_outage(cache, 0, 0.1, 1_700_000_000)
     told.set_archive_lag(cache, (4.0, 5))
     told.set_backup_health([BackupHealth("shop", "cache", "nightly", False, 1_700_000_000, 0)])
+    told.set_status(cache, {"sites": {"role": "Standby", "link": "Up"}})
     told.actions.labels("CreatePod", "failed").inc()
     sample = Sample(0.0, 1, 2, hit_ratio=0.5, replica_lag_bytes=1)
     pods = [PodSample(cache, 0, f"cache-0-{role}", role, sample) for role in ("master", "replica")]
@@ -86,6 +101,7 @@ def series() -> list[Series]:
     return [
         ("ALERTS", alert | labels, "1x20"),
         *of_operator(),
+        *of_sites(),
         *of_server("cache-0-0", "--cluster-enabled", "yes"),
         *of_server("cache-0-1", "--replicaof", "127.0.0.1", "1"),
     ]

@@ -27,7 +27,7 @@
 - alert: RedoubtNotReady
   expr: >-
     max by (namespace, cluster) (
-    redoubt_operator_condition{type="Ready", reason!~"Hibernating|Hibernated|Restoring|Following"}
+    redoubt_operator_condition{type="Ready", reason!~"Hibernating|Hibernated|Restoring|Following|AwaitingPrimarySite"}
     ) == 0
   for: 10m
   labels:
@@ -94,6 +94,61 @@
   annotations:
     summary: Shard {{ $labels.shard }} of {{ $labels.namespace }}/{{ $labels.cluster }} does not meet spec.durability
     description: The master may hold the only copy of acknowledged writes. Check the replicas and status.blockers.
+- alert: RedoubtSiteLinkDown
+  expr: >-
+    max by (namespace, cluster) (redoubt_operator_site_link{link="Down"})
+    and on (namespace, cluster) redoubt_operator_site_role{role="Standby"}
+    unless on (namespace, cluster) redoubt_operator_condition{type="Ready", reason=~"Hibernating|Hibernated"}
+  for: 2m
+  labels:
+    severity: warning
+  annotations:
+    summary: Standby {{ $labels.namespace }}/{{ $labels.cluster }} has no link to the primary site
+    description: A forced promotion would lose all writes since the link failed. The SitesLinked condition names the shards. Check whether the primary site is up.
+- alert: RedoubtSiteLags
+  # The lag also grows while the link is down. A link that keeps reconnecting raises only this alert.
+  expr: >-
+    max by (namespace, cluster) (redoubt_operator_site_lag_seconds) >= 30
+    unless on (namespace, cluster) ALERTS{alertname="RedoubtSiteLinkDown", alertstate="firing"}
+    unless on (namespace, cluster) redoubt_operator_condition{type="Ready", reason=~"Hibernating|Hibernated"}
+  for: 5m
+  labels:
+    severity: warning
+  annotations:
+    summary: A standby site of {{ $labels.namespace }}/{{ $labels.cluster }} is at least {{ $value | humanizeDuration }} behind
+    description: A forced promotion would lose the writes of that period, and a switchover cannot start. Check the bandwidth between the sites and the standby's CPU usage.
+- alert: RedoubtStandbyMissing
+  expr: >-
+    max by (namespace, cluster) (redoubt_operator_site_link{link!="Up"})
+    and on (namespace, cluster) redoubt_operator_site_role{role="Primary"}
+    unless on (namespace, cluster) redoubt_operator_condition{type="Ready", reason=~"Hibernating|Hibernated"}
+  for: 10m
+  labels:
+    severity: warning
+  annotations:
+    summary: A shard of {{ $labels.namespace }}/{{ $labels.cluster }} is not replicated to a standby site
+    description: The loss of this site would lose the shard's recent writes. The SitesLinked condition names the shard.
+- alert: RedoubtSiteSwitchoverPending
+  expr: >-
+    max by (namespace, cluster) (redoubt_operator_condition{type="PrimarySiteApplied"}) == 0
+    unless on (namespace, cluster) redoubt_operator_site_role{role="Promoting"}
+    unless on (namespace, cluster) redoubt_operator_condition{type="Ready", reason=~"Hibernating|Hibernated"}
+  for: 15m
+  labels:
+    severity: warning
+  annotations:
+    summary: The primary site of {{ $labels.namespace }}/{{ $labels.cluster }} differs from spec.sites.primary
+    description: A switchover starts only when both sites have the same spec.sites.primary. The PrimarySiteApplied condition has the reason.
+- alert: RedoubtNoPrimarySite
+  expr: >-
+    max by (namespace, cluster) (redoubt_operator_site_role{role="Promoting"})
+    unless on (namespace, cluster) redoubt_operator_condition{type="Ready", reason=~"Hibernating|Hibernated"}
+  for: 1m
+  labels:
+    severity: critical
+  annotations:
+    summary: No site of {{ $labels.namespace }}/{{ $labels.cluster }} accepts writes
+    description: A switchover or forced promotion has begun and not finished. Restore the link between the sites, or force a promotion.
 - alert: RedoubtNotArchived
   expr: redoubt_operator_archived == 0
   for: 10m
@@ -126,7 +181,11 @@
     summary: A scheduled backup of {{ $labels.namespace }}/{{ $labels.cluster }} is overdue
     description: Schedule {{ $labels.schedule }} was due {{ $value | humanizeDuration }} ago, and no backup has completed since.
 - alert: RedoubtMemoryNearlyFull
-  expr: redoubt_pod_memory_share > 0.9 unless redoubt_pod_evicted_per_second > 0
+  # Replicas and standby sites never evict, so they are as full as the master of a full cache.
+  expr: >-
+    redoubt_pod_memory_share > 0.9
+    unless on (namespace, cluster, shard) redoubt_pod_evicted_per_second > 0
+    unless (redoubt_pod_memory_share < 1.1 and on (namespace, cluster) redoubt_operator_site_role{role="Standby"})
   for: 5m
   labels:
     severity: warning

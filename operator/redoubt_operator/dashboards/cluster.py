@@ -18,6 +18,7 @@ from redoubt_operator.dashboards.panels import (
     variable,
 )
 from redoubt_operator.dashboards.search import search_row
+from redoubt_operator.dashboards.sites import site_rows
 from redoubt_operator.model.slots import SLOTS
 
 OPERATOR_LABELS: Final = 'namespace="$namespace",cluster="$cluster"'
@@ -40,7 +41,16 @@ def cluster() -> Json:
             variable("namespace", "redoubt_operator_shard_serving"),
             variable("cluster", 'redoubt_operator_shard_serving{namespace="$namespace"}'),
         ],
-        [_stats(), _timelines(), _memory(), _speed(), _replication(), _clients(), search_row(POD_LABELS)],
+        [
+            _stats(),
+            _timelines(),
+            _memory(),
+            _speed(),
+            _replication(),
+            _clients(),
+            *site_rows(OPERATOR_LABELS, POD_LABELS),
+            search_row(POD_LABELS),
+        ],
         outages=OPERATOR_LABELS,
     )
 

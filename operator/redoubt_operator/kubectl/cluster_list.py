@@ -25,8 +25,8 @@ COLUMNS: Final = (
     Column("MEMORY", is_right=True, hide_order=3),
     Column("MESSAGE", wraps=True),
 )
-SITE: Final = Column("SITE", hide_order=4)
-"""Precedes MESSAGE if some cluster has sites."""
+SITE: Final = Column("SITE", shorten=lambda cell: cell.partition(",")[0], hide_order=4)
+"""Precedes MESSAGE if some cluster has sites. A narrow terminal shows only the role."""
 
 
 def list_page(manifests: Sequence[Json], is_of_all: bool, width: int | None) -> list[Text]:

@@ -186,7 +186,7 @@ class Reconciler:
             cluster.outages = Outages()  # A hibernating cluster has no outages.
         self._metrics.set_shards_serving(key, shards_served(status))
         self._metrics.set_conditions(key, conditions_held(status))
-        self._metrics.conditions.set(key, status)
+        self._metrics.set_status(key, status)
         self._metrics.durability.set(key, durability_by_shard(status))
         self._metrics.set_archive_lag(key, archive_lag(spec, observed.seen, status, now_s))
         self._listener.on_observed(key, observed.seen, status)
@@ -290,7 +290,7 @@ class Reconciler:
                     self._metrics.forget_outage(key, outage.shard)
             self._metrics.set_shards_serving(key, {})
             self._metrics.set_conditions(key, {})
-            self._metrics.conditions.set(key, {})
+            self._metrics.set_status(key, {})
             self._metrics.durability.set(key, {})
             self._metrics.set_archive_lag(key, None)
         if self._users is not None:

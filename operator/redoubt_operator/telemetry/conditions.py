@@ -10,7 +10,7 @@ from prometheus_client import CollectorRegistry, Gauge
 
 from redoubt_operator.model.names import Key
 
-EXPORTED: Final = frozenset({"Ready", "Stalled", "ReplicationHealthy"})
+EXPORTED: Final = frozenset({"Ready", "Stalled", "ReplicationHealthy", "SitesLinked", "PrimarySiteApplied"})
 
 
 class ConditionGauge:

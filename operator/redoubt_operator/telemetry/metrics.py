@@ -19,6 +19,7 @@ from redoubt_operator.model.names import Key
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.telemetry.conditions import ConditionGauge
 from redoubt_operator.telemetry.durability import DurabilityGauge
+from redoubt_operator.telemetry.sites import SiteCollector
 
 RECONCILE_BUCKETS: Final = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0)
 REQUEST_BUCKETS: Final = (0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0)
@@ -102,7 +103,8 @@ class Metrics:
         serving = "1 if a master serves the shard's slots, otherwise 0."
         self.shard_serving = self._gauge("shard_serving", serving, SHARD_LABELS)
         self.durability = DurabilityGauge(self.registry)
-        self.conditions = ConditionGauge(self.registry)
+        self._conditions = ConditionGauge(self.registry)
+        self._sites = SiteCollector(self.registry)
         noted = "1 if the cluster has an unacknowledged data loss, otherwise 0."
         self.data_lost = self._gauge("data_lost", noted, SHARD_LABELS[:2])
         self.archived, self.archive_lag, self.archive_interval = (
@@ -147,6 +149,11 @@ class Metrics:
         self._shards[key] = frozenset(serving)
         if not serving:
             del self._shards[key]
+
+    def set_status(self, key: Key, status: Mapping[str, Any]) -> None:
+        """Export a cluster's conditions and sites. An empty status removes the series."""
+        self._conditions.set(key, status)
+        self._sites.set(key, status)
 
     def set_conditions(self, key: Key, held: Mapping[str, bool]) -> None:
         """Set the gauges of a cluster's conditions. An empty mapping removes the series."""

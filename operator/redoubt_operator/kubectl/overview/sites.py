@@ -30,7 +30,9 @@ def sites_entry(status: Json) -> Entry | None:
         for one in conditions
         if one["status"] != "True"
     ]
-    shards = [Detail(_tone(one), shard_text(one)) for one in sites.get("shards") or ()]
+    # At a primary site, completeUntil dates from the forced promotion, and the shard has newer writes.
+    is_dated = sites.get("role") != "Primary"
+    shards = [Detail(_tone(one), shard_text(one, is_dated)) for one in sites.get("shards") or ()]
     unhealthy = most_urgent([one for one in shards if one.tone is not Tone.GOOD], "shards")
     tone = Tone.BAD if sites.get("role") == "Promoting" else _tone(sites)
     summary = sentences(_role(sites), link_text(sites).capitalize())
@@ -57,9 +59,9 @@ def link_text(row: Json) -> str:
     return f"{link}, lag {format_duration(lag_s)} or more" if lag_s else f"{link}, lag under 1s"
 
 
-def shard_text(row: Json) -> str:
-    """Describe a row of `status.sites.shards`."""
-    until = row.get("completeUntil")
+def shard_text(row: Json, is_dated: bool = True) -> str:
+    """Describe a row of `status.sites.shards`. `is_dated` adds the time of its data."""
+    until = is_dated and row.get("completeUntil")
     complete = f"Data complete until {until}" if until else ""
     return sentences(f"Shard {row.get('shard')}: {link_text(row)}", complete)
 

@@ -66,6 +66,13 @@ def test_many_unhealthy_shards_are_counted() -> None:
     assert (texts[0], texts[-1]) == ("Shard 9: link down.", "7 more shards are not shown.")
 
 
+@pytest.mark.parametrize("role", ["Standby", "Primary"])
+def test_only_a_standby_has_old_data(role: str) -> None:
+    shards = [{"shard": 0, "link": "Down", "completeUntil": "2026-01-31T14:05:00Z"}]
+    [detail] = entry_of(role=role, shards=shards).details
+    assert ("14:05:00Z" in detail.text) == (role == "Standby")
+
+
 def test_a_hibernated_site_is_no_problem() -> None:
     found = sites_entry({"phase": "Hibernated", "sites": {"link": "Down"}, "conditions": [UNLINKED]})
     assert found is not None
@@ -88,6 +95,7 @@ def test_the_lists_show_the_site() -> None:
     head, first, second = list_page([manifest("a", sites=HEALTHY), manifest("b")], False, None)
     assert head.plain.index("SITE") == first.plain.index(cell)
     assert head.plain.index("MESSAGE") == second.plain.index("Not reconciled")
+    assert "Standby of eu  " in list_page([manifest("a", sites=HEALTHY)], False, 60)[1].plain
     state, key = ConsoleState(), Key("shop", "cache")
     seen = Observation(ClusterMeta(*key, "uid", 1), 1, (), (), (), (), (), None, (), (), {})
     state.on_observed(key, seen, {"sites": HEALTHY})
