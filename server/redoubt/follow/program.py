@@ -35,6 +35,7 @@ from redoubt.follow import target_shards
 from redoubt.follow.control import ControlKey, control_key_of, fresh_status
 from redoubt.follow.cutover import PAUSE_TIMEOUT_MS
 from redoubt.follow.follower import Follower, Settings, Timers
+from redoubt.follow.health import LAG_S_MAX, age_of, check_health
 from redoubt.version import REDOUBT_VERSION
 
 SWITCH_S: Final = 0.0005
@@ -57,10 +58,12 @@ def run(words: list[str], environment: Mapping[str, str]) -> int:
     args = _parser().parse_args(words)
     try:
         outcome, text = VERBS[args.verb](args, environment)
+        print(json.dumps(outcome) if args.json else text)
+        if args.check or args.max_lag is not None:
+            check_health(outcome, LAG_S_MAX if args.max_lag is None else args.max_lag, time.time())
     except TransferError as error:
         report_error(args, error)
         return EXIT_TEMPORARY if error.reason in TEMPORARY_REASONS else 1
-    print(json.dumps(outcome) if args.json else text)
     return 0
 
 
@@ -83,7 +86,7 @@ def _start(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
 def _status(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
     target = target_shards.connect(login_of(args, environment), args.target.split(","))
     found = fresh_status(control_key_of(target))
-    age_s = time.time() - found["at"] + found.get("ageMs", 0) / 1000
+    age_s = age_of(found, time.time())
     is_old = age_s >= OLD_STATUS_S and found["step"] != "Done"
     return found, status_text(found) + (f" (as of {age_s:.0f} s ago)" if is_old else "")
 
@@ -232,7 +235,7 @@ def _parser() -> argparse.ArgumentParser:
         "then replicate every later write until the cutover.",
         epilog=EXIT_CODES,
     )
-    parser.set_defaults(report="")  # Only `start` has --report.
+    parser.set_defaults(report="", check=False, max_lag=None)  # Only one command has each of these.
     parser.add_argument("--version", action="version", version=f"redoubt-follow {REDOUBT_VERSION}")
     verbs = parser.add_subparsers(title="commands", dest="verb", required=True, metavar="COMMAND")
     start = _verb(verbs, "start", "copy all keys, then replicate writes until the cutover")
@@ -255,7 +258,13 @@ def _parser() -> argparse.ArgumentParser:
     )
     add_monitoring(start)
     add_login(start, "from-", "source", "$REDOUBT_SOURCE_AUTH")
-    _verb(verbs, "status", "show the progress and the replication lag")
+    add = _verb(verbs, "status", "show the progress and the replication lag").add_argument
+    about = (
+        "exit with 0 only if the target is following the source, and with 75 while it copies, waits or lags"
+    )
+    add("--check", action="store_true", help=about)
+    about = f"replication lag above which --check fails. Implies --check (default: {LAG_S_MAX:g})"
+    add("--max-lag", type=_seconds, metavar="SECONDS", help=about)
     cutover = _verb(verbs, "cutover", "verify all keys, then switch from the source to the target")
     about = "maximum time for which writes on the source are paused (default: 5)"
     add_renamed(
@@ -289,6 +298,12 @@ def _numbers(word: str) -> list[int]:
     if len(numbers) != word.count(",") + 1:
         raise argparse.ArgumentTypeError(f"expected numbers of databases such as 0,3, found {word!r}")
     return numbers
+
+
+def _seconds(word: str) -> float:
+    if not word.replace(".", "", 1).isdecimal():
+        raise argparse.ArgumentTypeError(f"expected a number of seconds such as 2.5, found {word!r}")
+    return float(word)
 
 
 def _verb(verbs: Any, name: str, text: str) -> argparse.ArgumentParser:
