@@ -3,7 +3,7 @@
 Each step sends every shard one transaction. A command is replayed on the shard that has its keys. The keys
 that the command writes are copied from the source instead when:
 
-- the keys are on several shards (`calls.py`),
+- the keys are on several shards, or in several slots of a Redis Cluster or Valkey Cluster (`calls.py`),
 - the target refuses the command, or would store another result,
 - the command may have failed before a restart (`target_shards.py`).
 
@@ -19,7 +19,7 @@ from typing import Final
 from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.client.transfer.follower_keys import CONTROL, is_own
 from redoubt.data.key_slot import key_slot
-from redoubt.follow import calls
+from redoubt.follow import calls, payloads
 from redoubt.follow.calls import Call, KeyRef
 from redoubt.follow.changes import Changes
 from redoubt.follow.indexes import IndexCopier
@@ -27,7 +27,6 @@ from redoubt.follow.libraries import copy_libraries, libraries_of
 from redoubt.follow.streams import Stream
 from redoubt.follow.target_shards import Target, TargetShard, advance, require_database, results
 from redoubt.follow.transactions import Result, refusal
-from redoubt.follow.values import may_be_misread
 from redoubt.persist.replay.errors import is_index_change
 
 # The spool keeps this much of the applied stream, because a target that fails over may lose recent writes.
@@ -140,9 +139,11 @@ class Applier:
             if own is None:
                 return
             call = own
-        if name in calls.RESTORING and not stream.source_shard.has_key(call[1]):
-            self._keep_migrated(database, call)
-            return
+        if name in calls.RESTORING:
+            call = self._with_readable_payload(database, call)
+            if not stream.source_shard.has_key(call[1]):
+                self._keep_migrated(database, call)
+                return
         if name == b"XADD" and calls.is_duplicate_entry(call):
             return
         if name == b"CLUSTER":
@@ -168,6 +169,12 @@ class Applier:
             require_database(self.target, max(database, calls.other_database(call) or 0))
             self._route(stream, database, call, end)
 
+    def _with_readable_payload(self, database: int, call: Call) -> Call:
+        if not self.target.includes_database(database):
+            return call  # A value that the target cannot hold is no error here.
+        serialize = partial(self.target.shard(call[1]).payload, call[1])
+        return [*call[:3], payloads.for_replay(call[3], serialize), *call[4:]]
+
     def _keep_migrated(self, database: int, call: Call) -> None:
         """Keep a key that MIGRATE has moved. The DEL in the other shard's stream may come before or after."""
         self._migrating_slots.add(key_slot(call[1]))
@@ -191,8 +198,6 @@ class Applier:
     def _can_replay(self, call: Call) -> bool:
         """Return whether the command has the same effect on the target. Otherwise its keys are copied."""
         name = call[0].upper()
-        if name == b"RESTORE" and not self.target.is_redoubt and may_be_misread(call[3]):
-            return False
         # Redoubt rounds the numbers of JSON.SET with FPHA to other digits than Redis stores.
         has_fpha = name == b"JSON.SET" and any(word.upper() == b"FPHA" for word in call[4:])
         return name not in self._refusals.unsupported and not has_fpha
@@ -234,7 +239,7 @@ class Applier:
             self._apply_keyless(database, call, may_have_run)
         elif may_have_run or not self._can_replay(call):
             self._schedule_copy(written)
-        elif len(shards) == 1 and not is_ahead and name not in calls.READS_ANYWHERE:
+        elif self.target.can_run_on_one_shard(used) and not is_ahead and name not in calls.READS_ANYWHERE:
             shards.pop().apply(database, call, is_replayed=True)
         elif len(used) == 1 and is_ahead:
             pass  # the copied value contains this write

@@ -6,7 +6,8 @@ Most commands have their keys on one master of the target and are replayed uncha
 - SCRIPT and FUNCTION go to every master. Pub/Sub messages are dropped.
 - `applier.py` handles the commands that empty or swap databases.
 - Other commands with keys on several masters (SUNIONSTORE, RENAME, ...) cannot run on the target. The keys
-  that they write are copied from the source instead.
+  that they write are copied from the source instead. For a Redis Cluster or Valkey Cluster, that also applies
+  to keys in several slots of one master.
 
 The functions are pure. Source: the commands that Redis 2.8 to 8 and Valkey 9 send to replicas.
 """

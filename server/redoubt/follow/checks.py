@@ -1,17 +1,22 @@
 """Checks of the source and the target that do not change either of them.
 
 `check_before_copy` runs before the target is emptied, so a refused `--replace` leaves the target untouched.
-`Evictions` watches for keys that the target drops by itself. Everything raises TransferError.
+`check_target_slots` detects a resharding of the target. `Evictions` watches for keys that the target drops
+by itself. Everything raises TransferError.
 """
 
 from __future__ import annotations
 
+from redoubt.client.nodes import ClusterError, ranges
 from redoubt.client.transfer import error_hints
+from redoubt.client.transfer.connections import text_of
 from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.client.transfer.source import SourceShard
+from redoubt.follow import cross_slot
 from redoubt.follow.reader import Reader
-from redoubt.follow.target_shards import Target, TargetShard, require_database
+from redoubt.follow.target_shards import Target, TargetShard, require_database, unavailable
 from redoubt.follow.transactions import refusal
+from redoubt.resp.replies import ErrorReply
 
 
 def check_before_copy(source_shards: list[SourceShard], target: Target, may_replace: bool) -> bool:
@@ -39,7 +44,28 @@ def check_before_copy(source_shards: list[SourceShard], target: Target, may_repl
         _check_database(target, max(databases, default=0))
     for shard in target.shards:
         _check_permissions(shard)
+        if shard.needs_script:
+            _check_script(shard)
     return bool(counts[address])
+
+
+def check_target_slots(target: Target) -> None:
+    """Check that each master still has its slots, and that no key is moving between masters.
+
+    A redirect reveals only the slots that are written. A key that moves during a flush or a scan can
+    escape that flush or scan.
+    """
+    for shard in target.shards if target.is_cluster else ():
+        try:
+            shard.node.refresh()
+        except ClusterError as error:
+            raise unavailable(error) from None
+        if slots := [*shard.node.migrating, *shard.node.importing]:
+            text = f"slot {min(slots)} of the target is being migrated on {shard.address}"
+            raise TransferError(Reason.TARGET_UNAVAILABLE, f"{text}. Finish the slot migration")
+        if tuple(ranges(shard.node.slots)) != shard.slots:
+            text = f"the slots of {shard.address} have changed in a resharding or a failover of the target"
+            raise TransferError(Reason.TARGET_UNAVAILABLE, text)
 
 
 def _check_database(target: Target, database: int) -> None:
@@ -64,6 +90,20 @@ def _check_permissions(shard: TargetShard) -> None:
         error = shard.would_refuse(call)
         if error and not error.startswith("OOM"):  # emptying the target makes room
             raise refusal(shard.address, call, error)
+
+
+def _check_script(shard: TargetShard) -> None:
+    """Run the script without commands. An older server fails only when it compiles the script."""
+    call = cross_slot.script_call([], shard.progress_key)
+    [reply] = shard.reader.execute([call])
+    if isinstance(reply, ErrorReply) and not text_of(reply).startswith("OOM"):
+        error = refusal(shard.address, call, text_of(reply))
+        need = "A cluster as the target must run Redoubt, Valkey, or Redis 7.0 or later, and allow EVAL"
+        raise (
+            TransferError(error.reason, f"{error}. {need}")
+            if error.reason is Reason.TARGET_REFUSES
+            else error
+        )
 
 
 class Evictions:

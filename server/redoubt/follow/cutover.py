@@ -21,7 +21,7 @@ from redoubt.client.connection import LinkError
 from redoubt.client.nodes import ClusterError
 from redoubt.client.transfer.connections import info_fields, transfer_error
 from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.follow.checks import Evictions
+from redoubt.follow.checks import Evictions, check_target_slots
 from redoubt.follow.compare import NAMED_MAX, Comparison, Work
 from redoubt.follow.replicators import Replicator
 from redoubt.follow.target_shards import Target, unavailable
@@ -222,6 +222,7 @@ class Cutover:
     def _open(self) -> None:
         for source_shard in self._replicator.source_shards:
             source_shard.find()  # raises SlotsMove if the source was resharded during the pause
+        check_target_slots(self._target)
         self._evictions.check(self._target)
         self._target.commit(everywhere=True)  # a target that is out of memory refuses this
         open_target(self._target)

@@ -30,7 +30,7 @@ from redoubt.client.transfer.replication_link import ReplicationLink, StreamPosi
 from redoubt.client.transfer.source import SourceShard, SourceTopology
 from redoubt.follow import ownership, target_shards
 from redoubt.follow.applier import Applier, FullSyncNeeded, Refusals
-from redoubt.follow.checks import Evictions, TargetEvicts, check_before_copy
+from redoubt.follow.checks import Evictions, TargetEvicts, check_before_copy, check_target_slots
 from redoubt.follow.control import ControlKey, control_key_of
 from redoubt.follow.cutover import failure, open_without_source
 from redoubt.follow.full_sync import BinaryJson, Interrupted, check_snapshot, copy
@@ -210,6 +210,7 @@ class Follower:
             self._evictions.check(target)
         if target.has_all_keys() and self._wait_for_source(target, control_key):
             return self._end(control_key)
+        check_target_slots(target)
         self._source_shards = source_shards = self.settings.sources.source_shards()
         self._check_origin(target, source_shards)
         if self._has_binary_json:
@@ -455,6 +456,7 @@ class Follower:
             is_busy = replicator.step()
             if timers.now("members", MEMBERS_S):
                 self._evictions.check(target)
+                check_target_slots(target)
                 self._prepare(target)  # a replica may have joined
             if timers.now("progress", PROGRESS_S):
                 _save_progress(replicator, target)

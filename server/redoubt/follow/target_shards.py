@@ -49,13 +49,13 @@ from redoubt.client.transfer.errors import Reason, TargetIsReplica, TransferErro
 from redoubt.client.transfer.follower_keys import CONTROL
 from redoubt.client.transfer.replication_link import StreamPosition
 from redoubt.data.key_slot import SLOTS, key_slot
-from redoubt.follow import transactions
+from redoubt.follow import payloads, transactions
 from redoubt.follow.calls import Call, KeyRef
 from redoubt.follow.origin import Origin, decode_origin
 from redoubt.follow.reader import Reader
 from redoubt.follow.target_addresses import candidates
-from redoubt.follow.transactions import Queued, Result
-from redoubt.follow.values import Dumped, portable, restore_command
+from redoubt.follow.transactions import Queued, Result, Sent
+from redoubt.follow.values import Dumped, restore_command
 from redoubt.resp.replies import ErrorReply
 
 SLOTS_FIELD: Final = b"slots"
@@ -81,6 +81,9 @@ class TargetShard(targets.Master):
         super().__init__(node)
         slots = node.slots
         self.slots: tuple[SlotRange, ...] = tuple(ranges(slots))
+        self.is_redoubt = "redoubt_version" in info_fields(node, "server")
+        self.needs_script = bool(slots) and not self.is_redoubt
+        """Whether the server limits a command and a transaction to one slot. See `cross_slot.py`."""
         self.progress_key = own_key(lambda name: not slots or key_slot(name) in slots)
         self.reader = Reader(lambda: new_connection(node), is_target=True)
         self.positions: dict[str, StreamPosition] = {}
@@ -102,7 +105,7 @@ class TargetShard(targets.Master):
         self.current_at_s = 0
         """When the shard last had all writes of the source, in Unix time, or 0."""
         self._queued: list[Queued] = []
-        self._sent: list[Queued] = []
+        self._sent: Sent | None = None
 
     def read_progress(self) -> bool:
         """Load the progress key. Return whether the shard has a complete copy of its current slots."""
@@ -196,8 +199,8 @@ class TargetShard(targets.Master):
         """Forget copied keys that the replication stream has caught up with."""
         for ref in refs:
             del self.ahead[ref]
-        if refs:
-            self.apply(0, [b"HDEL", self.progress_key, *map(_key_field, refs)])
+            # A script cannot pass any number of fields to one command.
+            self.apply(0, [b"HDEL", self.progress_key, _key_field(ref)])
 
     def control(self) -> list[bytes]:
         """Return the control key's fields and values if this shard has the key. Raises TransferError."""
@@ -249,7 +252,7 @@ class TargetShard(targets.Master):
             self.apply(0, [b"HDEL", self.progress_key, REFRESHING_FIELD])
         if rewrites_progress:
             for ref, offset in self.ahead.items():
-                words += [_key_field(ref), b"%d" % offset]
+                self.record_copied(ref, offset)
         for prefix, positions in ((POSITION_FIELD, self.positions), (CONFIRMED_FIELD, self.confirmed)):
             for name, position in positions.items():
                 words += [
@@ -261,7 +264,8 @@ class TargetShard(targets.Master):
 
     def result(self) -> Result:
         """Wait for the transaction that was sent last. Raises TransferError."""
-        sent, self._sent = self._sent, []
+        sent, self._sent = self._sent, None
+        assert sent is not None
         return transactions.receive(self.node, sent)
 
     @property
@@ -271,7 +275,7 @@ class TargetShard(targets.Master):
 
     def _send_queued(self) -> None:
         queued, self._queued = self._queued, []
-        self._sent = transactions.send(self.node, queued, self.progress_key)
+        self._sent = transactions.send(self.node, queued, self.progress_key, self.needs_script)
 
 
 def advance(positions: dict[str, StreamPosition], name: str, position: StreamPosition) -> None:
@@ -302,7 +306,6 @@ class Target(targets.Target):
     """All shards of the target."""
 
     shards: list[TargetShard]
-    is_redoubt: bool
     addresses: list[str]
     """The addresses of all members, set by `prepare`."""
 
@@ -340,11 +343,17 @@ class Target(targets.Target):
         assert isinstance(found, TargetShard)
         return found
 
+    def can_run_on_one_shard(self, refs: list[KeyRef]) -> bool:
+        """Return whether one command may use all these keys."""
+        shard, *others = {self.shard(key) for _, key in refs}
+        return not others and (not shard.needs_script or len({key_slot(key) for _, key in refs}) == 1)
+
     def restore(self, database: int, key: bytes, dumped: Dumped | None) -> None:
         """Queue the command that gives a key this state."""
         shard = self.shard(key)
-        if not self.is_redoubt:
-            dumped = portable(dumped, partial(shard.payload, key))
+        if dumped is not None:
+            payload = payloads.for_copy(dumped.payload, partial(shard.payload, key), shard.is_redoubt)
+            dumped = dumped._replace(payload=payload)
         shard.apply(database, restore_command(key, dumped))
 
     def has_copy(self) -> bool:
@@ -443,10 +452,6 @@ def _connect(options: ConnectionOptions, address: str) -> Target:
     target = Target(found.masters, found.owners)
     target.cluster_databases = found.cluster_databases
     target.shards = [master for master in found.masters if isinstance(master, TargetShard)]
-    target.is_redoubt = "redoubt_version" in info_fields(target.shards[0].node, "server")
-    if target.is_cluster and not target.is_redoubt:
-        text = f"{address} is not a Redoubt cluster. Other servers can be targets only without cluster mode"
-        raise TransferError(Reason.TARGET_REFUSES, text)
     return target
 
 
@@ -476,4 +481,7 @@ def require_database(target: Target, database: int) -> None:
     if target.lacks_database(database):
         is_single = target.cluster_databases == 1
         hint = error_hints.ONLY_DATABASE_0 if is_single else error_hints.CHOOSE_DATABASES
+        if any(shard.is_redis for shard in target.shards):
+            text = f"there are keys in database {database}, and a Redis Cluster has only database 0"
+            raise TransferError(Reason.TARGET_REFUSES, f"{text}. Choose another target, or {hint}")
         raise target.missing_database(database, hint)

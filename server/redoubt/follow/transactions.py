@@ -3,6 +3,8 @@
 A server refuses a command at one of two moments. A refusal to queue the command discards the whole
 transaction. When the command fails during EXEC, the other commands still take effect, including the write of
 the progress key. `target_shards.py` explains how the saved positions account for that.
+
+On a Redis Cluster or Valkey Cluster, one script inside the transaction runs the commands (`cross_slot.py`).
 """
 
 from __future__ import annotations
@@ -13,6 +15,7 @@ from redoubt.client.connection import LinkError
 from redoubt.client.nodes import Node
 from redoubt.client.transfer.connections import text_of, transfer_error
 from redoubt.client.transfer.errors import Reason, TargetFull, TransferError
+from redoubt.follow import cross_slot
 from redoubt.follow.calls import Call, name_of
 from redoubt.resp.replies import ErrorReply, encode_command
 
@@ -33,6 +36,21 @@ class Queued(NamedTuple):
     """The command comes from the replication stream, so copying its keys is a substitute."""
 
 
+class Sent(NamedTuple):
+    """A transaction whose replies are unread."""
+
+    commands: list[Queued]
+    """All commands in the order of their execution, including each SELECT."""
+    script: Queued | None
+    """The EVAL that runs the commands after the direct ones."""
+    direct: list[Queued]
+    """The commands that were sent outside the script."""
+
+    def between_multi_and_exec(self) -> list[Queued]:
+        """Return the commands that the server queues."""
+        return self.direct if self.script is None else [*self.direct, self.script]
+
+
 class Result(NamedTuple):
     """An executed transaction."""
 
@@ -50,8 +68,8 @@ class Unsupported(TransferError):
         self.errors = errors
 
 
-def send(node: Node, commands: list[Queued], progress_key: bytes) -> list[Queued]:
-    """Send a transaction that starts and ends in database 0. Return its commands, including each SELECT.
+def send(node: Node, commands: list[Queued], progress_key: bytes, needs_script: bool) -> Sent:
+    """Send a transaction that starts and ends in database 0. Raises TransferError.
 
     The connection watches the progress key between transactions. If another connection changes the key, such
     as with the delayed last transaction of a killed process, the next EXEC fails instead of repeating writes.
@@ -64,24 +82,27 @@ def send(node: Node, commands: list[Queued], progress_key: bytes) -> list[Queued
             queued.append(Queued(database, [b"SELECT", b"%d" % database], False))
         queued.append(command)
     assert database == 0, "the last command writes the progress key"
-    calls = [[b"MULTI"], *(one.call for one in queued), [b"EXEC"], [b"WATCH", progress_key]]
+    sent = _with_script(queued, progress_key) if needs_script else Sent(queued, None, queued)
+    body = [one.call for one in sent.between_multi_and_exec()]
+    calls = [[b"MULTI"], *body, [b"EXEC"], [b"WATCH", progress_key]]
     try:
         node.client.send_bytes(b"".join(map(encode_command, calls)))
     except LinkError as error:
         raise _lost(node, error) from None
-    return queued
+    return sent
 
 
-def receive(node: Node, commands: list[Queued]) -> Result:
+def receive(node: Node, sent: Sent) -> Result:
     """Read the replies to a transaction. Raises TransferError unless copying keys can make up for errors."""
+    body = sent.between_multi_and_exec()
     try:
-        opened, *queued, executed, _ = [node.client.read_reply() for _ in range(len(commands) + 3)]
+        opened, *queued, executed, _ = [node.client.read_reply() for _ in range(len(body) + 3)]
     except LinkError as error:
         raise _lost(node, error) from None
     if isinstance(opened, ErrorReply):
         raise refusal(node.address, [b"MULTI"], text_of(opened))
     unsupported: dict[bytes, str] = {}
-    for command, reply in zip(commands, queued, strict=True):
+    for command, reply in zip(body, queued, strict=True):
         if isinstance(reply, ErrorReply):
             if not command.is_replayed or not text_of(reply).startswith(UNSUPPORTED):
                 raise refusal(node.address, command.call, text_of(reply))
@@ -95,15 +116,17 @@ def receive(node: Node, commands: list[Queued]) -> Result:
             f"another client changed the progress mark on {node.address}. Run one redoubt-follow per target"
         )
         raise TransferError(Reason.TARGET_UNAVAILABLE, text)
+    if sent.script is not None:
+        executed += _script_replies(node.address, executed.pop())
     failed: dict[int, str] = {}
-    for position, (command, reply) in enumerate(zip(commands, executed, strict=True)):
+    for position, (command, reply) in enumerate(zip(sent.commands, executed, strict=True)):
         if isinstance(reply, ErrorReply):
             if not command.is_replayed or reply.text.startswith(b"OOM"):
                 raise refusal(node.address, command.call, text_of(reply))
             failed[position] = text_of(reply)
         elif command.is_replayed and _found_nothing(command.call, reply):
             failed[position] = ""
-    return Result(commands, failed)
+    return Result(sent.commands, failed)
 
 
 def refusal(address: str, call: Call, text: str) -> TransferError:
@@ -116,6 +139,27 @@ def refusal(address: str, call: Call, text: str) -> TransferError:
         return TargetFull(Reason.TARGET_REFUSES, message)
     reason = Reason.TARGET_UNAVAILABLE if cause.startswith(TEMPORARY) else Reason.TARGET_REFUSES
     return TransferError(reason, f"{address} refused {name_of(call)}: {text}")
+
+
+def _with_script(commands: list[Queued], progress_key: bytes) -> Sent:
+    direct = [one for one in commands if not cross_slot.can_run(one.call)]
+    scripted = [one for one in commands if cross_slot.can_run(one.call)]
+    call = cross_slot.script_call((one.call for one in scripted), progress_key)
+    return Sent(direct + scripted, Queued(0, call, False), direct)
+
+
+def _script_replies(address: str, reply: list[Any] | ErrorReply) -> list[Any]:
+    """Return the replies of a script's commands. Raises TransferError if a key is out of reach.
+
+    Such a script has written the progress key without confirming its commands, so none of them is lost.
+    """
+    if isinstance(reply, ErrorReply):
+        raise refusal(address, [b"EVAL"], text_of(reply))
+    for one in reply:
+        if isinstance(one, ErrorReply) and text_of(one).startswith(cross_slot.REDIRECTS):
+            text = f"{address} no longer serves all of its keys, as during a resharding: {text_of(one)}"
+            raise TransferError(Reason.TARGET_UNAVAILABLE, text)
+    return reply
 
 
 def _found_nothing(call: Call, reply: Any) -> bool:

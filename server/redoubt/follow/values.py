@@ -10,21 +10,14 @@ functions are pure.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, NamedTuple
 
 from redoubt.command_table.type_catalog import JSON_INFO
-from redoubt.data.types.value import Value, type_name
+from redoubt.data.types.value import type_name
 from redoubt.persist.codec.constants import (
     MODULE_VERSION_MAX,
-    TYPE_HASH_LISTPACK,
-    TYPE_LIST_QUICKLIST_2,
     TYPE_MODULE,
-    TYPE_SORTED_SET_LISTPACK,
-    TYPE_STREAM,
-    TYPE_STREAM_2,
-    VERSION_WRITTEN,
     module_name,
 )
 from redoubt.persist.rdb.payload import (
@@ -35,7 +28,6 @@ from redoubt.persist.rdb.payload import (
     read_value,
     restore,
     source_of,
-    version_of,
 )
 from redoubt.persist.value_types.json_document import BINARY_VERSION, TEXT_VERSION
 from redoubt.persist.value_types.registry import type_of
@@ -45,14 +37,6 @@ ESTIMATE_ERROR_MS: Final = 2_000
 MISSING: Final = "is missing on the target"
 EXTRA: Final = "exists only on the target"
 NOT_JSON: Final = -1
-# The types up to RDB version 10 that consist of listpacks.
-LISTPACK_TYPES: Final = (
-    TYPE_STREAM,
-    TYPE_HASH_LISTPACK,
-    TYPE_SORTED_SET_LISTPACK,
-    TYPE_LIST_QUICKLIST_2,
-    TYPE_STREAM_2,
-)
 
 
 class Dumped(NamedTuple):
@@ -102,35 +86,6 @@ def _aspects(key: Dumped | None, now_ms: int) -> dict[str, object]:
     for name, part in parts.items():
         aspects["has a different value" if name == "value" else f"has different {name}"] = part
     return aspects
-
-
-def portable(dumped: Dumped | None, serialize: Callable[[Value], bytes]) -> Dumped | None:
-    """Serialize a value again for the target, if the target may refuse or misread the source's payload."""
-    if dumped is None:
-        return None
-    try:
-        if version_of(dumped.payload) <= VERSION_WRITTEN and not _has_disputed_entry(dumped.payload):
-            return dumped
-        return dumped._replace(payload=serialize(restore(dumped.payload)))
-    except (BadPayload, UntrustedPayload):
-        return dumped  # the target may know the type
-
-
-def may_be_misread(payload: bytes) -> bool:
-    """Return whether a client's RESTORE payload suits only some releases of Redis and Valkey."""
-    try:
-        return bool(payload) and _has_disputed_entry(payload, is_deep=True)
-    except (BadPayload, UntrustedPayload):
-        return False  # the target decides
-
-
-def _has_disputed_entry(payload: bytes, is_deep: bool = False) -> bool:
-    """Return whether a payload has a listpack that some servers misread. See `back_lengths`."""
-    if payload[0] not in LISTPACK_TYPES:
-        return False
-    source = source_of(payload, is_deep=is_deep)
-    read_value(source)
-    return source.has_disputed_entry
 
 
 def is_binary_json(module_id: int) -> bool:
