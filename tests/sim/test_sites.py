@@ -317,3 +317,35 @@ def test_an_interrupted_full_sync_that_dropped_the_old_dataset_loses_nothing(rep
         group.world.start(master)
     group.wait(lambda: us.all_masters(role="primary", has_data=1), 10_000, "the promotion ends")
     assert us.client.ask(master, "DBSIZE") == 302
+
+
+def test_the_old_primary_continues_although_the_new_primary_writes_more_than_its_backlog_holds():
+    group = filled(shards=1).join()
+    eu, us = group.sites
+    before = group.full_syncs()
+    for site in group.sites:
+        site.configure(site_primary="us")
+    group.world.run_until(lambda: us.all_masters(role="primary"), 10_000, "the switchover")
+    group.isolate(eu)
+    for _ in range(30):
+        us.must(us.master_of(0), "SET", KEY, "x" * 100_000)
+    group.world.run(2_000)
+    group.world.heal()
+    group.wait_settled(us)
+    assert group.full_syncs() == before
+    group.world.run(1_000)
+    assert us.cluster(us.master_of(0)).state.replication.stream.backlog.size_bytes < 1_500_000
+
+
+def test_the_primary_reports_the_outage_that_its_backlog_covers_and_no_silent_standby():
+    group = filled(shards=1).join()
+    eu = group.eu
+    for _ in range(70):
+        eu.must(eu.master_of(0), "SET", KEY, "x" * 10_000)
+        group.world.run(1_000)
+    status = eu.status(eu.master_of(0))
+    assert 95 < status["backlog-seconds"] < 110
+    assert status["standbys"].startswith("us=")
+    group.isolate(group.us)
+    group.world.run(4_000)
+    assert eu.status(eu.master_of(0))["standbys"] == ""

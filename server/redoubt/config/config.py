@@ -339,6 +339,7 @@ class Config:
     site_password: str = ""
     site_password_file: str = ""
     site_ca_cert_file: str = ""
+    site_ca_cert: str = ""
     site_compression: bool = False
 
     # Cluster
@@ -439,6 +440,10 @@ class Config:
         `cluster_enabled` alone only means that the node has a cluster bus, a node ID and an assigned role.
         """
         return self.cluster_enabled and self.cluster_protocol
+
+    def has_site_tls(self) -> bool:
+        """Return whether connections to other sites use TLS."""
+        return bool(self.site_ca_cert_file or self.site_ca_cert)
 
     def reported_version(self) -> str:
         """Return the Redis version by which clients enable features."""

@@ -32,6 +32,8 @@ log = logging.getLogger("redoubt")
 ROOM_PERCENT: Final = 75
 # The backlog and the room never shrink below the default size of the backlog.
 BUFFER_BYTES_MIN: Final = 1 << 20
+# The backlog for expected replicas without an output limit. This is the default limit.
+EXPECTED_BYTES_MAX: Final = 256 << 20
 
 
 class BufferBudget(MemoryHolder):
@@ -46,6 +48,9 @@ class BufferBudget(MemoryHolder):
         self.disconnections = 0
         # The backlog has more blocks to free than one tick could.
         self.is_trimming = False
+        # Replicas are about to continue from a recent offset. Until they do, the backlog may grow as far as
+        # their buffers could.
+        self.expects_replicas = False
         self.state.memory.add_holder(self, SHED_BUFFERS)
 
     def tick(self, now_ms: int) -> None:
@@ -70,6 +75,9 @@ class BufferBudget(MemoryHolder):
                 if 0 < peer_room < cost:
                     self._disconnect(peer, cost)
         size_bytes_max = self.state.config.repl_backlog_size
+        if self.expects_replicas:
+            limit_bytes = self.state.config.client_output_buffer_limit["replica"].hard_bytes
+            size_bytes_max = max(size_bytes_max, limit_bytes or EXPECTED_BYTES_MAX)
         if self.state.memory.limit_bytes:
             fitting = min(backlog.size_bytes + available // 2, room - snapshot_bytes)
             size_bytes_max = min(size_bytes_max, max(fitting, BUFFER_BYTES_MIN))

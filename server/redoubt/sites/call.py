@@ -74,7 +74,7 @@ class Call(LinkOwner):
         self.site.state.send(link, b"".join(map(encode_command, requests)))
 
     def failed(self, link: Link, is_refused: bool, now_ms: int) -> None:
-        has_tls = bool(self.site.config.site_ca_cert_file)
+        has_tls = self.site.config.has_site_tls()
         what = "is unreachable, or the TLS handshake failed" if has_tls else "is unreachable"
         if link is self.link:
             self._fail(Reason.UNREACHABLE, "refuses connections" if is_refused else what)

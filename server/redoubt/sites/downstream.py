@@ -27,6 +27,10 @@ HEARTBEAT_MS: Final = 90
 REPLICA_SILENT_MS: Final = 2_000
 # A switchover starts only if the standby needs at most this long for the remaining writes.
 SWITCHOVER_LAG_MS_MAX: Final = 1_000
+# Standbys acknowledge five times per second. The status omits a standby that is silent for this long.
+STANDBY_SILENT_MS: Final = 3_000
+# How long a new primary keeps its whole stream for the other sites. They need a few round trips.
+REJOIN_MS: Final = 30_000
 
 
 @dataclass(slots=True)
@@ -54,6 +58,7 @@ class Downstream:
         self._beat_ms = 0
         # The offset for which acknowledgements were requested, while the standbys wait for it.
         self._awaited_offset = -1
+        self._rejoin_until_ms = 0
 
     @property
     def is_waiting(self) -> bool:
@@ -104,6 +109,9 @@ class Downstream:
         if not site.is_master:
             self.disconnect()
         self.standbys = [one for one in self.standbys if not one.peer.session.is_closed]
+        if self.master.budget.expects_replicas:
+            have_rejoined = set(site.other_sites()) <= set(self.linked_sites())
+            self.master.budget.expects_replicas = not have_rejoined and now_ms < self._rejoin_until_ms
         if not self.standbys or now_ms - self._beat_ms < HEARTBEAT_MS:
             return
         self._beat_ms = now_ms
@@ -114,6 +122,12 @@ class Downstream:
             for standby in self.standbys:
                 if standby.peer.is_fed():
                     standby.peer.send_encoded(frame)
+
+    def expect_standbys(self, now_ms: int) -> None:
+        """Keep the stream from now on. Clients could overrun the backlog before the other sites connect."""
+        self._rejoin_until_ms = now_ms + REJOIN_MS
+        self.master.budget.expects_replicas = True
+        self.master.budget.tick(now_ms)
 
     def expedite(self) -> None:
         """Send the stream up to the current offset as soon as a replica acknowledges it."""
@@ -163,7 +177,17 @@ class Downstream:
         now_ms = self.site.state.now_ms
         return [one.site for one in self.standbys if now_ms - one.heard_ms <= SWITCHOVER_LAG_MS_MAX]
 
+    def lags_ms(self) -> dict[str, int]:
+        """Return the lag of each standby that is not silent, or -1 during its full sync."""
+        now_ms = self.site.state.now_ms
+        return {
+            one.site: one.lag_ms(now_ms)
+            for one in self.standbys
+            if one.progress is None or now_ms - one.heard_ms <= STANDBY_SILENT_MS
+        }
+
     def disconnect(self) -> None:
         """Close the links of all standbys."""
+        self.master.budget.expects_replicas = False
         for standby in self.standbys:
             self.site.state.close(standby.peer.session)

@@ -31,6 +31,10 @@ _RECEIVED: Final = metrics.counter(
 _STANDBY_UP: Final = metrics.gauge(
     "redoubt_site_standby_up", "On a primary master, 1 if the standby site in the label replicates it."
 )
+_BACKLOG: Final = metrics.gauge(
+    "redoubt_site_backlog_seconds",
+    "On a primary master, the outage of a standby that the backlog covers at the last minute's write rate.",
+)
 
 
 def site_fields(state: ServerState) -> info.Fields:
@@ -51,11 +55,16 @@ def site_samples(state: ServerState) -> list[metrics.Sample]:
         _FULL_SYNCS.sample(upstream.full_syncs),
         _RECEIVED.sample(upstream.received_bytes),
     ]
-    if site.is_master and is_primary:
+    # A shard without slots is being added or removed, and the other site may lack that shard.
+    if not site.is_master or not site.topology.myself.slots:
+        return samples
+    if is_primary:
+        if (seconds := service.write_rate.seconds_covered(site.stream.backlog)) >= 0:
+            samples.append(_BACKLOG.sample(seconds))
         linked = service.downstream.linked_sites()
         for name in site.other_sites():
             samples.append(_STANDBY_UP.sample(int(name in linked), metrics.labels([("site", name)])))
-    elif site.is_master:
+    else:
         samples.append(_LINK_UP.sample(int(upstream.stream is not None)))
         if upstream.lag_ms() >= 0:
             samples.append(_LAG.sample(upstream.lag_ms() / 1000))
@@ -63,4 +72,4 @@ def site_samples(state: ServerState) -> list[metrics.Sample]:
 
 
 info.register("replication", site_fields)
-metrics.register(site_samples, [_PRIMARY, _EPOCH, _LINK_UP, _LAG, _FULL_SYNCS, _RECEIVED, _STANDBY_UP])
+metrics.register(site_samples, [_PRIMARY, _EPOCH, _LINK_UP, _LAG, _FULL_SYNCS, _RECEIVED, _STANDBY_UP, _BACKLOG])

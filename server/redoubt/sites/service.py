@@ -19,6 +19,7 @@ from redoubt.sites.site import Problem, Reason, Site
 from redoubt.sites.slots import SlotFollower
 from redoubt.sites.transitions import Transitions
 from redoubt.sites.upstream import Upstream
+from redoubt.sites.write_rate import WriteRate
 
 if TYPE_CHECKING:
     from redoubt.cluster.cluster import Cluster
@@ -40,13 +41,15 @@ class Sites(SitesHook):
         self.downstream = Downstream(site, self.directory)
         self.probes = Probes(site, self.run)
         self.transitions = Transitions(site, self.directory, self.slots, self.upstream, self.downstream)
+        self.write_rate = WriteRate()
         # The newest record that the replicas have too.
         self._replicated: Record | None = None
         self._seen: tuple[int, ...] = ()
         self._role_changes = cluster.roles.changes
         self._is_waiting = False
         self._is_running = False
-        site.awaits_probes = is_starting and site.term is None
+        # A managed node gets its directives after its start, but before its role.
+        site.awaits_probes = (is_starting or not cluster.role.is_assigned) and site.term is None
         self.follow_config()
 
     def follow_config(self) -> None:
@@ -61,6 +64,7 @@ class Sites(SitesHook):
         self.directory.forget_removed()
         self.upstream.tick(now_ms)
         self.downstream.tick(now_ms)
+        self.write_rate.tick(site.replication.offset, now_ms)
         is_probing = site.is_master and self.upstream.stream is None
         linked = self.downstream.linked_sites()
         self.probes.tick([one for one in site.other_sites() if is_probing and one not in linked], now_ms)
@@ -113,8 +117,8 @@ class Sites(SitesHook):
         site, term, record, problem = self.site, self.site.term, self.site.record, self.problem()
         if not self.is_active:
             return []
-        is_primary, now_ms = site.accepts_writes(), self.state.now_ms
-        standbys = [f"{one.site}={one.lag_ms(now_ms)}" for one in self.downstream.standbys]
+        is_primary = site.accepts_writes()
+        standbys = [f"{name}={lag_ms}" for name, lag_ms in self.downstream.lags_ms().items()]
         return [
             ("site-name", site.name),
             ("site-role", "primary" if is_primary else "standby"),
@@ -132,6 +136,7 @@ class Sites(SitesHook):
             ),
             ("site-full-syncs", self.upstream.full_syncs),
             ("site-standbys", ",".join(standbys)),
+            ("site-backlog-seconds", self.write_rate.seconds_covered(site.stream.backlog)),
             ("site-ready-for", self.directory.own.ready_for if self.directory.own else ""),
             ("site-problem", problem.reason.value if problem else ""),
             ("site-problem-message", problem.message if problem else ""),

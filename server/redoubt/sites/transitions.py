@@ -204,6 +204,7 @@ class Transitions:
         origin = None
         if record is not None and record.seal:
             origin = Origin(record.seal, replication.replid, replication.offset, site.stream.database)
+            self.downstream.expect_standbys(now_ms)
         myself = site.topology.myself
         lineage = record.lineage if record is not None else new_id(site.state.random)
         written = Record(lineage, site.shard(), term, term, myself.slots, myself.config_epoch)

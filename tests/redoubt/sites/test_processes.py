@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import ExitStack, closing
+from pathlib import Path
 
 import pytest
 
@@ -110,3 +111,7 @@ def test_a_wrong_password_or_ca_is_named_in_the_status(sites):
     own_ca = ask(us, "CONFIG", "GET", "tls-ca-cert-file")[1]
     assert ask(us, "CONFIG", "SET", "site-ca-cert-file", own_ca) == OK
     until(lambda: "TLS" in status(us)["site_problem_message"], "the failed handshake")
+    assert b"no PEM certificate" in ask(us, "CONFIG", "SET", "site-ca-cert", "caf\u00e9").text
+    other_ca = Path(own_ca.decode()).with_name("eu-ca.crt").read_bytes()
+    assert ask(us, "CONFIG", "SET", "site-ca-cert-file", "", "site-ca-cert", other_ca) == OK
+    until(lambda: "WRONGPASS" in status(us)["site_problem_message"], "the handshake with the CA as text")

@@ -49,6 +49,11 @@ ROWS: Final[list[Directive]] = [
         "certificate that one of these CAs has signed.",
     ),
     Directive(
+        "site-ca-cert",
+        Text(),
+        "CA certificates of the other sites as PEM text, in addition to `site-ca-cert-file`.",
+    ),
+    Directive(
         "site-compression",
         YesNo(),
         "Ask the primary site to compress the replication stream. Applies from the next connection.",

@@ -26,7 +26,7 @@ async def dial(network: Network, effect: Dial) -> None:
     config = network.config
     timeout_s = effect.timeout_ms / 1000
     uses_tls = dials_tls(config) if effect.uses_cluster_tls else config.tls_replication
-    if bool(config.site_ca_cert_file) if effect.is_to_site else uses_tls:
+    if config.has_site_tls() if effect.is_to_site else uses_tls:
         context = network.credentials.for_sites if effect.is_to_site else network.credentials.for_outgoing
         assert context is not None, "nobody may ask for TLS without certificates"
         name = effect.host if effect.is_to_site else ""  # A gateway routes by the server name (SNI).

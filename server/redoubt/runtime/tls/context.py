@@ -118,9 +118,17 @@ def site_context(config: Config) -> ssl.SSLContext:
     context.check_hostname = False
     if config.tls_cert_file or config.tls_client_cert_file:
         _load_own(context, _client_identity(config))
+    if config.tls_partial_chain:
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
-        read_pem("site-ca-cert-file", config.site_ca_cert_file, CERTIFICATE)
-        context.load_verify_locations(config.site_ca_cert_file)
+        if config.site_ca_cert:
+            context.load_verify_locations(cadata=config.site_ca_cert)
+    except (OSError, TypeError, ValueError):  # TypeError: the text is not ASCII.
+        raise TlsError("site-ca-cert contains no PEM certificate") from None
+    try:
+        if config.site_ca_cert_file:
+            read_pem("site-ca-cert-file", config.site_ca_cert_file, CERTIFICATE)
+            context.load_verify_locations(config.site_ca_cert_file)
     except UnusableFile as unusable:
         raise TlsError(str(unusable)) from None
     except OSError as error:

@@ -34,7 +34,7 @@ DIRECTIVES: Final = (
     "metrics-tls", "metrics-tls-auth-clients",
     "tls-auth-clients", "tls-auth-clients-user", "tls-protocols", "tls-ciphers",
     "tls-ciphersuites", "tls-prefer-server-ciphers", "tls-session-caching", "tls-session-cache-size",
-    "tls-session-cache-timeout", "tls-partial-chain",
+    "tls-session-cache-timeout", "tls-partial-chain", "site-ca-cert",
 )  # fmt: skip
 # The path, inode, size and modification time of each file.
 FileStats = list[tuple[str, int, int, int]]
@@ -67,7 +67,7 @@ class Credentials:
         """Rebuild the contexts. On failure, raise TlsError and keep the current contexts."""
         config = self.config
         file_stats = self.stat_files()  # before reading, so that the next check finds a concurrent change
-        for_sites = site_context(config) if config.site_ca_cert_file else None
+        for_sites = site_context(config) if config.has_site_tls() else None
         if self.is_wanted():
             if config.cluster_enabled:
                 check_ports(config)
@@ -99,7 +99,7 @@ class Credentials:
 
     def has_files(self) -> bool:
         """Return whether any context is built from files."""
-        return self.is_wanted() or bool(self.config.site_ca_cert_file)
+        return self.is_wanted() or self.config.has_site_tls()
 
     def serves_metrics(self) -> bool:
         """Return whether the metrics port accepts TLS."""
