@@ -308,8 +308,7 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - rule: isQuantity(self) && self.matches('^[0-9.]')
-                  message: must be a number with an optional unit such as Mi, Gi, M or G. Write 1Gi or
-                    1G instead of 1GB
+                  message: must be a quantity. Write 1Gi or 1G instead of 1GB
                 maxLength: 32
                 description: Maximum bytes per second to read from all servers combined, such as `50Mi`.
                   If unset, bandwidth is unlimited.
@@ -344,7 +343,6 @@ spec:
                 description: 'Phase: Pending, Running, Complete or Failed.'
               attempts:
                 type: integer
-                format: int32
                 description: Number of attempts.
               reason:
                 type: string
@@ -372,30 +370,24 @@ spec:
                 description: Time of the first shard's snapshot.
               spreadMilliseconds:
                 type: integer
-                format: int64
                 description: Milliseconds between the first and the last shard's snapshot.
               shards:
                 type: integer
-                format: int64
                 description: Number of shards in the backup.
               keys:
                 type: integer
-                format: int64
                 description: Number of keys in the backup.
               bytes:
                 type: integer
-                format: int64
                 description: Uncompressed size of the RDB files in bytes.
               storedBytes:
                 type: integer
-                format: int64
                 description: Size in the store in bytes.
               encrypted:
                 type: boolean
                 description: Whether the backup is encrypted.
               verifiedKeys:
                 type: integer
-                format: int64
                 description: Number of keys loaded during verification.
               podDeleted:
                 type: boolean
@@ -409,11 +401,9 @@ spec:
                     description: Current step.
                   bytes:
                     type: integer
-                    format: int64
                     description: Bytes processed.
                   keys:
                     type: integer
-                    format: int64
                     description: Keys processed.
               deleted:
                 type: array
@@ -451,7 +441,6 @@ spec:
                       description: Human-readable details.
                     observedGeneration:
                       type: integer
-                      format: int64
                       description: '`metadata.generation` on which the condition is based.'
                     lastTransitionTime:
                       type: string
@@ -773,8 +762,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - rule: isQuantity(self) && self.matches('^[0-9.]')
-                      message: must be a number with an optional unit such as Mi, Gi, M or G. Write 1Gi
-                        or 1G instead of 1GB
+                      message: must be a quantity. Write 1Gi or 1G instead of 1GB
                     maxLength: 32
                     description: Maximum bytes per second to read from all servers combined, such as `50Mi`.
                       If unset, bandwidth is unlimited.
@@ -875,7 +863,6 @@ spec:
                       description: Human-readable details.
                     observedGeneration:
                       type: integer
-                      format: int64
                       description: '`metadata.generation` on which the condition is based.'
                     lastTransitionTime:
                       type: string

@@ -200,15 +200,13 @@ spec:
                         type: string
                         x-kubernetes-validations:
                         - rule: isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a number with an optional unit such as Mi, Gi, M or G. Write
-                            1Gi or 1G instead of 1GB
+                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
                       max:
                         type: string
                         x-kubernetes-validations:
                         - rule: isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a number with an optional unit such as Mi, Gi, M or G. Write
-                            1Gi or 1G instead of 1GB
+                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
                     required:
                     - min
@@ -282,8 +280,7 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - rule: isQuantity(self) && self.matches('^[0-9.]')
-                  message: must be a number with an optional unit such as Mi, Gi, M or G. Write 1Gi or
-                    1G instead of 1GB
+                  message: must be a quantity. Write 1Gi or 1G instead of 1GB
                 maxLength: 32
               image:
                 type: string
@@ -308,14 +305,12 @@ spec:
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a number with an optional unit such as Mi, Gi, M or G. Write
-                            1Gi or 1G instead of 1GB
+                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a number with an optional unit such as Mi, Gi, M or G. Write
-                            1Gi or 1G instead of 1GB
+                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
                       memeory:
@@ -346,14 +341,12 @@ spec:
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a number with an optional unit such as Mi, Gi, M or G. Write
-                            1Gi or 1G instead of 1GB
+                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a number with an optional unit such as Mi, Gi, M or G. Write
-                            1Gi or 1G instead of 1GB
+                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
                       memeory:
@@ -396,8 +389,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - rule: isQuantity(self) && self.matches('^[0-9.]')
-                      message: must be a number with an optional unit such as Mi, Gi, M or G. Write 1Gi
-                        or 1G instead of 1GB
+                      message: must be a quantity. Write 1Gi or 1G instead of 1GB
                     maxLength: 32
                   className:
                     type: string
@@ -968,14 +960,12 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
                           memeory:
@@ -1006,14 +996,12 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
                           memeory:
@@ -1245,28 +1233,12 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
-                          memroy:
-                            x-kubernetes-int-or-string: true
-                          memeory:
-                            x-kubernetes-int-or-string: true
-                          memoy:
-                            x-kubernetes-int-or-string: true
-                          mem:
-                            x-kubernetes-int-or-string: true
-                          Memory:
-                            x-kubernetes-int-or-string: true
-                          cpus:
-                            x-kubernetes-int-or-string: true
-                          CPU:
-                            x-kubernetes-int-or-string: true
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                       limits:
                         type: object
                         maxProperties: 10
@@ -1283,28 +1255,12 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
-                          memroy:
-                            x-kubernetes-int-or-string: true
-                          memeory:
-                            x-kubernetes-int-or-string: true
-                          memoy:
-                            x-kubernetes-int-or-string: true
-                          mem:
-                            x-kubernetes-int-or-string: true
-                          Memory:
-                            x-kubernetes-int-or-string: true
-                          cpus:
-                            x-kubernetes-int-or-string: true
-                          CPU:
-                            x-kubernetes-int-or-string: true
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
               objectMetadata:
                 type: object
                 properties:
@@ -1899,6 +1855,56 @@ spec:
                   message: every is the deprecated name of uploadInterval, so set only uploadInterval
                 - rule: '!has(self.baseBackupInterval) || !has(self.anew)'
                   message: anew is the deprecated name of baseBackupInterval, so set only baseBackupInterval
+              sites:
+                type: object
+                properties:
+                  self:
+                    type: string
+                    maxLength: 63
+                  primary:
+                    type: string
+                    maxLength: 63
+                  members:
+                    type: array
+                    maxItems: 5
+                    items:
+                      type: object
+                      properties:
+                        name:
+                          type: string
+                          maxLength: 63
+                        addresses:
+                          type: array
+                          maxItems: 20
+                          items:
+                            type: string
+                            maxLength: 300
+                      required:
+                      - name
+                      - addresses
+                    x-kubernetes-list-type: map
+                    x-kubernetes-list-map-keys:
+                    - name
+                  passwordSecretName:
+                    type: string
+                    minLength: 1
+                    maxLength: 253
+                  caSecretName:
+                    type: string
+                    minLength: 1
+                    maxLength: 253
+                  compression:
+                    type: boolean
+                required:
+                - self
+                - primary
+                - members
+                - passwordSecretName
+                x-kubernetes-validations:
+                - rule: '[self.self, self.primary].all(n, self.members.exists(m, m.name == n))'
+                  message: self and primary must be names in members
+                - rule: self.self == oldSelf.self
+                  message: sites.self cannot change
             x-kubernetes-validations:
             - rule: has(self.storage) || !has(oldSelf.storage)
               message: storage cannot be removed from an existing cluster
@@ -1981,10 +1987,8 @@ spec:
                 type: string
               currentShards:
                 type: integer
-                format: int32
               targetShards:
                 type: integer
-                format: int32
               moves:
                 type: array
                 items:
@@ -1992,23 +1996,18 @@ spec:
                   properties:
                     from:
                       type: integer
-                      format: int32
                     to:
                       type: integer
-                      format: int32
                     slots:
                       type: string
                     count:
                       type: integer
-                      format: int64
                     keys:
                       type: integer
-                      format: int64
                     state:
                       type: string
                     failures:
                       type: integer
-                      format: int64
                     message:
                       type: string
                     retryAt:
@@ -2020,7 +2019,6 @@ spec:
                     type: string
                   attempts:
                     type: integer
-                    format: int32
                   reason:
                     type: string
                   message:
@@ -2038,7 +2036,6 @@ spec:
                     type: string
                   attempts:
                     type: integer
-                    format: int32
                   reason:
                     type: string
                   message:
@@ -2089,7 +2086,6 @@ spec:
                       type: string
                     slot:
                       type: integer
-                      format: int32
                     since:
                       type: string
               lastRebalance:
@@ -2108,7 +2104,6 @@ spec:
                 properties:
                   shards:
                     type: integer
-                    format: int32
                   memory:
                     type: string
                   message:
@@ -2119,6 +2114,54 @@ spec:
                     type: string
                   askedFor:
                     type: string
+              sites:
+                type: object
+                properties:
+                  role:
+                    type: string
+                  primary:
+                    type: string
+                  epoch:
+                    type: integer
+                  link:
+                    type: string
+                  lagSeconds:
+                    type: integer
+                  shards:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        shard:
+                          type: integer
+                        link:
+                          type: string
+                        lagSeconds:
+                          type: integer
+                        completeUntil:
+                          type: string
+                  lastPromotion:
+                    type: object
+                    properties:
+                      request:
+                        type: string
+                      result:
+                        type: string
+                      message:
+                        type: string
+                      at:
+                        type: string
+                  lastResync:
+                    type: object
+                    properties:
+                      request:
+                        type: string
+                      result:
+                        type: string
+                      message:
+                        type: string
+                      at:
+                        type: string
               externalAddress:
                 type: string
               selector:
@@ -2127,7 +2170,6 @@ spec:
                 type: string
               slots:
                 type: integer
-                format: int32
               memory:
                 type: string
               figuresChangedAt:
@@ -2157,7 +2199,6 @@ spec:
                       type: string
                     observedGeneration:
                       type: integer
-                      format: int64
                     lastTransitionTime:
                       type: string
                       format: date-time
@@ -2171,7 +2212,6 @@ spec:
                   properties:
                     shard:
                       type: integer
-                      format: int32
                     state:
                       type: string
                     slots:
@@ -2199,24 +2239,18 @@ spec:
                             type: string
                           restarts:
                             type: integer
-                            format: int64
                           memory:
                             type: integer
-                            format: int64
                           memoryUsed:
                             type: string
                           hitRate:
                             type: integer
-                            format: int64
                           evictedPerSecond:
                             type: integer
-                            format: int64
                           keys:
                             type: integer
-                            format: int64
                           indexedPercent:
                             type: integer
-                            format: int64
                           resumedEmpty:
                             type: boolean
                           divergedCopy:
@@ -2234,7 +2268,6 @@ spec:
                       type: string
                     shard:
                       type: integer
-                      format: int32
               auth:
                 type: object
                 properties:
@@ -2308,7 +2341,6 @@ spec:
                       type: string
                     shard:
                       type: integer
-                      format: int32
                     reason:
                       type: string
                     at:
@@ -2327,7 +2359,6 @@ spec:
                 properties:
                   shard:
                     type: integer
-                    format: int32
                   at:
                     type: string
                   from:
@@ -2349,7 +2380,6 @@ spec:
                     type: string
                   shard:
                     type: integer
-                    format: int32
                   from:
                     type: string
                   to:
@@ -2367,7 +2397,6 @@ spec:
                     type: string
                   shard:
                     type: integer
-                    format: int32
   - name: v1beta1
     served: true
     storage: false
@@ -2568,16 +2597,14 @@ spec:
                         type: string
                         x-kubernetes-validations:
                         - rule: isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a number with an optional unit such as Mi, Gi, M or G. Write
-                            1Gi or 1G instead of 1GB
+                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
                         description: Lower bound of the memory limit.
                       max:
                         type: string
                         x-kubernetes-validations:
                         - rule: isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a number with an optional unit such as Mi, Gi, M or G. Write
-                            1Gi or 1G instead of 1GB
+                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
                         description: Upper bound of the memory limit.
                     required:
@@ -2684,8 +2711,7 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - rule: isQuantity(self) && self.matches('^[0-9.]')
-                  message: must be a number with an optional unit such as Mi, Gi, M or G. Write 1Gi or
-                    1G instead of 1GB
+                  message: must be a quantity. Write 1Gi or 1G instead of 1GB
                 maxLength: 32
                 description: Maximum replication lag in bytes, such as `16Mi`, for a replica to receive
                   traffic from the Service `<cluster>-replicas`. If unset, lag is not limited.
@@ -2717,36 +2743,34 @@ spec:
                         description: Memory, such as `512Mi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a number with an optional unit such as Mi, Gi, M or G. Write
-                            1Gi or 1G instead of 1GB
+                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
                         description: Local ephemeral storage, such as `1Gi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a number with an optional unit such as Mi, Gi, M or G. Write
-                            1Gi or 1G instead of 1GB
+                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
+                        description: Misspelled name.
                       memeory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
+                        description: Misspelled name.
                       memoy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
+                        description: Misspelled name.
                       mem:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
+                        description: Misspelled name.
                       Memory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
+                        description: Misspelled name.
                       cpus:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
+                        description: Misspelled name.
                       CPU:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
+                        description: Misspelled name.
                     description: CPU and memory requests.
                   limits:
                     type: object
@@ -2766,36 +2790,34 @@ spec:
                         description: Memory, such as `512Mi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a number with an optional unit such as Mi, Gi, M or G. Write
-                            1Gi or 1G instead of 1GB
+                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
                         description: Local ephemeral storage, such as `1Gi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a number with an optional unit such as Mi, Gi, M or G. Write
-                            1Gi or 1G instead of 1GB
+                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
+                        description: Misspelled name.
                       memeory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
+                        description: Misspelled name.
                       memoy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
+                        description: Misspelled name.
                       mem:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
+                        description: Misspelled name.
                       Memory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
+                        description: Misspelled name.
                       cpus:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
+                        description: Misspelled name.
                       CPU:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name. Do not use.
+                        description: Misspelled name.
                     description: CPU and memory limits. A server's `maxmemory` derives from its memory
                       limit.
                 description: Compute resources of the `server` container. CPU changes and memory increases
@@ -2835,8 +2857,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - rule: isQuantity(self) && self.matches('^[0-9.]')
-                      message: must be a number with an optional unit such as Mi, Gi, M or G. Write 1Gi
-                        or 1G instead of 1GB
+                      message: must be a quantity. Write 1Gi or 1G instead of 1GB
                     maxLength: 32
                     description: Size of each PersistentVolumeClaim. You can increase the size but not
                       decrease it.
@@ -3575,36 +3596,34 @@ spec:
                             description: Memory, such as `512Mi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             description: Local ephemeral storage, such as `1Gi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: Misspelled name.
                           memeory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: Misspelled name.
                           memoy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: Misspelled name.
                           mem:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: Misspelled name.
                           Memory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: Misspelled name.
                           cpus:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: Misspelled name.
                           CPU:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: Misspelled name.
                         description: CPU and memory requests.
                       limits:
                         type: object
@@ -3624,36 +3643,34 @@ spec:
                             description: Memory, such as `512Mi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             description: Local ephemeral storage, such as `1Gi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: Misspelled name.
                           memeory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: Misspelled name.
                           memoy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: Misspelled name.
                           mem:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: Misspelled name.
                           Memory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: Misspelled name.
                           cpus:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: Misspelled name.
                           CPU:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name. Do not use.
+                            description: Misspelled name.
                         description: CPU and memory limits. A server's `maxmemory` derives from its memory
                           limit.
                     description: Requests and limits that override `spec.resources` or the defaults of
@@ -3909,36 +3926,13 @@ spec:
                             description: See podTemplate.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             description: See podTemplate.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
-                          memroy:
-                            x-kubernetes-int-or-string: true
-                            description: See podTemplate.
-                          memeory:
-                            x-kubernetes-int-or-string: true
-                            description: See podTemplate.
-                          memoy:
-                            x-kubernetes-int-or-string: true
-                            description: See podTemplate.
-                          mem:
-                            x-kubernetes-int-or-string: true
-                            description: See podTemplate.
-                          Memory:
-                            x-kubernetes-int-or-string: true
-                            description: See podTemplate.
-                          cpus:
-                            x-kubernetes-int-or-string: true
-                            description: See podTemplate.
-                          CPU:
-                            x-kubernetes-int-or-string: true
-                            description: See podTemplate.
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                         description: See podTemplate.
                       limits:
                         type: object
@@ -3958,36 +3952,13 @@ spec:
                             description: See podTemplate.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             description: See podTemplate.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a number with an optional unit such as Mi, Gi, M or G.
-                                Write 1Gi or 1G instead of 1GB
-                          memroy:
-                            x-kubernetes-int-or-string: true
-                            description: See podTemplate.
-                          memeory:
-                            x-kubernetes-int-or-string: true
-                            description: See podTemplate.
-                          memoy:
-                            x-kubernetes-int-or-string: true
-                            description: See podTemplate.
-                          mem:
-                            x-kubernetes-int-or-string: true
-                            description: See podTemplate.
-                          Memory:
-                            x-kubernetes-int-or-string: true
-                            description: See podTemplate.
-                          cpus:
-                            x-kubernetes-int-or-string: true
-                            description: See podTemplate.
-                          CPU:
-                            x-kubernetes-int-or-string: true
-                            description: See podTemplate.
+                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
                         description: See podTemplate.
                     description: See podTemplate.
                 description: Settings for backup, archive, restore and migration Pods. These Pods inherit
@@ -4748,6 +4719,66 @@ spec:
                 - rule: '!has(self.baseBackupInterval) || !has(self.anew)'
                   message: anew is the deprecated name of baseBackupInterval, so set only baseBackupInterval
                 description: Continuous archiving of all writes, for point-in-time recovery (PITR).
+              sites:
+                type: object
+                properties:
+                  self:
+                    type: string
+                    maxLength: 63
+                    description: Name of this site. Immutable.
+                  primary:
+                    type: string
+                    maxLength: 63
+                    description: Site that accepts writes. To switch over, change this field at both sites.
+                  members:
+                    type: array
+                    maxItems: 5
+                    items:
+                      type: object
+                      properties:
+                        name:
+                          type: string
+                          maxLength: 63
+                          description: Name of the site.
+                        addresses:
+                          type: array
+                          maxItems: 20
+                          items:
+                            type: string
+                            maxLength: 300
+                          description: '`HOST:PORT` addresses, such as `status.externalAddress`.'
+                      required:
+                      - name
+                      - addresses
+                    x-kubernetes-list-type: map
+                    x-kubernetes-list-map-keys:
+                    - name
+                    description: All sites, including this site.
+                  passwordSecretName:
+                    type: string
+                    minLength: 1
+                    maxLength: 253
+                    description: Secret whose `password` is the same at every site.
+                  caSecretName:
+                    type: string
+                    minLength: 1
+                    maxLength: 253
+                    description: Secret whose `ca.crt` verifies the other sites. Defaults to the CA of
+                      `tls`.
+                  compression:
+                    type: boolean
+                    description: Compresses the stream between sites. Defaults to `false`.
+                required:
+                - self
+                - primary
+                - members
+                - passwordSecretName
+                description: Standby clusters in other regions.
+                x-kubernetes-validations:
+                - rule: '[self.self, self.primary].all(n, self.members.exists(m, m.name == n))'
+                  message: self and primary must be names in members
+                - rule: self.self == oldSelf.self
+                  message: sites.self cannot change
             description: Desired state of the cluster.
             x-kubernetes-validations:
             - rule: has(self.storage) || !has(oldSelf.storage)
@@ -4838,11 +4869,9 @@ spec:
                 description: 'Topology currently in effect: Cluster or Replicated.'
               currentShards:
                 type: integer
-                format: int32
                 description: Current number of shards, including shards that are being removed.
               targetShards:
                 type: integer
-                format: int32
                 description: Number of shards after the migrations in `moves` complete.
               moves:
                 type: array
@@ -4853,29 +4882,24 @@ spec:
                   properties:
                     from:
                       type: integer
-                      format: int32
                       description: Source shard.
                     to:
                       type: integer
-                      format: int32
                       description: Target shard.
                     slots:
                       type: string
                       description: Slot ranges to migrate.
                     count:
                       type: integer
-                      format: int64
                       description: Number of slots.
                     keys:
                       type: integer
-                      format: int64
                       description: Number of keys in the slots when the migration was planned.
                     state:
                       type: string
                       description: 'State: Waiting, Moving or Moved.'
                     failures:
                       type: integer
-                      format: int64
                       description: Number of failed attempts.
                     message:
                       type: string
@@ -4892,7 +4916,6 @@ spec:
                     description: 'Phase: Pending, Running, Complete or Failed.'
                   attempts:
                     type: integer
-                    format: int32
                     description: Number of attempts.
                   reason:
                     type: string
@@ -4918,7 +4941,6 @@ spec:
                     description: 'Phase: Pending, Running, Complete or Failed.'
                   attempts:
                     type: integer
-                    format: int32
                     description: Number of attempts.
                   reason:
                     type: string
@@ -4990,7 +5012,6 @@ spec:
                       description: Pod of the master on which the slot is open.
                     slot:
                       type: integer
-                      format: int32
                       description: Slot number.
                     since:
                       type: string
@@ -5017,7 +5038,6 @@ spec:
                 properties:
                   shards:
                     type: integer
-                    format: int32
                     description: Shard count in effect.
                   memory:
                     type: string
@@ -5035,6 +5055,75 @@ spec:
                     type: string
                     description: Size that the spec requests. When the requested size changes, autoscaling
                       restarts from the new size.
+              sites:
+                type: object
+                description: State of `spec.sites`.
+                properties:
+                  role:
+                    type: string
+                    description: Primary, Standby or Promoting.
+                  primary:
+                    type: string
+                    description: Current primary site.
+                  epoch:
+                    type: integer
+                    description: Number of the primary's term.
+                  link:
+                    type: string
+                    description: 'Worst link: Up, Syncing or Down.'
+                  lagSeconds:
+                    type: integer
+                    description: Lag of the standby, rounded down.
+                  shards:
+                    type: array
+                    description: Link of each shard.
+                    items:
+                      type: object
+                      properties:
+                        shard:
+                          type: integer
+                          description: Index of the shard.
+                        link:
+                          type: string
+                          description: 'Worst link: Up, Syncing or Down.'
+                        lagSeconds:
+                          type: integer
+                          description: Lag of the standby, rounded down.
+                        completeUntil:
+                          type: string
+                          description: Every earlier write was replicated.
+                  lastPromotion:
+                    type: object
+                    description: Last `redoubt.dev/force-promotion`.
+                    properties:
+                      request:
+                        type: string
+                        description: Value of the annotation.
+                      result:
+                        type: string
+                        description: Accepted, Done, Refused or Failed.
+                      message:
+                        type: string
+                        description: Details of the result.
+                      at:
+                        type: string
+                        description: Time of the result.
+                  lastResync:
+                    type: object
+                    description: Last `redoubt.dev/resync`.
+                    properties:
+                      request:
+                        type: string
+                        description: Value of the annotation.
+                      result:
+                        type: string
+                        description: Accepted, Done, Refused or Failed.
+                      message:
+                        type: string
+                        description: Details of the result.
+                      at:
+                        type: string
+                        description: Time of the result.
               externalAddress:
                 type: string
                 description: '`HOST:PORT` seed address for external clients. Present only with `spec.expose`.'
@@ -5046,7 +5135,6 @@ spec:
                 description: Number of serving masters and of in-sync replicas, such as `3/3`.
               slots:
                 type: integer
-                format: int32
                 description: Number of served hash slots, out of 16384.
               memory:
                 type: string
@@ -5085,7 +5173,6 @@ spec:
                       description: Human-readable details.
                     observedGeneration:
                       type: integer
-                      format: int64
                       description: '`metadata.generation` on which the condition is based.'
                     lastTransitionTime:
                       type: string
@@ -5103,7 +5190,6 @@ spec:
                   properties:
                     shard:
                       type: integer
-                      format: int32
                       description: Index of the shard.
                     state:
                       type: string
@@ -5149,30 +5235,24 @@ spec:
                             description: Cluster node ID, as in `CLUSTER MYID`.
                           restarts:
                             type: integer
-                            format: int64
                             description: Last observed restart count of the container.
                           memory:
                             type: integer
-                            format: int64
                             description: Used memory as a percentage of `maxmemory`.
                           memoryUsed:
                             type: string
                             description: Used memory, such as `40Mi`.
                           hitRate:
                             type: integer
-                            format: int64
                             description: Keyspace hit rate in percent.
                           evictedPerSecond:
                             type: integer
-                            format: int64
                             description: Keys evicted per second.
                           keys:
                             type: integer
-                            format: int64
                             description: Number of keys.
                           indexedPercent:
                             type: integer
-                            format: int64
                             description: Progress of the search indexes. Present only during a build.
                           resumedEmpty:
                             type: boolean
@@ -5198,7 +5278,6 @@ spec:
                       description: Suggested action.
                     shard:
                       type: integer
-                      format: int32
                       description: Index of the affected shard.
               auth:
                 type: object
@@ -5302,7 +5381,6 @@ spec:
                       description: Name of the old PersistentVolumeClaim.
                     shard:
                       type: integer
-                      format: int32
                       description: Index of the shard.
                     reason:
                       type: string
@@ -5329,7 +5407,6 @@ spec:
                 properties:
                   shard:
                     type: integer
-                    format: int32
                     description: Index of the shard.
                   at:
                     type: string
@@ -5361,7 +5438,6 @@ spec:
                     description: Time when `result` last changed.
                   shard:
                     type: integer
-                    format: int32
                     description: Index of the shard.
                   from:
                     type: string
@@ -5387,5 +5463,4 @@ spec:
                     description: Time when `result` last changed.
                   shard:
                     type: integer
-                    format: int32
                     description: Index of the shard.

@@ -34,7 +34,7 @@ from redoubt_operator.model.password_record import Password, PasswordRecord, Pas
 from redoubt_operator.plan.manifests.startup_config import startup_config
 from testbed.simulator.hosts import Host
 from testbed.simulator.world import World
-from tests.redoubt_operator.created import claim_of, pod_of
+from tests.redoubt_operator.created import claim_of, pod_of, with_uid
 
 # The longest delays until a container restarts, and until the API reports a change.
 RESTART_MS_MAX: Final = 1_000
@@ -59,8 +59,9 @@ class Placed:
 class Kubernetes:
     """The API server and every kubelet."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: World, network: int = 1) -> None:
         self.world = world
+        self.network = network  # The second byte of the Pod addresses.
         self.random = Random(world.random.getrandbits(64))
         self.pods: dict[str, Placed] = {}
         self.volumes: dict[str, tuple[Claim, dict[str, bytes]]] = {}
@@ -149,7 +150,8 @@ class Kubernetes:
         """Carry out an action on Kubernetes objects, idempotently, fenced by uid."""
         match action:
             case do.ApplyObject(manifest=manifest):
-                self.objects[manifest["kind"], manifest["metadata"]["name"]] = manifest
+                key = manifest["kind"], manifest["metadata"]["name"]
+                self.objects[key] = with_uid(manifest, "/".join(key))
             case do.CreateSecret(manifest=manifest, outlives_cluster=outlives):
                 self.auth = AuthSecret(manifest["metadata"]["name"], "1", "hash", is_generated=True)
                 record = PasswordRecord((Password("hash", PasswordState.WORKING),), is_generated=True)
@@ -188,7 +190,7 @@ class Kubernetes:
             return
         self._serial += 1
         shard = int(metadata["labels"][names.LABEL_SHARD])
-        address = self.reused_addresses.pop(metadata["name"], f"10.1.{shard}.{self._serial}")
+        address = self.reused_addresses.pop(metadata["name"], f"10.{self.network}.{shard}.{self._serial}")
         node = f"node-{self._serial}"
         self.nodes[node] = HostNode(node)
         pod = replace(pod_of(manifest, self._serial, self.world.now_ms / 1000), node=node)

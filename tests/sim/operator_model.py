@@ -21,7 +21,8 @@ from redoubt.resp.replies import ErrorReply, Reply, encode_command
 from redoubt_operator.act.server_steps import command_of, tolerated_errors
 from redoubt_operator.model import actions as do
 from redoubt_operator.model.actions import Action
-from redoubt_operator.model.observation import ClusterMeta, Member, Observation, Pod, Unknown
+from redoubt_operator.model.observation import NOT_QUERIED, ClusterMeta, Member, Observation, Pod, Unknown
+from redoubt_operator.model.sites import SiteSecrets
 from redoubt_operator.observe import members
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource import directives
@@ -151,8 +152,8 @@ class OperatorModel:
             questions = []
             if connection is not None:
                 questions = [connection.ask(["REDOUBT", "STATUS"]), connection.ask(["CLUSTER", "NODES"])]
-                if self.spec.durability.is_synchronous:
-                    questions.append(connection.ask(["CONFIG", "GET", "synchronous-*", "append*"]))
+                if self.spec.durability.is_synchronous or self.spec.sites is not None:
+                    questions.append(connection.ask(["CONFIG", "GET", "synchronous-*", "append*", "site-*"]))
                     questions.append(connection.ask(["CLUSTER", "GETSLOTMIGRATIONS"]))
             asked.append((pod, questions))
         end_ms = self.world.now_ms + LOOK_DEADLINE_MS
@@ -176,6 +177,8 @@ class OperatorModel:
             nodes=tuple(node for _, node in sorted(kubernetes.nodes.items())),
             members=tuple(self._member(pod, questions, now_s) for pod, questions in asked),
             status=kubernetes.status,
+            site_secrets=SiteSecrets(),
+            user_secrets={one.password_secret_name: NOT_QUERIED for one in self.spec.users},
         )
 
     def _objects(self, kind: str) -> tuple[Any, ...]:
@@ -262,5 +265,7 @@ def words_of(action: Action) -> tuple[list[str], tuple[str, ...]]:
     """Return an action's command, and the error fragments that mean that the action is already done."""
     if isinstance(action, do.Handover):
         return ["REDOUBT", "HANDOVER", action.to_node_id], ()
+    if isinstance(action, do.JoinSite):
+        return ["CONFIG", "SET", *(text for pair in action.directives for text in pair)], ()
     words = command_of(action)  # type: ignore[arg-type]
     return [str(word) for word in words], tolerated_errors(action)  # type: ignore[arg-type]

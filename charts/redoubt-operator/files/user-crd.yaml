@@ -144,7 +144,6 @@ spec:
                       description: Human-readable details.
                     observedGeneration:
                       type: integer
-                      format: int64
                       description: '`metadata.generation` on which the condition is based.'
                     lastTransitionTime:
                       type: string

@@ -31,6 +31,7 @@ from redoubt_operator.act.object_steps import (
 from redoubt_operator.act.password_steps import (
     change_user,
     create_secret,
+    join_site,
     replace_password,
     set_passwords,
     store_passwords,
@@ -65,13 +66,16 @@ from redoubt_operator.model.actions import (
     ForceFailover,
     Forget,
     Handover,
+    JoinSite,
     LabelPod,
     Lane,
+    LeaveSite,
     Meet,
     MigrateSlots,
     NameVoters,
     PatchClaim,
     PatchMetadata,
+    PromoteSite,
     PublishConnection,
     RaiseLease,
     RecordEvent,
@@ -79,6 +83,7 @@ from redoubt_operator.model.actions import (
     ResizePod,
     RestoreCa,
     RestoreCertificate,
+    ResyncSite,
     RetainCa,
     SetConfig,
     SetConfigEpoch,
@@ -158,6 +163,7 @@ _EVENTS: Final[Mapping[type[Any], tuple[Literal["Normal", "Warning"], str]]] = {
     CancelMoves: ("Normal", "MovesCancelled"),
     CloseSlot: ("Warning", "SlotClosed"),
     SetConfig: ("Normal", "ConfigChanged"),
+    LeaveSite: ("Normal", "SiteLeft"),
     StoreCertificate: ("Normal", "CertificateChanged"),
     ReplacePassword: ("Normal", "PasswordReplaced"),
 }
@@ -323,6 +329,9 @@ class Executor:
                 | MigrateSlots()
                 | CancelMoves()
                 | SetConfig()
+                | PromoteSite()
+                | ResyncSite()
+                | LeaveSite()
             ):
                 await run_command(self._pool, action)
                 return True
@@ -334,6 +343,9 @@ class Executor:
                 return True
             case Handover():
                 await hand_over(self._pool, action)
+                return True
+            case JoinSite():
+                await join_site(self._pool, action, observed.keyring, COMMAND_DEADLINE_S)
                 return True
             case SetPasswords():
                 await set_passwords(self._pool, action, observed.keyring, COMMAND_DEADLINE_S)

@@ -15,6 +15,7 @@ from redoubt_operator.model import names
 from redoubt_operator.model.actions import (
     CreateSecret,
     DeleteUser,
+    JoinSite,
     ReplacePassword,
     SetPasswords,
     SetUser,
@@ -30,6 +31,7 @@ from redoubt_operator.model.password_record import (
 )
 from redoubt_operator.plan.manifests import objects
 from redoubt_operator.plan.manifests.startup_config import startup_config
+from redoubt_operator.resource import sites
 from redoubt_operator.servers.connections import ConnectionPool, connect
 
 
@@ -122,6 +124,15 @@ async def change_user(pool: ConnectionPool, action: SetUser | DeleteUser, deadli
     await connection.call(
         "ACL", "SETUSER", action.name, *rules, deadline_s=deadline_s, secrets=action.digests
     )
+
+
+async def join_site(pool: ConnectionPool, action: JoinSite, keyring: Keyring, deadline_s: float) -> None:
+    """Set the site directives in one command, so that the password never applies without its CA."""
+    secrets = [keyring.password(action.password)] if action.password else []
+    pairs = [*action.directives, *((sites.PASSWORD, one) for one in secrets)]
+    words = [text for pair in pairs for text in pair]
+    connection = pool.existing(action.target.uid)
+    await connection.call("CONFIG", "SET", *words, deadline_s=deadline_s, secrets=secrets)
 
 
 def _rendered(

@@ -20,10 +20,13 @@ from redoubt_operator.model.actions import (
     ForceFailover,
     Forget,
     Handover,
+    LeaveSite,
     Meet,
     MigrateSlots,
     NameVoters,
+    PromoteSite,
     RaiseLease,
+    ResyncSite,
     ServerAction,
     SetConfig,
     SetConfigEpoch,
@@ -179,6 +182,12 @@ def command_of(action: ServerAction) -> list[str | int]:
             return ["CLUSTER", "CANCELSLOTMIGRATIONS"]
         case SetConfig():
             return ["CONFIG", "SET", *(text for pair in action.directives for text in pair)]
+        case PromoteSite():
+            return ["REDOUBT", "SITE-PROMOTE", action.site_epoch]
+        case ResyncSite():
+            return ["REDOUBT", "SITE-RESYNC"]
+        case LeaveSite():
+            return ["REDOUBT", "SITE-LEAVE"]
     assert_never(action)
 
 

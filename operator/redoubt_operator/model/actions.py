@@ -440,6 +440,45 @@ class SetConfig:
 
 
 @dataclass(frozen=True, slots=True)
+class JoinSite:
+    """One CONFIG SET of site directives, and of the link's password if `password` has its digest."""
+
+    target: Target
+    directives: tuple[tuple[str, str], ...]
+    because: str
+    password: str = field(default="", repr=False)
+    shard: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class PromoteSite:
+    """REDOUBT SITE-PROMOTE <site epoch seen>."""
+
+    target: Target
+    site_epoch: int
+    because: str
+    shard: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ResyncSite:
+    """REDOUBT SITE-RESYNC. The primary site may replace the master's data."""
+
+    target: Target
+    because: str
+    shard: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class LeaveSite:
+    """REDOUBT SITE-LEAVE. The member keeps its data, and accepts writes as a master."""
+
+    target: Target
+    because: str
+    shard: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class SetPasswords:
     """Set the passwords, by digest, that a server accepts for `default` and sends to other servers.
 
@@ -513,6 +552,9 @@ ServerAction: TypeAlias = (
     | MigrateSlots
     | CancelMoves
     | SetConfig
+    | PromoteSite
+    | ResyncSite
+    | LeaveSite
 )
 Action: TypeAlias = (
     ApplyObject
@@ -539,6 +581,7 @@ Action: TypeAlias = (
     | ServerAction
     | Handover
     | CloseSlot
+    | JoinSite
     | SetPasswords
     | SetUser
     | DeleteUser

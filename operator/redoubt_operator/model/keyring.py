@@ -51,6 +51,7 @@ class Keyring:
 
     def __init__(self, passwords: Iterable[str] = ()) -> None:
         self._by_digest: dict[str, str] = {}
+        self._unlisted: dict[str, str] = {}
         for password in passwords:
             self.add(password)
 
@@ -70,6 +71,13 @@ class Keyring:
             self._by_digest.setdefault(digest, password)
         return digest
 
+    def add_unlisted(self, password: str) -> str:
+        """Add a password that iteration omits, because no login may try it. Return its digest."""
+        digest = digest_of(password)
+        if digest:
+            self._unlisted[digest] = password
+        return digest
+
     def password(self, digest: str) -> str:
         """Return the password with this digest. Raises KeyError if the password was never added."""
-        return self._by_digest[digest]
+        return self._unlisted.get(digest) or self._by_digest[digest]

@@ -108,6 +108,8 @@ PREVIOUS_KEY: Final = "previous-until-%Y%m%dT%H%M%SZ"
 OPERATOR_USER: Final = "redoubt-operator"
 MEMBER_USER: Final = "redoubt-member"
 """The internal ACL users, which are needed when `default` is disabled."""
+SITE_USER: Final = "redoubt-site"
+"""The ACL user with which other sites replicate."""
 
 TAINT_OUT_OF_SERVICE: Final = "node.kubernetes.io/out-of-service"
 

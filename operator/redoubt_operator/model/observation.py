@@ -17,6 +17,7 @@ from redoubt_operator.model.custom_metadata import CustomMetadata, GeneratedSecr
 from redoubt_operator.model.issuance import Issuance
 from redoubt_operator.model.password_record import AclUser, Login, RecordSecret
 from redoubt_operator.model.sample import Sample
+from redoubt_operator.model.sites import SiteSecrets
 from redoubt_operator.model.slots import SlotRange
 from redoubt_operator.model.user_requests import UserRequests
 
@@ -349,6 +350,20 @@ class MemberStatus:
     synchronous_reason: str = ""  # The code for the blocker. An older server does not report it.
     synchronous_missing: str = ""
     synchronous_successor: str = ""
+    # Reported only by a member of a site. See docs/concepts/sites.md.
+    site_name: str = ""
+    site_role: str = ""
+    site_primary: str = ""
+    site_epoch: int = 0
+    site_promoting: bool = False
+    site_forced: bool = False
+    site_has_data: bool = False
+    site_link: str = ""
+    site_lag_ms: int = -1
+    site_complete_until_ms: int = 0
+    site_standbys: str = ""
+    site_problem: str = ""
+    site_problem_message: str = ""
 
     @property
     def is_blocked(self) -> bool:
@@ -549,6 +564,7 @@ class Observation:
     user_secrets: Mapping[str, Seen[UserSecret | None]] = field(default_factory=dict)
     """The Secrets of `spec.users`, by name. None for a Secret that does not exist."""
     user_requests: UserRequests = field(default_factory=UserRequests)
+    site_secrets: Seen[SiteSecrets | None] = None
     connection: Seen[ConnectionSecret | None] = NOT_QUERIED
     certificates: Seen[Certificates | None] = None
     """None if TLS is neither in use nor wanted."""

@@ -16,7 +16,7 @@ from dataclasses import MISSING, dataclass, fields, replace
 from typing import Any, Final, get_type_hints
 
 from redoubt.resp.replies import MapReply, Reply
-from redoubt_operator.model.keyring import Keyring
+from redoubt_operator.model.keyring import Keyring, digest_of
 from redoubt_operator.model.observation import (
     NOT_QUERIED,
     NOT_SCRAPED,
@@ -31,6 +31,7 @@ from redoubt_operator.model.observation import (
 )
 from redoubt_operator.model.password_record import AclUser, Login
 from redoubt_operator.model.slots import SlotRange
+from redoubt_operator.resource import sites
 from redoubt_operator.servers.connections import (
     DEADLINE_S,
     Address,
@@ -215,8 +216,11 @@ def status_of(reply: Reply) -> MemberStatus:
 
 
 def directives_of(reply: Reply) -> Mapping[str, str]:
-    """Parse the reply to CONFIG GET."""
-    return pairs_of(reply)
+    """Parse the reply to CONFIG GET. The password of the sites becomes its digest."""
+    found = pairs_of(reply)
+    if sites.PASSWORD in found:
+        found[sites.PASSWORD] = digest_of(found[sites.PASSWORD])
+    return found
 
 
 def default_user_of(reply: Reply) -> tuple[tuple[str, ...], list[str]]:

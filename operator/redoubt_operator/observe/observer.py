@@ -66,6 +66,7 @@ from redoubt_operator.observe.pod_warnings import warnings
 from redoubt_operator.observe.routes import observe_routes
 from redoubt_operator.observe.scrapes import Monitor
 from redoubt_operator.observe.secret_watch import SecretWatch
+from redoubt_operator.observe.site_secrets import observe_site_secrets
 from redoubt_operator.observe.stranded_volumes import stranded_volumes
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.expose import ExposeType, external_dns_names
@@ -156,8 +157,10 @@ class Observer:
         found = await self.certificates.observe(meta, tls, pods, (*further, *external_dns_names(expose)))
         passwords = self._passwords.read(key, secret, record, _secret_key(spec))
         keyring = self._passwords.keyring(key)
+        site_secrets, versions = await observe_site_secrets(self._kube, meta.namespace, spec, keyring)
         if not isinstance(secret, Unknown):
-            self._watch_secrets(key, user_secrets, {**found.versions, secret_name: version_of(secret)})
+            versions = {**versions, **found.versions, secret_name: version_of(secret)}
+            self._watch_secrets(key, user_secrets, versions)
         shards = _shards(spec, manifest, pods, claims)
         wanted = names_wanted(meta.name, shards, (*further, *_external_services(meta, spec, shards)))
         listed = ((SERVICES, services), (CONFIG_MAPS, config_maps), (BUDGETS, budgets))
@@ -182,6 +185,7 @@ class Observer:
             connection=connection,
             passwords=passwords,
             user_secrets=user_secrets,
+            site_secrets=site_secrets,
             nodes=nodes,
             members=asked,
             endpoints=endpoints,

@@ -76,6 +76,9 @@ from redoubt_operator.plan.scaling.hibernation import hibernate, should_hibernat
 from redoubt_operator.plan.scaling.open_slots import close_open_slots
 from redoubt_operator.plan.scaling.resharding import reshard
 from redoubt_operator.plan.scaling.shard_removal import remove_empty_shards
+from redoubt_operator.plan.sites.report import report_site_problems
+from redoubt_operator.plan.sites.requests import handle_site_requests
+from redoubt_operator.plan.sites.settings import configure_sites
 from redoubt_operator.plan.status.cluster_conditions import not_ready_requeue_s
 from redoubt_operator.plan.status.cluster_status import (
     build_invalid_status,
@@ -139,6 +142,7 @@ def plan(
 def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> tuple[Difference, ...]:
     """Run the rules in order of priority, and return the directives that differ from the spec."""
     _reconcile_owned_resources(spec, view, draft, now_s)
+    configure_sites(spec, view, draft)
     reconcile_durability(spec, view, draft)
     overridden = handle_override_request(view, draft, now_s)
     if should_hibernate(spec, view, draft, now_s):
@@ -151,6 +155,8 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     # Repairs.
     for shard in view.shards:
         _repair_shard(spec, view, shard, draft, now_s, is_overridden=shard.index == overridden)
+    handle_site_requests(spec, view, draft, now_s)
+    report_site_problems(spec, view, draft, now_s)
     pause_update(view, draft)
     meet_members(view, draft)
     forget_removed_members(view, draft)

@@ -10,7 +10,7 @@ CONFIG SET applies most directives. The rest need a restart and are therefore pa
 from typing import Final
 
 from redoubt_operator.model.names import PORT_BUS, PORT_CLIENT, PORT_METRICS
-from redoubt_operator.resource import quantity
+from redoubt_operator.resource import quantity, sites
 from redoubt_operator.resource.restart_values import RESTART_VALUES
 from redoubt_operator.resource.spec import ClusterSpec, PersistenceMode
 from redoubt_operator.resource.tls import PARTIAL_CHAIN, TlsMode
@@ -108,6 +108,8 @@ def watched_directives(spec: ClusterSpec) -> tuple[str, ...]:
         named[PARTIAL_CHAIN] = ""
     if spec.durability.is_synchronous:
         named |= spec.durability.directives()
+    if spec.sites is not None:
+        named |= dict.fromkeys(sites.DIRECTIVES, "")
     return tuple({**live_directives(spec), "maxmemory": "", PROTOCOL: "", **named, **sentinel_directives("")})
 
 

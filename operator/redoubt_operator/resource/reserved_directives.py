@@ -64,6 +64,17 @@ WITHHELD: Final = frozenset(
         "synchronous-fsync",
         "synchronous-replicas",
         "synchronous-when-unavailable",
+        # Set by `spec.sites`.
+        "site-ca-cert",
+        "site-ca-cert-file",
+        "site-compression",
+        "site-members",
+        "site-name",
+        "site-password",
+        "site-password-file",
+        "site-primary",
+        "site-shard",
+        "site-user",
         # Aliases of reserved directives.
         "primaryauth",
         "primaryuser",

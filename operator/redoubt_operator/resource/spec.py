@@ -28,6 +28,7 @@ from redoubt_operator.resource.object_metadata import ObjectMetadata, check_obje
 from redoubt_operator.resource.parsing import read_object
 from redoubt_operator.resource.placement import Placement
 from redoubt_operator.resource.pod_extensions import PodExtensions, check_extensions
+from redoubt_operator.resource.sites import Sites, check_sites
 from redoubt_operator.resource.tls import Tls, TlsMode, check_tls
 from redoubt_operator.resource.topology import ONE_SHARD, Topology
 from redoubt_operator.resource.user_policy import UserPolicy
@@ -467,6 +468,10 @@ class ClusterSpec:
         default=None,
         metadata=about("Continuous archiving of all writes, for point-in-time recovery (PITR)."),
     )
+    sites: Sites | None = field(
+        default=None,
+        metadata=about("Standby clusters in other regions."),
+    )
     config_mistakes: tuple[ConfigMistake, ...] = ()
     """The directives that `read_spec` has removed from `config`. Not an API field."""
 
@@ -518,6 +523,9 @@ def read_spec(raw: Mapping[str, Any]) -> ClusterSpec | InvalidSpec:
             check_expose(spec.expose, spec.topology, faults, has_tls=has_tls)
         if spec.archive is not None:
             check_archive(spec.archive, raw["archive"], "spec.archive", faults)
+        if spec.sites is not None:
+            check_sites(spec.sites, raw, faults)
+            spec = replace(spec, users=(*spec.users, spec.sites.link_user))
     return InvalidSpec(tuple(faults)) if faults else spec
 
 

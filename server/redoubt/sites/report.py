@@ -72,4 +72,6 @@ def site_samples(state: ServerState) -> list[metrics.Sample]:
 
 
 info.register("replication", site_fields)
-metrics.register(site_samples, [_PRIMARY, _EPOCH, _LINK_UP, _LAG, _FULL_SYNCS, _RECEIVED, _STANDBY_UP, _BACKLOG])
+metrics.register(
+    site_samples, [_PRIMARY, _EPOCH, _LINK_UP, _LAG, _FULL_SYNCS, _RECEIVED, _STANDBY_UP, _BACKLOG]
+)

@@ -96,6 +96,9 @@ async def commands_of_the_operator() -> list[list[str]]:
         do.ForceFailover(target, "f" * 40, ""),
         do.MigrateSlots(target, SLOTS, NODE, ""),
         do.CancelMoves(target, ""),
+        do.PromoteSite(target, 1, ""),
+        do.ResyncSite(target, ""),
+        do.LeaveSite(target, ""),
         do.SetConfig(target, (("maxmemory", "0"),), ""),
     ]
     assert {type(one) for one in actions} == set(get_args(do.ServerAction))

@@ -30,6 +30,7 @@ from redoubt_operator.plan.core.jobs import (
 )
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.manifests.job_pods import migration_pod, restore_pod
+from redoubt_operator.plan.sites.group import is_standby
 from redoubt_operator.resource.auth import DefaultUser
 from redoubt_operator.resource.backup import Bootstrap
 from redoubt_operator.resource.spec import ClusterSpec
@@ -70,6 +71,10 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
     if work is not None and work.owner_uid != seen.meta.uid:
         message = f"Pod {work.name} already exists and does not belong to this cluster. Delete that Pod."
         draft.restore = replace(before, phase=Phase.PENDING, reason="NameTaken", message=message)
+        return
+    if work is None and not before.attempts and not before.is_over and is_standby(spec, view):
+        message = "spec.bootstrap was skipped, because a standby site gets its data from the primary site."
+        draft.restore = replace(before, phase=Phase.COMPLETE, reason="Standby", message=message)
         return
     if work is None and not before.attempts and not before.is_over:
         adopted = adopt_volumes(spec, view, draft, before, now_s)

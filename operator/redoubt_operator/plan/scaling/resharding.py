@@ -38,6 +38,7 @@ from redoubt_operator.plan.members.member_count import is_outdated
 from redoubt_operator.plan.scaling.headroom import headroom_shortfall
 from redoubt_operator.plan.scaling.open_slots import open_slots
 from redoubt_operator.plan.scaling.slot_placement import moves_of, place_slots, slot_weights
+from redoubt_operator.plan.sites.group import is_standby, why_standbys_lack
 from redoubt_operator.resource.spec import ClusterSpec
 
 POLL_S: Final = 0.2  # A small migration takes a few tenths of a second.
@@ -54,7 +55,9 @@ def reshard(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) ->
         if not journal.unfinished:
             draft.journal = replace(journal, target_shards=spec.shards)
         return
-    if journal.target_shards != spec.shards:
+    if is_standby(spec, view):
+        draft.journal = _follow_primary_site(spec, view, journal, draft, now_s)
+    elif journal.target_shards != spec.shards:
         draft.journal = _change_target(spec, view, journal, draft)
     elif journal.unfinished:
         draft.journal = _start_moves(spec, view, journal, draft, now_s)
@@ -66,6 +69,16 @@ def reshard(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) ->
         draft.journal = _defer_rebalance(view, journal, draft, now_s)
     elif (journal.rebalance or {}).get("result") == DEFERRED:
         draft.journal = replace(journal, rebalance=None)  # The user has withdrawn the request.
+
+
+def _follow_primary_site(
+    spec: ClusterSpec, view: ClusterView, journal: MigrationJournal, draft: Draft, now_s: float
+) -> MigrationJournal:
+    """Plan nothing on a standby site, whose servers move slots when the primary site does."""
+    if _is_requested(view, journal):
+        message = "A standby site follows the slots of the primary site. Request the rebalance there."
+        journal = _record_rebalance(view, journal, _request(view), "Refused", message, draft, now_s)
+    return replace(journal, target_shards=spec.shards, moves=())
 
 
 # --- Refreshing the journal -------------------------------------------------------------------------------
@@ -211,7 +224,7 @@ def _start_move(spec: ClusterSpec, view: ClusterView, move: PlannedMigration, dr
                 f"The migration of {move} cannot start. {why_not}",
                 "The migration starts automatically when this is resolved.",
                 move.source,
-                is_transient=not source.is_leaving,
+                is_transient=not source.is_leaving and not why_standbys_lack(view, sink),
             )
         )
         return False
@@ -233,7 +246,7 @@ def _why_not(spec: ClusterSpec, view: ClusterView, source: Shard, sink: Shard) -
             return f"Shard {shard.index} has no master, or its master is terminating."
         if open_slots(shard.master):
             return f"Pod {shard.master.pod.name} has slots left open by CLUSTER SETSLOT."
-    lacking = _replicas_lacking(spec, sink)
+    lacking = _replicas_lacking(spec, sink) or why_standbys_lack(view, sink)
     if lacking:
         return lacking
     if source.is_leaving and not view.is_complete:

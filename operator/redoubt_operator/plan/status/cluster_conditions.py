@@ -4,6 +4,7 @@ Ready, Reconciling and Stalled follow kstatus (sigs.k8s.io/cli-utils). Each othe
 """
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from redoubt_operator.model.observation import Unknown
@@ -31,6 +32,8 @@ from redoubt_operator.plan.failover.unwritable_master import masters_writable
 from redoubt_operator.plan.members.member_count import is_outdated, members_wanted
 from redoubt_operator.plan.network.endpoints import endpoints_requeue_s, missing_endpoints
 from redoubt_operator.plan.rollout.maintenance import deferred_work
+from redoubt_operator.plan.sites.group import is_standby
+from redoubt_operator.plan.sites.report import site_readiness
 from redoubt_operator.plan.status.health_conditions import evicting, memory_healthy, persistence_healthy
 from redoubt_operator.plan.status.search_status import search_ready
 from redoubt_operator.resource.spec import ClusterSpec
@@ -59,7 +62,9 @@ def cluster_conditions(
     restored = _restored(spec, draft)
     durability = durability_healthy(spec, view, draft)
     others = (*restored, *durability, _all_agree(view), _reachable(spec, view, draft))
-    ready = _ready(covered, masters_writable(view), replication, *others)
+    ready = _ready(covered, masters_writable(view), replication, *site_readiness(spec, view), *others)
+    if ready.status == "True" and is_standby(spec, view):
+        ready = replace(ready, message=f"This is a read-only standby site. {ready.message}")
     return (
         ready,
         # kstatus uses the first true condition of these two. Stalled must win, because waiting does not help.
@@ -154,6 +159,9 @@ def _reconciling(
 def _scaling(spec: ClusterSpec, view: ClusterView, draft: Draft) -> str:
     """Describe a change of the shard count while no slots are migrating, or return ""."""
     joining = [str(one.index) for one in view.shards if one.is_empty and not one.is_leaving]
+    changing = joining or [str(one.index) for one in view.shards if one.is_leaving and not one.is_empty]
+    if changing and is_standby(spec, view):
+        return f"Waiting for the primary site to move the slots of {named('shard', changing)}."
     if joining:
         return f"Adding {named('shard', joining)}. The new members are starting and syncing."
     going = [one for one in view.shards if one.is_leaving]

@@ -43,6 +43,7 @@ from redoubt_operator.plan.scaling.hibernation import (
     WAKING,
     with_hibernation_conditions,
 )
+from redoubt_operator.plan.sites.report import describe_sites, site_conditions, site_events
 from redoubt_operator.plan.status.cluster_conditions import cluster_conditions
 from redoubt_operator.plan.status.events import status_events, warning_events
 from redoubt_operator.plan.status.password_status import describe_auth, password_applied
@@ -83,6 +84,7 @@ def build_status(
         *users_applied(spec, view),
         *tls_conditions(spec, seen, now_s),
         *archive_conditions(spec, view, draft),
+        *site_conditions(spec, view, draft),
     )
     flipped = any(
         one.type in MEASURED and previous_condition(seen, one.type).get("status") not in (None, one.status)
@@ -116,7 +118,7 @@ def build_status(
         status["figuresChangedAt"] = seen.status["figuresChangedAt"]
     status |= _optional_fields(spec, view, draft, rows, now_s)
     events = (*status_events(view, conditions, blockers, draft), *durability_events(spec, view, draft))
-    return status, (*events, *warning_events(view, status))
+    return status, (*events, *site_events(spec, view, draft), *warning_events(view, status))
 
 
 def _optional_fields(
@@ -134,6 +136,7 @@ def _optional_fields(
         "users": describe_users(spec, view, now_s),
         "autoscaling": draft.autoscaling or (seen.status.get("autoscaling") if spec.autoscaling else None),
         "externalAddress": external_address(spec, view),
+        "sites": describe_sites(spec, view, draft),
         "notes": _notes(spec, view),
         "warnings": [*resource_warnings(spec), *durability_warnings(spec), *maintenance_warnings(spec, view)],
         "maintenance": describe_maintenance(spec, view, draft),
@@ -279,8 +282,9 @@ def _summary(conditions: tuple[Condition, ...], blockers: list[Blocker], is_paus
     )
     if ready.status == "True" and has_work:
         return by_type["Reconciling"].message
-    if ready.status == "True" and "SearchReady" in by_type and by_type["SearchReady"].status == "False":
-        return by_type["SearchReady"].message
+    for type_ in ("PrimarySiteApplied", "SitesLinked", "SearchReady"):
+        if ready.status == "True" and type_ in by_type and by_type[type_].status == "False":
+            return by_type[type_].message
     return ready.message
 
 

@@ -35,6 +35,8 @@ TRANSITIONS: Final[dict[tuple[str, str], tuple[Kind, str]]] = {
     ("CertificateExpires", "True"): ("Warning", "CertificateExpires"),
     ("Archived", "True"): ("Normal", "Archived"),
     ("Archived", "False"): ("Warning", "ArchiveInterrupted"),
+    ("SitesLinked", "True"): ("Normal", "SitesLinked"),
+    ("SitesLinked", "False"): ("Warning", "SiteLinkInterrupted"),
     ("Hibernated", "True"): ("Normal", "Hibernated"),
     ("Hibernated", "False"): ("Normal", "Waking"),
     ("Paused", "True"): ("Normal", "Paused"),

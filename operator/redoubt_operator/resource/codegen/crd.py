@@ -27,11 +27,13 @@ from redoubt_operator.resource.auth import KEY_NEEDS_NAME, NOPASS_NEEDS_DEFAULT
 from redoubt_operator.resource.backup import NAME_OR_TIME, ONE_SOURCE_OF_DATA
 from redoubt_operator.resource.codegen.customization_rules import add_customization_rules
 from redoubt_operator.resource.codegen.resource_schema import (
+    MISSPELLINGS,
     mistake_rules,
     quantity_schema,
     resource_list_schema,
     scalar_schema,
 )
+from redoubt_operator.resource.codegen.sites_schema import sites_rules
 from redoubt_operator.resource.codegen.status_schema import status_schema
 from redoubt_operator.resource.expose import (
     GATEWAY_MISSING,
@@ -103,9 +105,13 @@ def spec_schema() -> Schema:
                 "message": f"the prefix {names.GROUP}/ is reserved",
             }
         ]
+    for part in schema["properties"]["jobPodTemplate"]["properties"]["resources"]["properties"].values():
+        for name in MISSPELLINGS:  # No rule reads these names here.
+            del part["properties"][name]
     add_customization_rules(schema["properties"])
     schema["properties"]["storage"]["x-kubernetes-validations"] = _storage_rules()
     schema["properties"]["tls"]["x-kubernetes-validations"] = _tls_rules()
+    schema["properties"]["sites"]["x-kubernetes-validations"] = sites_rules()
     bootstrap = schema["properties"]["bootstrap"]
     bootstrap["x-kubernetes-validations"] = [
         {"rule": "!has(self.backup) || !has(self.replicaOf)", "message": f"bootstrap: {ONE_SOURCE_OF_DATA}"}

@@ -5,6 +5,8 @@ The schema must list every field that plan/status/ writes, because the API serve
 
 from typing import Any
 
+from redoubt_operator.resource.codegen.sites_schema import sites_status_schema
+
 Schema = dict[str, Any]
 
 
@@ -40,8 +42,8 @@ def status_schema() -> Schema:
             ),
             "message": text("Human-readable summary of the current state."),
             "topology": text("Topology currently in effect: Cluster or Replicated."),
-            "currentShards": _count("Current number of shards, including shards that are being removed."),
-            "targetShards": _count("Number of shards after the migrations in `moves` complete."),
+            "currentShards": number("Current number of shards, including shards that are being removed."),
+            "targetShards": number("Number of shards after the migrations in `moves` complete."),
             "moves": _moves_schema(),
             "restore": journal_schema("Progress of the restore or migration in `spec.bootstrap`."),
             "archive": _archive_schema(),
@@ -50,12 +52,13 @@ def status_schema() -> Schema:
             "openSlots": _open_slots_schema(),
             "lastRebalance": _last_rebalance_schema(),
             "autoscaling": _autoscaling_schema(),
+            "sites": sites_status_schema(),
             "externalAddress": text(
                 "`HOST:PORT` seed address for external clients. Present only with `spec.expose`."
             ),
             "selector": text("Label selector of the master Pods, for the scale subresource."),
             "members": text("Number of serving masters and of in-sync replicas, such as `3/3`."),
-            "slots": _count("Number of served hash slots, out of 16384."),
+            "slots": number("Number of served hash slots, out of 16384."),
             "memory": text("Highest `maxmemory` usage of any member, such as `41%`."),
             "figuresChangedAt": text("Time when the member metrics in `shards` were last updated."),
             "conditions": {
@@ -127,7 +130,7 @@ def _paused_update_schema() -> Schema:
 def _replaced_volumes_schema() -> Schema:
     properties = {
         "claim": text("Name of the old PersistentVolumeClaim."),
-        "shard": _count("Index of the shard."),
+        "shard": number("Index of the shard."),
         "reason": text("Reason: NodeLost or FilesDamaged."),
         "at": text("Time of the replacement."),
     }
@@ -216,7 +219,7 @@ def journal_schema(description: str) -> Schema:
         "description": description,
         "properties": {
             "phase": text("Phase: Pending, Running, Complete or Failed."),
-            "attempts": _count("Number of attempts."),
+            "attempts": number("Number of attempts."),
             "reason": text("Machine-readable reason for the current phase."),
             "message": text("Human-readable summary of the current state."),
             "startedAt": text("Start time of the first attempt."),
@@ -256,8 +259,8 @@ def _moves_schema() -> Schema:
     row = {
         "type": "object",
         "properties": {
-            "from": _count("Source shard."),
-            "to": _count("Target shard."),
+            "from": number("Source shard."),
+            "to": number("Target shard."),
             "slots": text("Slot ranges to migrate."),
             "count": number("Number of slots."),
             "keys": number("Number of keys in the slots when the migration was planned."),
@@ -281,7 +284,7 @@ def _open_slots_schema() -> Schema:
         "type": "object",
         "properties": {
             "pod": text("Pod of the master on which the slot is open."),
-            "slot": _count("Slot number."),
+            "slot": number("Slot number."),
             "since": text("Time when the operator first observed the open slot."),
         },
     }
@@ -326,7 +329,7 @@ def _autoscaling_schema() -> Schema:
         "type": "object",
         "description": "State of the autoscaler.",
         "properties": {
-            "shards": _count("Shard count in effect."),
+            "shards": number("Shard count in effect."),
             "memory": text("Memory limit in effect for each member."),
             "message": text("Reason for the last scaling step, or the recommendation in mode `Recommend`."),
             "changedAt": text("Time of the last scaling step."),
@@ -349,11 +352,7 @@ def _blockers_schema() -> Schema:
                 "reason": text("Machine-readable reason."),
                 "evidence": text("Human-readable description of the problem."),
                 "hint": text("Suggested action."),
-                "shard": {
-                    "type": "integer",
-                    "format": "int32",
-                    "description": "Index of the affected shard.",
-                },
+                "shard": number("Index of the affected shard."),
             },
         },
     }
@@ -364,7 +363,7 @@ def _last_failover_schema() -> Schema:
         "type": "object",
         "description": "Most recent change of master, by failover or switchover.",
         "properties": {
-            "shard": {"type": "integer", "format": "int32", "description": "Index of the shard."},
+            "shard": number("Index of the shard."),
             "at": text("Time when the new master started serving."),
             "from": text("Pod of the old master."),
             "to": text("Pod of the new master."),
@@ -382,7 +381,7 @@ def _last_switchover_schema() -> Schema:
             "result": text("Result: Accepted, Done, Refused or Failed."),
             "message": text("Human-readable details of the result."),
             "at": text("Time when `result` last changed."),
-            "shard": {"type": "integer", "format": "int32", "description": "Index of the shard."},
+            "shard": number("Index of the shard."),
             "from": text("Pod that was the master at the time of the request."),
             "to": text("Pod selected for promotion."),
         },
@@ -431,7 +430,7 @@ def _shard_schema() -> Schema:
     return {
         "type": "object",
         "properties": {
-            "shard": {"type": "integer", "format": "int32", "description": "Index of the shard."},
+            "shard": number("Index of the shard."),
             "state": text(
                 "State: Serving, ClusterDown, NoMaster, Forming, Joining, Draining, Leaving or Hibernated."
             ),
@@ -462,10 +461,6 @@ def text(description: str) -> Schema:
     return {"type": "string", "description": description}
 
 
-def _count(description: str) -> Schema:
-    return {"type": "integer", "format": "int32", "description": description}
-
-
 def number(description: str) -> Schema:
-    """Return the schema of an int64 field."""
-    return {"type": "integer", "format": "int64", "description": description}
+    """Return the schema of an integer field."""
+    return {"type": "integer", "description": description}

@@ -1,0 +1,1 @@
+"""Standby sites: the servers' directives, promotion and status. Read `group.py` first."""
