@@ -16,10 +16,12 @@ READS_IN_FLIGHT_MAX: Final = 1024
 
 
 @contextmanager
-def delay_relay(port: int, delay_s: float) -> Iterator[int]:
-    """Relay connections to a port with this one-way delay, and yield the relay's port."""
+def delay_relay(
+    port: int, delay_s: float, host: str = HOST, listen: tuple[str, int] = (HOST, 0)
+) -> Iterator[int]:
+    """Relay connections to a host's port with this one-way delay, and yield the relay's port."""
     loop = asyncio.new_event_loop()
-    server = loop.run_until_complete(asyncio.start_server(partial(_relay, port, delay_s), HOST, 0))
+    server = loop.run_until_complete(asyncio.start_server(partial(_relay, host, port, delay_s), *listen))
     thread = threading.Thread(target=loop.run_forever, daemon=True)
     thread.start()
     try:
@@ -40,10 +42,10 @@ async def _stop(server: asyncio.Server) -> None:
 
 
 async def _relay(
-    port: int, delay_s: float, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    host: str, port: int, delay_s: float, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
     with suppress(OSError, asyncio.CancelledError):
-        far_reader, far_writer = await asyncio.open_connection(HOST, port)
+        far_reader, far_writer = await asyncio.open_connection(host, port)
         await asyncio.gather(_forward(reader, far_writer, delay_s), _forward(far_reader, writer, delay_s))
     writer.close()
 

@@ -56,6 +56,7 @@ nav:
           - how-to/backup.md
           - how-to/restore.md
           - how-to/point-in-time-recovery.md
+          - how-to/disaster-recovery.md
       - Operate:
           - how-to/monitoring.md
           - how-to/console.md

@@ -25,7 +25,7 @@ from redoubt_operator.plan.scaling.autoscaling import autoscaled_fields
 from redoubt_operator.resource.archive import source_identity
 
 POLL_INTERVAL_S: Final = 0.5
-NOT_INHERITED: Final = ("bootstrap", "archive", "hibernate", "hibernationSchedule")
+NOT_INHERITED: Final = ("bootstrap", "archive", "hibernate", "hibernationSchedule", "sites")
 """Fields that the new cluster does not inherit."""
 
 
