@@ -15,6 +15,7 @@ from devcluster.cluster import DevCluster
 from devcluster.deployment import CLIENT_PORT
 from testbed.delay_relay import delay_relay
 
+ENTRY: Final = "demo-external"
 POLL_S: Final = 0.5
 FIRST_BLOCK: Final = 170  # Above the address blocks of all devclusters.
 
@@ -38,7 +39,7 @@ class LoadBalancers:
 
     @property
     def entry(self) -> str:
-        """The address of the Service that selects all members. It is known before the Service exists."""
+        """The address of the Service `ENTRY`, which is known before the Service exists."""
         return f"{self._network}.1:{CLIENT_PORT}"
 
     def cut(self, is_cut: bool = True) -> None:
@@ -68,7 +69,7 @@ class LoadBalancers:
 
     def _serve(self, service: dict[str, Any]) -> None:
         name = service["metadata"]["name"]
-        number = 1 if name.endswith("-external") else len(self._addresses) + 2
+        number = 1 if name == ENTRY else len(self._addresses) + 2
         address = self._addresses.setdefault(name, f"{self._network}.{number}")
         if name not in self._relayed and not self._is_cut:
             inside = service["spec"]["clusterIP"]
