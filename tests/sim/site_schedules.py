@@ -16,6 +16,7 @@ At most one member of a shard is down at a time, so a failover within a site los
 from __future__ import annotations
 
 import argparse
+import gc
 import logging
 from dataclasses import dataclass
 from random import Random
@@ -273,21 +274,23 @@ class Schedule:
         self, old: SiteCluster, writes: list[Write], kept: dict[int, set[int]], owners: dict[int, int]
     ) -> None:
         lost = [one for one in writes if one.number not in kept[one.block]]
+        survivors = [one for one in writes if one.number in kept[one.block]]
+        files = [path for address in old.addresses() for path in old.host(address).disk]
+        assert not lost or any("/diverged-" in path for path in files), f"{lost[0]} is in no file"
         for one in lost:
-            files = [path for address in old.addresses() for path in old.host(address).disk]
-            assert any("/diverged-" in path for path in files), f"{one} is lost, and no file has it"
-            for later in writes:
+            for later in [other for other in survivors if other.sent_ms > one.acknowledged_ms]:
                 is_same_shard = one.shard == later.shard == owners[one.block] == owners[later.block]
-                if later.sent_ms > one.acknowledged_ms and (is_same_shard or later.block == one.block):
-                    assert later.number not in kept[later.block], f"{one} is lost, but {later} is not"
-        self.writes = [one for one in self.writes if one not in lost]
+                assert not is_same_shard and later.block != one.block, f"{one} is lost, but {later} is not"
+        gone = {id(one) for one in lost}
+        self.writes = [one for one in self.writes if id(one) not in gone]
         self.lost += len(lost)
 
     def _check_history(self, lists: dict[int, list[int]]) -> None:
         for block, numbers in lists.items():
             acknowledged = [one.number for one in self.writes if one.block == block]
             assert len(set(numbers)) == len(numbers), f"block {block} has a write twice"
-            found = [number for number in numbers if number in set(acknowledged)]
+            known = set(acknowledged)
+            found = [number for number in numbers if number in known]
             assert found == acknowledged, f"block {block} lacks {sorted(set(acknowledged) - set(found))}"
 
     def _read(self, writer: Writer) -> list[int]:
@@ -313,6 +316,8 @@ def main() -> None:
     parser.add_argument("--first", type=int, default=0, help="First seed.")
     options = parser.parse_args()
     logging.disable()
+    gc.freeze()
+    gc.set_threshold(100_000)  # Frequent collections would slow the run.
     failures = writes = switchovers = promotions = 0
     for seed in range(options.first, options.first + options.seeds):
         schedule = Schedule(seed)

@@ -30,29 +30,36 @@ class Directory:
         self._sent_ms = 0
         self._reports: dict[str, Report] = {}
         self._heard_ms: dict[str, int] = {}
+        # Masters repeat their reports every second, and an unchanged report needs no conversion.
+        self._own_bytes = b""
+        self._heard_bytes: dict[str, bytes] = {}
 
     def publish(self, report: Report | None) -> None:
         """Broadcast this node's report if it has changed or is due. A replica has none."""
         now_ms, bus = self.site.state.now_ms, self.site.cluster.bus
         is_due = report != self.own or now_ms - self._sent_ms >= REPEAT_MS
+        if report is not None and report != self.own:
+            self._own_bytes = encode(report)
         self.own = report
         if report is not None and is_due:
             self._sent_ms = now_ms
             message = bus.header(messages.MODULE)
-            message.payload = encode(report)
+            message.payload = self._own_bytes
             bus.broadcast(message, now_ms)
 
     def heard(self, node_id: str, data: bytes) -> None:
         """Store another master's report, and learn its term."""
         site = self.site
         try:
-            report = decode(Report, data)
+            report = (
+                self._reports[node_id] if self._heard_bytes.get(node_id) == data else decode(Report, data)
+            )
         except BadMessage as error:
             log.warning("Ignoring the site report of node %s: %s", node_id, error)
             return
         if report.site != site.name:
             return  # One of the two nodes has left the group.
-        self._reports[node_id] = report
+        self._reports[node_id], self._heard_bytes[node_id] = report, data
         self._heard_ms[node_id] = site.state.now_ms
         master = site.topology.myself.master
         is_own_master = master is not None and master.node_id == node_id
@@ -64,7 +71,7 @@ class Directory:
     def forget_removed(self) -> None:
         """Drop the reports of nodes that have left the cluster."""
         for node_id in [one for one in self._reports if one not in self.site.topology.nodes]:
-            del self._reports[node_id], self._heard_ms[node_id]
+            del self._reports[node_id], self._heard_ms[node_id], self._heard_bytes[node_id]
 
     def others(self) -> list[tuple[ClusterNode, Report]]:
         """Return the reports of the other shards' masters, including masters that are down."""
