@@ -27,6 +27,7 @@ VALID: Final[Mapping[str, Any]] = {
     "domain": "chaos.invalid",
     "addresses": ["source.invalid:6379"],
     "type": "LoadBalancer",
+    "members": [{"name": "chaos", "addresses": ["chaos.invalid:6379"]}],  # A site never dials itself.
 }
 """Values for the required fields next to a mistake. Any other required text is a plain name."""
 NEIGHBORS: Final[Mapping[str, Mapping[str, Any]]] = {
@@ -126,6 +127,6 @@ def _add_required(target: dict[str, Any], cls: Any) -> None:
     names = {api_name(one): one for one, _ in spec_fields(cls)}
     for name, one in names.items():
         if one.metadata["schema"].get("required") and name not in target:
-            target[name] = {"claimName": "chaos"} if name == "store" else VALID.get(name, "chaos")
+            target[name] = {"claimName": "chaos"} if name == "store" else deepcopy(VALID.get(name, "chaos"))
     if "credentialsSecretName" in names and EXCLUSIVE[1].isdisjoint(target):
         target["credentialsSecretName"] = "chaos"

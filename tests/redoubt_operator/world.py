@@ -14,7 +14,8 @@ from typing import Any, cast
 
 from redoubt_operator.model import actions as do
 from redoubt_operator.model import names
-from redoubt_operator.model.actions import Action, Lane, Plan, lane_of
+from redoubt_operator.model.actions import Action, Plan
+from redoubt_operator.model.lanes import Lane, lane_of
 from redoubt_operator.model.observation import (
     NODES_NOT_WATCHED,
     NOT_QUERIED,

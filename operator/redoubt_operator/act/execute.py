@@ -14,7 +14,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, Literal, assert_never
+from typing import Any, Final, Literal
 
 from redoubt_operator.act.backoff import RefusalBackoff
 from redoubt_operator.act.certificate_steps import restore_certificate, store_certificate, write_ca
@@ -46,13 +46,10 @@ from redoubt_operator.act.server_steps import (
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.model.actions import (
-    AcceptDataLoss,
     Action,
-    AddSlots,
     AnnotatePod,
     ApplyObject,
     AssignMaster,
-    AssignReplica,
     CancelMoves,
     CloseSlot,
     CreateClaim,
@@ -64,37 +61,29 @@ from redoubt_operator.model.actions import (
     DeleteService,
     DeleteUser,
     ForceFailover,
-    Forget,
     Handover,
     JoinSite,
     LabelPod,
-    Lane,
     LeaveSite,
-    Meet,
     MigrateSlots,
-    NameVoters,
     PatchClaim,
     PatchMetadata,
-    PromoteSite,
     PublishConnection,
-    RaiseLease,
     RecordEvent,
     ReplacePassword,
     ResizePod,
     RestoreCa,
     RestoreCertificate,
-    ResyncSite,
     RetainCa,
     SetConfig,
-    SetConfigEpoch,
     SetPasswords,
     SetUser,
     SignAuthority,
     StoreCertificate,
     StorePasswords,
     Target,
-    lane_of,
 )
+from redoubt_operator.model.lanes import Lane, lane_of
 from redoubt_operator.model.names import (
     Key,
     auth_secret_name,
@@ -316,25 +305,6 @@ class Executor:
             case ResizePod():
                 await resize_pod(self._kube, action, observed.seen.meta)
                 return True
-            case (
-                RaiseLease()
-                | AcceptDataLoss()
-                | SetConfigEpoch()
-                | AssignMaster()
-                | AssignReplica()
-                | NameVoters()
-                | AddSlots()
-                | Meet()
-                | Forget()
-                | MigrateSlots()
-                | CancelMoves()
-                | SetConfig()
-                | PromoteSite()
-                | ResyncSite()
-                | LeaveSite()
-            ):
-                await run_command(self._pool, action)
-                return True
             case ForceFailover():
                 await force_failover(self._pool, action)
                 return True
@@ -353,7 +323,9 @@ class Executor:
             case SetUser() | DeleteUser():
                 await change_user(self._pool, action, COMMAND_DEADLINE_S)
                 return True
-        assert_never(action)
+        # The type checker ensures that only single commands are left.
+        await run_command(self._pool, action)
+        return True
 
 
 def _missing_mounts(seen: Observation, failures: Sequence[Failure | None]) -> str:

@@ -3,17 +3,12 @@
 An action is one idempotent effect, so repeating it after a crash is harmless. Each action carries its fence:
 uid and resourceVersion for the API, or the observed config epoch and the Lease transitions for a server.
 `because` is the reason that logs, Events and tests share. The class names appear in logs and metric labels,
-so do not rename them.
-
-The actions of one lane (`lane_of`) run in order, and the first failure ends that lane for the reconcile.
-Lanes are independent. A shard has one lane for its objects and one for its servers, so neither a broken shard
-nor a Pod that a quota refuses can block a failover. Each server has another lane for its passwords and users.
-A `shard` of None means the whole cluster.
+so do not rename them. A `shard` of None means the whole cluster. `lanes.py` says which actions run in order.
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Literal, TypeAlias
 
 from redoubt_operator.model.connection import Connection
 from redoubt_operator.model.observation import Manifest
@@ -587,45 +582,6 @@ Action: TypeAlias = (
     | DeleteUser
     | RecordEvent
 )
-
-
-Lane: TypeAlias = tuple[Literal["objects", "servers", "passwords", "events"], int | str | None]
-
-OPTIONAL_WRITES: Final = (PublishConnection, RetainCa)
-"""No member needs these Secrets, so a rejected write must not delay any other work."""
-
-_OBJECTS: Final = (
-    ApplyObject,
-    PatchMetadata,
-    CreateSecret,
-    StorePasswords,
-    ReplacePassword,
-    SignAuthority,
-    RetainCa,
-    RestoreCa,
-    PublishConnection,
-    StoreCertificate,
-    RestoreCertificate,
-    CreateClaim,
-    CreatePod,
-    DeletePod,
-    DeleteClaim,
-    DeleteBudget,
-    DeleteService,
-    LabelPod,
-    AnnotatePod,
-    ResizePod,
-    PatchClaim,
-)
-
-
-def lane_of(action: Action) -> Lane:
-    """Return the lane in which an action runs."""
-    if isinstance(action, RecordEvent):
-        return ("events", None)
-    if isinstance(action, SetPasswords | SetUser | DeleteUser):
-        return ("passwords", action.target.uid)
-    return ("objects" if isinstance(action, _OBJECTS) else "servers", action.shard)
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,6 +26,7 @@ from redoubt_operator.kube.resources import (
     SERVICES,
     Json,
 )
+from redoubt_operator.model.connection import ConnectionSecret
 from redoubt_operator.model.keyring import Keyring
 from redoubt_operator.model.names import (
     MEMBER_USER,
@@ -144,12 +145,7 @@ class Observer:
             list_labelled(self._kube, SERVICES, key, _whole),
             list_labelled(self._kube, CONFIG_MAPS, key, _whole),
             list_labelled(self._kube, BUDGETS, key, _whole),
-            asyncio.gather(
-                or_unknown(self._kube.get(SECRETS, meta.namespace, secret_name)),
-                or_unknown(self._kube.get(SECRETS, meta.namespace, password_record_name(meta.name))),
-                observe_user_secrets(self._kube, key, spec),
-                observe_connection_secret(self._kube, meta),
-            ),
+            self._secrets(meta, spec),
         )
         secret, record, user_secrets, connection = secrets
         further = _further_services(meta, spec, services)
@@ -157,10 +153,11 @@ class Observer:
         found = await self.certificates.observe(meta, tls, pods, (*further, *external_dns_names(expose)))
         passwords = self._passwords.read(key, secret, record, _secret_key(spec))
         keyring = self._passwords.keyring(key)
-        site_secrets, versions = await observe_site_secrets(self._kube, meta.namespace, spec, keyring)
+        site_secrets, others = await observe_site_secrets(self._kube, meta.namespace, spec, keyring)
         if not isinstance(secret, Unknown):
-            versions = {**versions, **found.versions, secret_name: version_of(secret)}
-            self._watch_secrets(key, user_secrets, versions)
+            self._watch_secrets(
+                key, user_secrets, {**others, **found.versions, secret_name: version_of(secret)}
+            )
         shards = _shards(spec, manifest, pods, claims)
         wanted = names_wanted(meta.name, shards, (*further, *_external_services(meta, spec, shards)))
         listed = ((SERVICES, services), (CONFIG_MAPS, config_maps), (BUDGETS, budgets))
@@ -200,6 +197,22 @@ class Observer:
         )
         return ObservationResult(
             self._with_unknown_since(key, seen), keyring, self.certificates.last_mounted(key)
+        )
+
+    async def _secrets(
+        self, meta: ClusterMeta, spec: ClusterSpec | InvalidSpec
+    ) -> tuple[
+        Seen[Json | None],
+        Seen[Json | None],
+        Mapping[str, Seen[UserSecret | None]],
+        Seen[ConnectionSecret | None],
+    ]:
+        """Read the password Secret, the password record, the users' Secrets and the connection Secret."""
+        return await asyncio.gather(
+            or_unknown(self._kube.get(SECRETS, meta.namespace, _secret_name(meta.name, spec))),
+            or_unknown(self._kube.get(SECRETS, meta.namespace, password_record_name(meta.name))),
+            observe_user_secrets(self._kube, Key(meta.namespace, meta.name), spec),
+            observe_connection_secret(self._kube, meta),
         )
 
     def _meta(self, manifest: Json, spec: ClusterSpec | InvalidSpec) -> ClusterMeta:

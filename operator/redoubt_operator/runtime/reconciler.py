@@ -20,8 +20,16 @@ from redoubt_operator.act.execute import Executor, Failure
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import CLUSTERS, Json
-from redoubt_operator.model.actions import OPTIONAL_WRITES, Plan, RaiseLease, RecordEvent, SetConfig, SetUser
+from redoubt_operator.model.actions import (
+    JoinSite,
+    Plan,
+    RaiseLease,
+    RecordEvent,
+    SetConfig,
+    SetUser,
+)
 from redoubt_operator.model.durability import durability_by_shard
+from redoubt_operator.model.lanes import OPTIONAL_WRITES
 from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import ApiRefusal, ConfigRefusal, Observation, Role, Unknown
 from redoubt_operator.model.user_requests import UserRequests
@@ -71,7 +79,7 @@ class _Cluster:
         self.api_refusals = tuple(one.api_refusal for one in failures if one.api_refusal is not None)
         for failure in failures:
             action = failure.action
-            if failure.is_refusal and isinstance(action, SetConfig):
+            if failure.is_refusal and isinstance(action, SetConfig | JoinSite):
                 names = tuple(name for name, _ in action.directives)
                 refusal = ConfigRefusal(action.target.uid, action.directives, failure.reason)
                 self.refusals[action.target.uid, names] = refusal

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from redoubt_operator.model.actions import OPTIONAL_WRITES
+from redoubt_operator.model.lanes import OPTIONAL_WRITES
 from redoubt_operator.plan.core.conditions import age_s
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard

@@ -4,7 +4,7 @@ A standby is Ready once it has a copy of every shard, also while its link is dow
 can be promoted. `SitesLinked` reports the links, and `PrimarySiteApplied` an unfinished switchover.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from redoubt_operator.model.actions import RecordEvent
@@ -43,15 +43,34 @@ INTERRUPTION_S: Final = 10.0
 POLL_S: Final = 5.0
 
 _OVERRIDE: Final = f"To replace the data here, set the annotation {ANNOTATION_RESYNC} to a new value."
-_HINTS: Final = {
-    "Unreachable": "Check the other site, its addresses in spec.sites.members, and spec.sites.caSecretName.",
-    "Refused": "Check that the sites have the same spec.sites.members, password and spec.shards.",
-    "Misconfigured": "Restore spec.sites.self. To rename a site, first remove spec.sites.",
-    "DifferentGroup": f"Correct spec.sites.members, or name the other site as the primary. {_OVERRIDE}",
-    "DifferentData": f"To keep the data here, force the promotion of this site. {_OVERRIDE}",
-    "WaitingForShard": "Set spec.shards to the value of the primary site.",
-    "SaveFailed": f"Raise spec.storage.size or the directive diverged-file-max-size. {_OVERRIDE}",
-    "SyncFailed": "Give this site the image, spec.config and memory limit of the primary site.",
+# The blocker for each code of `site-problem`, without its evidence.
+_BLOCKERS: Final = {
+    "Unreachable": Blocker(
+        "SiteUnreachable", "", "Check the other site, its addresses in spec.sites.members, and the CA."
+    ),
+    "Refused": Blocker(
+        "SiteRefused", "", "Check that the sites have the same spec.sites.members, password and spec.shards."
+    ),
+    "Misconfigured": Blocker(
+        "SiteMisconfigured", "", "Restore spec.sites.self. To rename a site, first remove spec.sites."
+    ),
+    "DifferentGroup": Blocker(
+        "SiteDifferentGroup",
+        "",
+        f"Correct spec.sites.members, or name the other site as primary. {_OVERRIDE}",
+    ),
+    "DifferentData": Blocker(
+        "SiteDifferentData", "", f"To keep the data here, force the promotion of this site. {_OVERRIDE}"
+    ),
+    "WaitingForShard": Blocker(
+        "SiteWaitingForShard", "", "Set spec.shards to the value of the primary site."
+    ),
+    "SaveFailed": Blocker(
+        "SiteSaveFailed", "", f"Raise spec.storage.size or the directive diverged-file-max-size. {_OVERRIDE}"
+    ),
+    "SyncFailed": Blocker(
+        "SiteSyncFailed", "", "Give this site the image, spec.config and memory limit of the primary site."
+    ),
 }
 
 
@@ -81,8 +100,8 @@ def report_site_problems(spec: ClusterSpec, view: ClusterView, draft: Draft, now
             reported.add(code)
             # The rest of a message advises commands, which the operator sends on the user's behalf.
             evidence = f"Shard {shard.index} reports: {status.site_problem_message.partition('. ')[0]}"
-            hint = _HINTS.get(code, "Check the log of the master.")
-            draft.block(Blocker(f"Site{code}", evidence, hint, is_stalling=needs_person))
+            blocker = _BLOCKERS.get(code, _BLOCKERS["SyncFailed"])  # A newer server can have more codes.
+            draft.block(replace(blocker, evidence=evidence, is_stalling=needs_person))
 
 
 def site_readiness(spec: ClusterSpec, view: ClusterView) -> tuple[Condition, ...]:

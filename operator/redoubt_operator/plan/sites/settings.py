@@ -9,6 +9,7 @@ it becomes a master, and never accepts a write.
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import Final
 
 from redoubt_operator.model.actions import JoinSite, LeaveSite, SetConfig
 from redoubt_operator.model.names import SITE_USER
@@ -22,7 +23,9 @@ from redoubt_operator.resource.sites import PASSWORD, Sites
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.tls import TlsMode
 
-_CLEARED = (("site-name", ""), ("site-members", ""), (PASSWORD, ""), ("site-ca-cert", ""))
+CA: Final = "site-ca-cert"
+SECRET_UNUSABLE: Final = "SiteSecretUnusable"
+_CLEARED: Final = (("site-name", ""), ("site-members", ""), (PASSWORD, ""), (CA, ""))
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,10 +41,17 @@ def configure_sites(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
         return
     _report_unsupported(view, draft)
     credentials = _credentials(spec, spec.sites, view, draft)
-    primary = spec.sites.self_ if why_handover_waits(spec.sites, view, draft) else spec.sites.primary
+    sites = spec.sites
+    wanted = {
+        "site-primary": sites.self_ if why_handover_waits(sites, view, draft) else sites.primary,
+        "site-name": sites.self_,
+        "site-compression": "yes" if sites.compression else "no",
+        "site-user": SITE_USER,
+        "site-members": " ".join(f"{one.name}={at}" for one in sites.others for at in one.addresses),
+    }
     for server in view.reachable_servers:
         if "site-name" in _config(server) and server.is_staying:
-            _join(spec.sites, primary, credentials, server, draft)
+            _join(view, {**wanted, "site-shard": str(server.shard)}, credentials, server, draft)
 
 
 def why_handover_waits(sites: Sites, view: ClusterView, draft: Draft) -> str:
@@ -57,24 +67,30 @@ def why_handover_waits(sites: Sites, view: ClusterView, draft: Draft) -> str:
     return "spec.bootstrap" if draft.restore is not None and not draft.restore.is_over else ""
 
 
-def _join(sites: Sites, primary: str, credentials: _Credentials | None, server: Server, draft: Draft) -> None:
-    wanted = {
-        "site-primary": primary,
-        "site-name": sites.self_,
-        "site-shard": str(server.shard),
-        "site-compression": "yes" if sites.compression else "no",
-        "site-user": SITE_USER,
-        "site-members": " ".join(f"{one.name}={at}" for one in sites.others for at in one.addresses),
-    }
+def _join(
+    view: ClusterView, wanted: dict[str, str], credentials: _Credentials | None, server: Server, draft: Draft
+) -> None:
+    """Send the directives that differ. A rejected CA is not sent again, because it would stop the lane."""
     config, digest = _config(server), ""
-    if credentials is not None:
-        wanted["site-ca-cert"] = credentials.ca_bundle
+    if credentials is not None and (error := _ca_error(view, server, credentials)):
+        evidence = f"Pod {server.pod.name} rejects the CA of the other sites: {error}"
+        draft.block(Blocker(SECRET_UNUSABLE, evidence, "Correct spec.sites.caSecretName.", is_stalling=True))
+    elif credentials is not None:
+        wanted = {**wanted, CA: credentials.ca_bundle}
         digest = "" if config.get(PASSWORD) == credentials.password_digest else credentials.password_digest
     pairs = tuple((name, value) for name, value in wanted.items() if config.get(name) != value)
     if pairs or digest:
-        because = f"Configuring Pod {server.pod.name} for site {sites.self_}, with primary site {primary}."
+        because = (
+            f"Configuring Pod {server.pod.name} for site {wanted['site-name']}, with primary site "
+            f"{wanted['site-primary']}."
+        )
         draft.actions.append(JoinSite(target(server), pairs, because, digest, server.shard))
         draft.requeue(SOON_S)
+
+
+def _ca_error(view: ClusterView, server: Server, credentials: _Credentials) -> str:
+    refusals = (one for one in view.seen.refusals if one.pod_uid == server.pod.uid and CA in one.text)
+    return next((one.text for one in refusals if (CA, credentials.ca_bundle) in one.directives), "")
 
 
 def _credentials(spec: ClusterSpec, sites: Sites, view: ClusterView, draft: Draft) -> _Credentials | None:
@@ -93,7 +109,7 @@ def _credentials(spec: ClusterSpec, sites: Sites, view: ClusterView, draft: Draf
     ):
         if problem:
             evidence = f"Secret {name} {problem}. Running members keep their credentials for the other sites."
-            draft.block(Blocker("SiteSecretUnusable", evidence, f"Store {key}.", is_stalling=True))
+            draft.block(Blocker(SECRET_UNUSABLE, evidence, f"Store {key}.", is_stalling=True))
             return None
     if secrets.ca_bundle or spec.tls.mode is TlsMode.OFF:
         return _Credentials(secrets.password_digest, secrets.ca_bundle)

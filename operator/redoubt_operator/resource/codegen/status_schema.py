@@ -83,16 +83,7 @@ def status_schema() -> Schema:
             "auth": _auth_schema(),
             "users": _users_schema(),
             **_directive_schemas(),
-            "notes": {
-                "type": "array",
-                "description": "Non-blocking limitations, such as a missing optional permission.",
-                "items": {"type": "string"},
-            },
-            "warnings": {
-                "type": "array",
-                "description": "Likely mistakes in the spec, each with its fix.",
-                "items": {"type": "string"},
-            },
+            **_remark_schemas(),
             **_stored_spec_schemas(),
             "pausedUpdate": _paused_update_schema(),
             "replacedVolumes": _replaced_volumes_schema(),
@@ -102,6 +93,21 @@ def status_schema() -> Schema:
             "lastDataLossOverride": _last_override_schema(),
         }
     )
+
+
+def _remark_schemas() -> Schema:
+    return {
+        "notes": {
+            "type": "array",
+            "description": "Non-blocking limitations, such as a missing optional permission.",
+            "items": {"type": "string"},
+        },
+        "warnings": {
+            "type": "array",
+            "description": "Likely mistakes in the spec, each with its fix.",
+            "items": {"type": "string"},
+        },
+    }
 
 
 def _stored_spec_schemas() -> Schema:

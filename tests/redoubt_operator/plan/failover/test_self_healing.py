@@ -16,8 +16,8 @@ from redoubt_operator.model.actions import (
     Meet,
     RaiseLease,
     RecordEvent,
-    lane_of,
 )
+from redoubt_operator.model.lanes import lane_of
 from redoubt_operator.model.observation import (
     CONNECTION_REFUSED,
     Outage,

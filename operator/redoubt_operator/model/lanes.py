@@ -1,0 +1,75 @@
+"""Assign each action to a lane.
+
+The actions of one lane run in order, and the first failure ends that lane for the reconcile.
+Lanes are independent. A shard has one lane for its objects and one for its servers, so neither a broken shard
+nor a Pod that a quota refuses can block a failover. Each server has another lane for its passwords and users.
+"""
+
+from typing import Final, Literal, TypeAlias
+
+from redoubt_operator.model.actions import (
+    Action,
+    AnnotatePod,
+    ApplyObject,
+    CreateClaim,
+    CreatePod,
+    CreateSecret,
+    DeleteBudget,
+    DeleteClaim,
+    DeletePod,
+    DeleteService,
+    DeleteUser,
+    LabelPod,
+    PatchClaim,
+    PatchMetadata,
+    PublishConnection,
+    RecordEvent,
+    ReplacePassword,
+    ResizePod,
+    RestoreCa,
+    RestoreCertificate,
+    RetainCa,
+    SetPasswords,
+    SetUser,
+    SignAuthority,
+    StoreCertificate,
+    StorePasswords,
+)
+
+Lane: TypeAlias = tuple[Literal["objects", "servers", "passwords", "events"], int | str | None]
+
+OPTIONAL_WRITES: Final = (PublishConnection, RetainCa)
+"""No member needs these Secrets, so a rejected write must not delay any other work."""
+
+_OBJECTS: Final = (
+    ApplyObject,
+    PatchMetadata,
+    CreateSecret,
+    StorePasswords,
+    ReplacePassword,
+    SignAuthority,
+    RetainCa,
+    RestoreCa,
+    PublishConnection,
+    StoreCertificate,
+    RestoreCertificate,
+    CreateClaim,
+    CreatePod,
+    DeletePod,
+    DeleteClaim,
+    DeleteBudget,
+    DeleteService,
+    LabelPod,
+    AnnotatePod,
+    ResizePod,
+    PatchClaim,
+)
+
+
+def lane_of(action: Action) -> Lane:
+    """Return the lane in which an action runs."""
+    if isinstance(action, RecordEvent):
+        return ("events", None)
+    if isinstance(action, SetPasswords | SetUser | DeleteUser):
+        return ("passwords", action.target.uid)
+    return ("objects" if isinstance(action, _OBJECTS) else "servers", action.shard)

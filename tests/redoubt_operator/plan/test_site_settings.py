@@ -1,0 +1,93 @@
+"""`spec.sites`: its validation, and the credentials that the planner sends. tests/sim has the behavior."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from redoubt_operator.model.actions import JoinSite
+from redoubt_operator.model.keyring import Keyring, digest_of
+from redoubt_operator.model.observation import ConfigRefusal
+from redoubt_operator.model.sites import SiteSecrets
+from redoubt_operator.observe.members import directives_of
+from redoubt_operator.plan.planner import plan
+from redoubt_operator.resource.sites import DIRECTIVES
+from redoubt_operator.resource.spec import read_spec
+from tests.redoubt_operator.world import running
+
+MEMBERS = [{"name": "eu", "addresses": ["eu.example:6379"]}, {"name": "us", "addresses": ["[fd00::1]:6379"]}]
+SITES = {"self": "eu", "primary": "eu", "members": MEMBERS, "passwordSecretName": "link"}
+SECRETS = SiteSecrets(password_digest="digest", ca_bundle="PEM")
+
+
+@pytest.mark.parametrize(
+    ("sites", "rest", "message"),
+    [
+        ({"primary": "ap"}, {}, "must be names in members"),
+        ({"members": [MEMBERS[0], {"name": "US", "addresses": ["a:1"]}]}, {}, "lowercase"),
+        ({"members": [MEMBERS[0], {"name": "us", "addresses": []}]}, {}, "at least one"),
+        ({"members": [MEMBERS[0], {"name": "us", "addresses": ["us.example"]}]}, {}, "HOST:PORT"),
+        ({"members": [MEMBERS[0], {"name": "us", "addresses": ["a:70000"]}]}, {}, "HOST:PORT"),
+        ({"caSecretName": "link"}, {}, "would become a password"),
+        ({}, {"users": [{"name": "redoubt-site", "passwordSecretName": "a"}]}, "reserved"),
+        ({}, {"autoscaling": {"shards": {"min": 1, "max": 3}}}, "Recommend"),
+    ],
+)
+def test_a_mistake_is_named(sites, rest, message):
+    [found] = read_spec({"sites": SITES | sites, **rest}).messages
+    assert message in found
+
+
+def planned(secrets, *, is_supported=True, is_ca_refused=False, **spec):
+    """Return the site directives of each member, and the blockers."""
+    world = running({"shards": 1})
+    seen = world.observe()
+    known = dict.fromkeys(DIRECTIVES if is_supported else (), "")
+    members = tuple(replace(one, config={**one.config, **known}) for one in seen.members)
+    refusals = tuple(
+        ConfigRefusal(one.pod_uid, (("site-ca-cert", "PEM"),), "ERR site-ca-cert contains no PEM certificate")
+        for one in members
+        if is_ca_refused
+    )
+    seen = replace(seen, members=members, site_secrets=secrets, refusals=refusals)
+    wanted = plan(read_spec({"shards": 1, "sites": SITES, **spec}), seen, world.now_s)
+    joins = [one for one in wanted.actions if isinstance(one, JoinSite)]
+    return joins, {one["reason"] for one in wanted.status["blockers"]}
+
+
+def test_the_password_goes_with_its_ca_in_one_command():
+    joins, _ = planned(SECRETS)
+    assert [(dict(one.directives)["site-ca-cert"], one.password) for one in joins] == [("PEM", "digest")] * 2
+    assert dict(joins[0].directives)["site-members"] == "us=[fd00::1]:6379"
+
+
+@pytest.mark.parametrize(
+    ("secrets", "options"),
+    [
+        (replace(SECRETS, ca_bundle="", ca_problem="does not exist"), {}),
+        (SiteSecrets(password_problem="does not exist"), {}),
+        (SECRETS, {"is_ca_refused": True}),
+    ],
+)
+def test_a_member_learns_its_site_but_no_password_while_a_secret_is_unusable(secrets, options):
+    joins, blockers = planned(secrets, **options)
+    assert [(dict(one.directives)["site-name"], one.password) for one in joins] == [("eu", "")] * 2
+    assert "site-ca-cert" not in dict(joins[0].directives)
+    assert "SiteSecretUnusable" in blockers
+
+
+def test_a_cluster_with_tls_sends_no_password_before_it_has_a_ca():
+    joins, _ = planned(SiteSecrets(password_digest="digest"), tls={"mode": "Required"})
+    assert [one.password for one in joins] == ["", ""]
+
+
+def test_an_older_server_gets_no_site_directive():
+    joins, blockers = planned(SECRETS, is_supported=False)
+    assert (joins, "SitesUnsupported" in blockers) == ([], True)
+
+
+def test_the_password_is_observed_as_a_digest_and_never_tried_in_a_login():
+    assert directives_of([b"site-password", b"secret"]) == {"site-password": digest_of("secret")}
+    keyring = Keyring(["own"])
+    assert (keyring.password(keyring.add_unlisted("secret")), list(keyring)) == ("secret", ["own"])
