@@ -67,6 +67,7 @@ def of_sites() -> Iterator[Series]:
     """Scrape the masters of a primary site and of its standby."""
     group = Group(1, shards=1, replicas=0).join()
     group.wait(lambda: group.us.status(group.us.master_of(0))["lag-ms"] != -1, 5_000, "a heartbeat")
+    group.wait(lambda: group.eu.status(group.eu.master_of(0))["backlog-seconds"] != -1, 20_000, "a rate")
     for site in group.sites:
         yield from of_member(f"cache-{site.name}", site.cluster(site.master_of(0)).state)
 

@@ -56,6 +56,13 @@ def _replication(selector: str) -> list[Json]:
             unit="s",
         ),
         graph(
+            "Site backlog",
+            "At the primary site, the longest link outage that needs no full sync, at the recent write rate. "
+            "To cover a longer outage, raise repl-backlog-size.",
+            {f"min {BY_SHARD} (redoubt_site_backlog_seconds{{{selector}}})": SHARD},
+            unit="s",
+        ),
+        graph(
             "Site traffic",
             "Bytes per second that a standby site receives from the primary site, before decompression.",
             {f"sum {BY_SHARD} ({rate('redoubt_site_received_bytes_total', selector)})": SHARD},
