@@ -19,6 +19,19 @@ from redoubt_operator.model.slots import SLOTS
 PAUSE_S: Final = 0.002
 
 
+def try_increment(client: RedisCluster, key: str) -> object:
+    """Increment a key at its master, or return None if the site is read-only.
+
+    The cluster client itself takes READONLY for a failover, and would retry for several seconds.
+    """
+    node = client.get_node_from_key(key)
+    assert node is not None and node.redis_connection is not None
+    try:
+        return node.redis_connection.incr(key)
+    except ReadOnlyError:
+        return None
+
+
 class Counters(Writer):
     """Writes until it is stopped, or until the first wrong reply or unexpected error."""
 
@@ -53,9 +66,7 @@ class Counters(Writer):
 
     def _increment(self, key: str) -> None:
         for site in sorted(self._clients, key=lambda one: one != self.sites[key]):
-            try:
-                count = self._clients[site].incr(key)
-            except ReadOnlyError:
+            if (count := try_increment(self._clients[site], key)) is None:
                 continue
             if count != self.counts[key] + 1:
                 raise ValueError(f"site {site} counted {count!r} after {self.counts[key]} writes to {key}")

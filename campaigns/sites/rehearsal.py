@@ -16,9 +16,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from redis.cluster import RedisCluster
-from redis.exceptions import ReadOnlyError
 
-from campaigns.sites.counters import Counters
+from campaigns.sites.counters import Counters, try_increment
 from campaigns.sites.load_balancers import LoadBalancers
 from devcluster.cluster import DevCluster
 from devcluster.deployment import THREE_SHARDS, TIMEOUT_S, Deployment
@@ -102,7 +101,7 @@ class Rehearsal:
         self._patch(
             site, {"metadata": {"annotations": annotations}, "spec": {"sites": {"primary": self.primary}}}
         )
-        site.wait_until(lambda: all(_is_written(client, key) for key in keys), TIMEOUT_S, "the promotion")
+        site.wait_until(lambda: all(try_increment(client, key) for key in keys), TIMEOUT_S, "the promotion")
         elapsed_s = time.monotonic() - began_s
         for network in self.networks.values():
             network.cut(is_cut=False)
@@ -157,14 +156,6 @@ class Rehearsal:
 
 def _send(client: Any, *words: object, **options: object) -> Any:
     return client.execute_command(*words, **options)
-
-
-def _is_written(client: RedisCluster, key: str) -> bool:
-    try:
-        client.incr(key)
-    except ReadOnlyError:
-        return False
-    return True
 
 
 def _contents(site: Deployment) -> list[Any]:

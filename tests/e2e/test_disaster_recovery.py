@@ -13,9 +13,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
-from redis.exceptions import ReadOnlyError
 
-from campaigns.sites.counters import Counters
+from campaigns.sites.counters import Counters, try_increment
 from campaigns.sites.load_balancers import LoadBalancers
 from devcluster.cluster import DevCluster
 from devcluster.deployment import REPOSITORY, TIMEOUT_S, Deployment, Platform
@@ -109,8 +108,7 @@ def test_the_guide_sets_up_rehearses_recovers_and_fails_back(regions: Regions, e
         at_us.set("isolated", "lost")
         wait(eu, lambda: eu.blockers("SiteUnreachable"), "eu reports the outage")
         assert (eu.condition("Ready"), eu.status("sites")["lagSeconds"] >= 5) == ("True", True)
-        with pytest.raises(ReadOnlyError):
-            at_eu.set("early", "refused")
+        assert try_increment(at_eu, "early") is None
         regions.follow("Recover from the loss of a site")
         assert at_eu.set("promoted", "kept")
 

@@ -116,7 +116,9 @@ def site_readiness(spec: ClusterSpec, view: ClusterView) -> tuple[Condition, ...
             message = f"Waiting for the first copy of {named('shard', lacking)} from site {term.primary}."
             return (Condition("Ready", "False", "AwaitingPrimarySite", message),)
     elif role != PRIMARY or any(one and one.site_role == "standby" for one in statuses.values()):
-        message = f"No site accepts writes until site {term.primary} has finished its promotion."
+        message = (
+            f"This site refuses writes, and site {term.primary} is not known to have ended its promotion."
+        )
         return (Condition("Ready", "False", "SitePromoting", message),)
     return ()
 
