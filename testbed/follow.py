@@ -93,7 +93,10 @@ class Follow:
                 found.get("step") == "Following" and found["at"] > began_s and (found["behindMs"] or 0) < 500
             )
 
-        until(is_close, f"the target to catch up: {found}")
+        try:
+            until(is_close, "the target to catch up")
+        except AssertionError as error:
+            raise AssertionError(f"{error}\nlast status: {found}") from None
         return found
 
     def cut_over(self, *words: str) -> dict[str, Any]:
