@@ -153,3 +153,17 @@ def test_a_standby_without_spec_sites_becomes_an_ordinary_cluster_with_its_data(
     pair.wait(lambda: not any(one.sites.is_active for one in us.states().values()), "all members leave")
     pair.wait(lambda: us.is_idle() and not us.sites, "the status follows")
     assert (us.write("own"), us.keys(), us.operator.refusals) == (ALL, 2 * ALL, [])
+
+
+def test_a_recreated_primary_that_names_the_other_site_waits_for_the_promotion_of_that_site():
+    pair, eu, us = linked(replicasPerShard=0)
+    eu.operator.stop()
+    for name in list(eu.kubernetes.pods):
+        eu.kubernetes.delete(name, 0)
+    eu = pair.add("eu", primary="us")
+    pair.wait(lambda: "force its promotion" in eu.blockers().get("SiteRefused", ""), "eu names the remedy")
+    assert (eu.write("stray"), eu.condition("Ready")[0], us.keys()) == (0, "False", ALL)
+    us.edit(primary="us")
+    us.annotate(ANNOTATION_FORCE_PROMOTION, "1")
+    pair.wait_linked("us")
+    assert eu.keys() == ALL

@@ -284,8 +284,8 @@ def test_a_standby_that_has_half_of_a_run_continues_exactly():
     assert group.full_syncs() == before
 
 
-@pytest.mark.parametrize("replicas", [0, 1])
-def test_an_interrupted_full_sync_that_dropped_the_old_dataset_loses_nothing(replicas):
+@pytest.mark.parametrize(("replicas", "is_promoted"), [(0, True), (1, True), (0, False)])
+def test_an_interrupted_full_sync_that_dropped_the_old_dataset_loses_nothing(replicas, is_promoted):
     group = filled(shards=1, replicas=replicas, repl_backlog_size="16384")
     eu, us = group.sites
     if replicas:  # A single shard elects its master only among three members.
@@ -307,15 +307,17 @@ def test_an_interrupted_full_sync_that_dropped_the_old_dataset_loses_nothing(rep
     group.world.heal()
     group.world.run_until(lambda: us.cluster(master).state.replication.is_dataset_dropped, 60_000)
     group.isolate(us)
-    us.configure(site_primary="us")
-    us.must(master, "REDOUBT", "SITE-PROMOTE", 1)
-    group.world.run_until(lambda: not us.is_running(master), 10_000, "the master exits")
+    if is_promoted:
+        us.configure(site_primary="us")
+        us.must(master, "REDOUBT", "SITE-PROMOTE", 1)
+    group.world.run_until(lambda: not us.is_running(master), 10_000 if is_promoted else 90_000, "the exit")
     if replicas:
         [master] = us.replicas_of(0)[-1:]
         us.must(master, "REDOUBT", "ROLE", "MASTER", 100, us.lease)
     else:
         group.world.start(master)
-    group.wait(lambda: us.all_masters(role="primary", has_data=1), 10_000, "the promotion ends")
+    role = "primary" if is_promoted else "standby"
+    group.wait(lambda: us.all_masters(role=role, has_data=1), 10_000, "the shard serves")
     assert us.client.ask(master, "DBSIZE") == 302
 
 

@@ -358,6 +358,7 @@ class MemberStatus:
     site_promoting: bool = False
     site_forced: bool = False
     site_has_data: bool = False
+    site_dataset_dropped: bool = False
     site_link: str = ""
     site_lag_ms: int = -1
     site_complete_until_ms: int = 0

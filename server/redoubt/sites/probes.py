@@ -57,7 +57,7 @@ class Probes:
             self.problems[name] = outcome
         else:
             call.abandon()
-            site.learn(outcome.term if site.name else None)
+            site.learn_from_other_site(outcome.term if site.name else None)
             if outcome.term and site.term and outcome.term.group != site.term.group:
                 self.foreign_terms[name] = outcome.term
                 self.problems[name] = different_group(name)

@@ -14,6 +14,7 @@ from typing import Final
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.slots import ALL_SLOTS
 from redoubt.command_table.gates import GATE_BUSY, GATES_FROZEN
+from redoubt.interfaces import Exit
 from redoubt.persist.replay.markers import SITE_FIELD
 from redoubt.replication.commands import replication_of
 from redoubt.sites.messages import BadMessage, Membership, Record, Term, decode, encode
@@ -134,6 +135,23 @@ class Site:
             known is None or (term.group == known.group and term.order() > known.order())
         ):
             self.adopt(term)
+
+    def learn_from_other_site(self, term: Term | None) -> None:
+        """Take another site's term, unless it would make an empty cluster the primary against its directive.
+
+        A node without a term that hears of its own site as the primary is new. If its site is intact, the
+        other masters tell it the term.
+        """
+        is_own_lost_term = self.term is None and term is not None and term.primary == self.name
+        if not is_own_lost_term or self.config.site_primary == self.name:
+            self.learn(term)
+
+    def exit_for_old_dataset(self) -> None:
+        """Exit after a full sync has dropped the dataset. A replica or the files still have that dataset."""
+        if not self.replication.is_exiting:
+            log.critical("Exiting, so that a replica or the files supply the last complete dataset")
+            self.replication.is_exiting = True
+            self.state.request(Exit(1))
 
     def adopt(self, term: Term | None) -> None:
         """Replace the term. nodes.conf is durable before any message of this iteration leaves."""

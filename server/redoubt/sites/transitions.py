@@ -21,7 +21,6 @@ from typing import Final
 
 from redoubt.cluster.model.nodes import new_id
 from redoubt.cluster.slots import ALL_SLOTS
-from redoubt.interfaces import Exit
 from redoubt.persist.replay.markers import UPSTREAM_FIELD
 from redoubt.sites import sources
 from redoubt.sites.directory import Directory
@@ -187,10 +186,7 @@ class Transitions:
         site, record, replication = self.site, self.site.record, self.site.replication
         self.upstream.settle(now_ms)
         if replication.is_dataset_dropped:
-            if not replication.is_exiting:
-                log.critical("Exiting, so that a replica or the files supply the last complete dataset")
-                replication.is_exiting = True
-                site.state.request(Exit(1))
+            site.exit_for_old_dataset()
             return
         if not site.may_append() or not self.slots.take_missing(now_ms):
             return

@@ -38,6 +38,8 @@ RETRY_MS_MAX: Final = 1_000
 ACKNOWLEDGE_MS: Final = 190
 # Heartbeats arrive ten times per second. A lost node at the primary site closes no connection.
 SILENT_MS_MAX: Final = 3_000
+# How long a master that has dropped its dataset waits for the primary site, while it serves no reads.
+ABANDONED_MS: Final = 15_000
 LINE_BYTES_MAX: Final = 1_024
 
 
@@ -103,6 +105,7 @@ class Upstream(LinkOwner):
         if self._link is not None and self.sync is not None:
             self._load()
         if self._link is None:
+            self._give_up_if_abandoned(now_ms)
             return
         limit_ms = SILENT_MS_MAX if self.stream is not None else self.site.config.repl_timeout * 1000
         if now_ms - self._received_ms > limit_ms and not self._link.is_paused:
@@ -153,7 +156,7 @@ class Upstream(LinkOwner):
             return
         self._link, call.link.owner = call.link, self
         self._received_ms = self._sent_ms = self.state.now_ms
-        self.site.learn(outcome.term)
+        self.site.learn_from_other_site(outcome.term)
         if problem := self._objection(outcome):
             self._fail(problem.reason, problem.message)
         else:
@@ -168,6 +171,9 @@ class Upstream(LinkOwner):
         site, name, source = self.site, self._source_site, answer.record
         if answer.term and site.term and answer.term.group != site.term.group:
             return different_group(name)
+        if site.term is None and answer.term and answer.term.primary == site.name:
+            text = f"site {name} is the standby of this site, which has lost its data, so force its promotion"
+            return Problem(Reason.REFUSED, text)
         if source is None:
             return Problem(Reason.REFUSED, f"site {name} has no master for shard {site.shard()} yet")
         self._start = sources.position_in(site, source)
@@ -320,6 +326,14 @@ class Upstream(LinkOwner):
         self._close()
         self._retry_ms = self.state.now_ms + self._pause_ms
         self._pause_ms = min(max(2 * self._pause_ms, RETRY_MS_MIN), RETRY_MS_MAX)
+
+    def _give_up_if_abandoned(self, now_ms: int) -> None:
+        """Restore the dropped dataset if the primary is gone. A failing sync would only drop it again."""
+        site = self.site
+        is_unreachable = site.problem is not None and site.problem.reason is Reason.UNREACHABLE
+        is_empty = site.replication.is_dataset_dropped and site.is_master
+        if is_unreachable and is_empty and now_ms - self._received_ms > ABANDONED_MS:
+            site.exit_for_old_dataset()
 
     def _fail_with_backoff(self, message: str) -> None:
         """Fail, and space out the next full syncs, each of which costs the primary a snapshot."""

@@ -68,6 +68,7 @@ def test_the_password_goes_with_its_ca_in_one_command():
         (replace(SECRETS, ca_bundle="", ca_problem="does not exist"), {}),
         (SiteSecrets(password_problem="does not exist"), {}),
         (SECRETS, {"is_ca_refused": True}),
+        (SECRETS, {"sites": SITES | {"caSecretName": "demo-ca"}}),
     ],
 )
 def test_a_member_learns_its_site_but_no_password_while_a_secret_is_unusable(secrets, options):
@@ -91,3 +92,30 @@ def test_the_password_is_observed_as_a_digest_and_never_tried_in_a_login():
     assert directives_of([b"site-password", b"secret"]) == {"site-password": digest_of("secret")}
     keyring = Keyring(["own"])
     assert (keyring.password(keyring.add_unlisted("secret")), list(keyring)) == ("secret", ["own"])
+
+
+def status_with(master_fields, sites_before, *, has_master=True):
+    """Return the status of site eu when its members report these fields."""
+    world = running({"shards": 1})
+    seen = world.observe()
+    fields = {"site_name": "eu", "site_has_data": True, **master_fields}
+    members = [replace(one, status=replace(one.status, **fields)) for one in seen.members]
+    members = [one for one in members if has_master or one.status.role != "master"]
+    seen = replace(seen, members=tuple(members), status={**seen.status, "sites": sites_before})
+    return plan(read_spec({"shards": 1, "sites": SITES}), seen, world.now_s).status
+
+
+def test_a_standby_that_answers_loading_is_not_ready():
+    status = status_with({"site_epoch": 1, "site_primary": "us", "site_dataset_dropped": True}, {})
+    assert (status["conditions"][0]["status"], status["conditions"][0]["reason"]) == (
+        "False",
+        "SiteResyncing",
+    )
+
+
+@pytest.mark.parametrize(("has_master", "result"), [(True, "Done"), (False, "Accepted")])
+def test_a_promotion_is_done_only_when_every_shard_serves(has_master, result):
+    fields = {"site_epoch": 2, "site_primary": "eu", "site_forced": True, "site_role": "primary"}
+    request = {"request": "1", "result": "Accepted", "at": "2100-01-01T00:00:00Z"}
+    status = status_with(fields, {"lastPromotion": request}, has_master=has_master)
+    assert status["sites"]["lastPromotion"]["result"] == result

@@ -63,6 +63,8 @@ def report_unjoined(view: ClusterView, shard: Shard, draft: Draft, now_s: float)
     master = shard.master
     if master is None and (not shard.was_formed or any(one.shard == shard.index for one in draft.blockers)):
         return  # Another blocker already reports the cause.
+    if master is not None and master.status is not None and master.status.site_dataset_dropped:
+        return  # The master keeps its replicas away, because they have the last complete dataset.
     seen = view.seen
     if (
         age_s(seen, "SlotsCovered", str(previous_condition(seen, "SlotsCovered").get("status")), now_s)

@@ -42,14 +42,17 @@ INTERRUPTION_S: Final = 10.0
 # A link's state changes without a watch event.
 POLL_S: Final = 5.0
 
-_OVERRIDE: Final = f"To replace the data here, set the annotation {ANNOTATION_RESYNC} to a new value."
+_RESYNC: Final = f"set the annotation {ANNOTATION_RESYNC} to a new value"
+_OVERRIDE: Final = f"To replace the data here, {_RESYNC}."
 # The blocker for each code of `site-problem`, without its evidence.
 _BLOCKERS: Final = {
     "Unreachable": Blocker(
         "SiteUnreachable", "", "Check the other site, its addresses in spec.sites.members, and the CA."
     ),
     "Refused": Blocker(
-        "SiteRefused", "", "Check that the sites have the same spec.sites.members, password and spec.shards."
+        "SiteRefused",
+        "",
+        "Follow the evidence, or give the sites the same spec.sites.members, password and spec.shards.",
     ),
     "Misconfigured": Blocker(
         "SiteMisconfigured", "", "Restore spec.sites.self. To rename a site, first remove spec.sites."
@@ -57,7 +60,8 @@ _BLOCKERS: Final = {
     "DifferentGroup": Blocker(
         "SiteDifferentGroup",
         "",
-        f"Correct spec.sites.members, or name the other site as primary. {_OVERRIDE}",
+        f"Check spec.sites.members. To replace the data here, make the other site spec.sites.primary, and then "
+        f"{_RESYNC}.",
     ),
     "DifferentData": Blocker(
         "SiteDifferentData", "", f"To keep the data here, force the promotion of this site. {_OVERRIDE}"
@@ -111,6 +115,12 @@ def site_readiness(spec: ClusterSpec, view: ClusterView) -> tuple[Condition, ...
     term, shards = current_term(spec.sites, view), _with_slots(view)
     role = term.role_of(spec.sites)
     statuses = {one.index: master_status(one) for one in shards}
+    if loading := [index for index, one in statuses.items() if one and one.site_dataset_dropped]:
+        message = (
+            f"Reads of {named('shard', loading)} fail until a full sync from site {term.primary} ends, because "
+            "two datasets do not fit in memory. Do not delete the Pods, which keep the old dataset."
+        )
+        return (Condition("Ready", "False", "SiteResyncing", message),)
     if role == STANDBY:
         if lacking := [index for index, one in statuses.items() if one is None or not one.site_has_data]:
             message = f"Waiting for the first copy of {named('shard', lacking)} from site {term.primary}."
@@ -249,7 +259,7 @@ def _applied(sites: Sites, term: Term, view: ClusterView, draft: Draft) -> Condi
     if term.is_forced and sites.primary == sites.self_:
         message = (
             f"Site {term.primary} was promoted by force, so this site refuses writes. Set spec.sites.primary "
-            f"to {term.primary} here, or to {sites.self_} at both sites to fail back."
+            f"to {term.primary} here. A failback needs {sites.self_} at both sites, and a working link."
         )
         return Condition(APPLIED, "False", "Superseded", message)
     return Condition(APPLIED, "False", "SwitchoverPending", message)

@@ -67,15 +67,19 @@ def _decide_promotion(sites: Sites, term: Term, request: str) -> Row:
 def _promote(sites: Sites, term: Term, row: Row, view: ClusterView, draft: Draft, now_s: float) -> Row | None:
     """Send an accepted request to the masters. Return its result, or None while it is in effect."""
     epoch = int(row["request"].split()[0])
-    statuses = [status for shard in view.shards if (status := master_status(shard)) is not None]
-    if term.role_of(sites) == PRIMARY and all(one.site_role == "primary" for one in statuses):
+    statuses = [master_status(shard) for shard in view.shards if not shard.is_empty]
+    is_late = now_s - (seconds(row.get("at")) or 0.0) > TIMEOUT_S
+    # A shard without a master may be about to restore its data, and only then knows the age of that data.
+    if term.role_of(sites) == PRIMARY and (
+        is_late or all(one and one.site_role == "primary" for one in statuses)
+    ):
         return {
             "result": DONE,
             "message": sentences(f"Site {sites.self_} is the primary", _losses(term, view)),
         }
     if term.epoch > epoch and term.primary != sites.self_:
         return {"result": FAILED, "message": f"Site {term.primary} has become the primary meanwhile."}
-    if now_s - (seconds(row.get("at")) or 0.0) > TIMEOUT_S:
+    if is_late:
         return {"result": FAILED, "message": f"The promotion did not end within {int(TIMEOUT_S)} s."}
     draft.requeue(SOON_S)
     for shard in view.shards:
@@ -97,7 +101,7 @@ def _losses(term: Term, view: ClusterView) -> str:
     unknown = [index for index, one in times_ms.items() if not one]
     return sentences(
         f"It has every write from before {rfc3339(min(known) / 1000)}." if known else "",
-        f"The data of {named('shard', unknown)} is missing or of unknown age." if unknown else "",
+        f"No replicated write of the old primary is known for {named('shard', unknown)}." if unknown else "",
     )
 
 

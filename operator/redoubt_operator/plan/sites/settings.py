@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from redoubt_operator.model.actions import JoinSite, LeaveSite, SetConfig
-from redoubt_operator.model.names import SITE_USER
+from redoubt_operator.model.names import SITE_USER, ca_secret_name
 from redoubt_operator.model.observation import Certificates, Unknown
 from redoubt_operator.model.sites import SiteSecrets
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, target
@@ -98,6 +98,11 @@ def _credentials(spec: ClusterSpec, sites: Sites, view: ClusterView, draft: Draf
     secrets, certificates = view.seen.site_secrets, view.seen.certificates
     if not isinstance(secrets, SiteSecrets):
         draft.requeue(WAITING_S)
+        return None
+    if sites.ca_secret_name == ca_secret_name(view.seen.meta.name):
+        evidence = f"Secret {sites.ca_secret_name} is reserved for this cluster's own CA."
+        hint = "Choose another name in spec.sites.caSecretName, and leave that Secret unchanged."
+        draft.block(Blocker(SECRET_UNUSABLE, evidence, hint, is_stalling=True))
         return None
     for name, problem, key in (
         (

@@ -62,7 +62,8 @@ def cluster_conditions(
     restored = _restored(spec, draft)
     durability = durability_healthy(spec, view, draft)
     others = (*restored, *durability, _all_agree(view), _reachable(spec, view, draft))
-    ready = _ready(covered, masters_writable(view), replication, *site_readiness(spec, view), *others)
+    checks = (covered, masters_writable(view), *site_readiness(spec, view), replication, *others)
+    ready = _ready(covered, replication, checks)
     if ready.status == "True" and is_standby(spec, view):
         ready = replace(ready, message=f"This is a read-only standby site. {ready.message}")
     return (
@@ -109,8 +110,8 @@ def _paused(is_paused: bool) -> Condition:
     return Condition("Paused", "False", "NotPaused", "Reconciliation is active.")
 
 
-def _ready(covered: Condition, writable: Condition, replication: Condition, *others: Condition) -> Condition:
-    for one in (covered, writable, replication, *others):
+def _ready(covered: Condition, replication: Condition, checks: tuple[Condition, ...]) -> Condition:
+    for one in checks:
         if one.status != "True":
             return Condition("Ready", "False", one.reason, one.message)
     return Condition("Ready", "True", "Serving", f"{covered.message} {replication.message}")
