@@ -54,6 +54,15 @@ def test_the_source_takes_the_slot_back_if_the_grant_goes_to_a_lost_host() -> No
     shards.assert_served_by(0)
 
 
+def test_a_sweep_that_begins_between_the_grant_and_the_taking_leaves_the_keys_alone() -> None:
+    """A promotion schedules that sweep when it commits, which can be long after the election."""
+    shards = Migration()
+    shards.world.delays_ms = {frozenset(shards.members[1]): 20}
+    shards.run_until_taking(shards.target)
+    shards.cluster(shards.target).migrations.sweeper.add_foreign()
+    shards.assert_served_by(1)
+
+
 def test_a_replica_that_missed_its_masters_claim_inherits_the_slot() -> None:
     shards = Migration()
     [replica] = shards.replicas_of(1)

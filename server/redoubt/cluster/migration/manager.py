@@ -315,6 +315,9 @@ class Migrations(Coordinator):
             arriving.tick(now_ms)
         self._forget_finished()
         self.outcome.tick(now_ms)
+        for arriving in self.imports.values():
+            if arriving.is_committed:  # The keys are visible, but the slots still name the source.
+                self.sweeper.keep(arriving.job.mask)
         self.sweeper.tick()
         self._release_dropped()
         self._repeat_grants()
