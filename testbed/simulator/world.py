@@ -208,6 +208,8 @@ class World:
         held, self.held = self.held, []
         for _pair, event in held:
             self.after(0, event)
+        if held:  # Data that is due in this millisecond was sent later, and TCP does not reorder.
+            self._events[self.now_ms].rotate(len(held))
 
     # -- time
 
