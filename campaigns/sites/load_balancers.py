@@ -21,7 +21,7 @@ FIRST_BLOCK: Final = 170  # Above the address blocks of all devclusters.
 
 
 class LoadBalancers:
-    """The load balancers of one site. Use the object as a context manager."""
+    """The load balancers of one site. Use the object as a context manager, and do not recreate Services."""
 
     def __init__(self, cluster: DevCluster, namespace: str, number: int, delay_s: float) -> None:
         """`number` tells apart the sites that share a devcluster."""

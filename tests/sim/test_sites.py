@@ -129,9 +129,12 @@ def test_a_standby_is_never_ahead_of_the_replicas_that_can_take_over(monkeypatch
     group.world.drop_unsent()
     group.world.heal()
     group.world.start(master)
-    group.wait_equal(30_000)
-    assert get(group.us) == b"old"
-    assert (group.full_syncs() == before) == is_held_back
+    if is_held_back:
+        group.wait_equal(30_000)
+    else:
+        wait_for_problem(group, group.us, "DifferentData")
+    assert get(group.us) == (b"old" if is_held_back else b"lost in the failover")
+    assert group.full_syncs() == before
 
 
 def test_the_primary_serves_until_both_sites_agree():
@@ -351,3 +354,24 @@ def test_the_primary_reports_the_outage_that_its_backlog_covers_and_no_silent_st
     group.isolate(group.us)
     group.world.run(4_000)
     assert eu.status(eu.master_of(0))["standbys"] == ""
+
+
+@pytest.mark.parametrize("has_unsaved_writes", [False, True])
+def test_a_standby_keeps_the_writes_that_its_primary_lost_in_a_crash(has_unsaved_writes):
+    group = filled(shards=1, replicas=0, save="3600 1").join()
+    eu, us = group.sites
+    [master] = eu.masters()
+    eu.must(master, "SAVE")
+    if has_unsaved_writes:
+        eu.must(master, "SET", KEY, "unsaved")
+    group.world.run(25_000)  # Pings advance the stream too.
+    restart(eu, [master])
+    if has_unsaved_writes:
+        wait_for_problem(group, us, "DifferentData")
+        eu.must(master, "SET", KEY + "later", "x" * 10_000)
+        group.world.run(5_000)
+        assert (get(us), eu.status(master)["standbys"]) == (b"unsaved", "")
+        us.must(us.master_of(0), "REDOUBT", "SITE-RESYNC")
+    group.wait_settled(eu)
+    group.wait_equal()
+    assert get(us) == b"old"

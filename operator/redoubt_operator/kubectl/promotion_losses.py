@@ -37,7 +37,8 @@ def last_replicated_writes(status: Json) -> list[str]:
 
 
 def _shards(status: Json) -> list[Json]:
-    """Return the rows of `status.sites.shards`, with an empty row for each shard that has none."""
-    rows = {one["shard"]: {"shard": one["shard"]} for one in status.get("shards") or ()}
+    """Return the rows of `status.sites.shards`, with an empty row for any other shard that has slots."""
+    shards = (one for one in status.get("shards") or () if one.get("state") not in ("Joining", "Leaving"))
+    rows = {one["shard"]: {"shard": one["shard"]} for one in shards}
     rows |= {one["shard"]: one for one in (status.get("sites") or {}).get("shards") or () if "shard" in one}
     return [rows[index] for index in sorted(rows)]

@@ -77,13 +77,24 @@ class Downstream:
         if site.is_master and site.shard() == hello.shard and site.cluster.is_confirmed_master():
             if site.record is not None and not site.cluster.is_loading:
                 self._enroll(ctx, hello)
-                return Answer(site.term, site.record, used_memory(site.state.keyspaces))
+                return self._description()
             return Answer(site.term)
         master = self.directory.master_of(hello.shard)
         endpoint = None if master is None else endpoint_for(ctx, master)
         if master is None or endpoint is None:
             return Answer(site.term)
         return Answer(site.term, host=endpoint.host or master.ip, port=endpoint.port)
+
+    def _description(self) -> Answer:
+        site, replication = self.site, self.site.replication
+        return Answer(
+            site.term,
+            site.record,
+            used_memory(site.state.keyspaces),
+            replid=replication.replid,
+            offset=replication.offset,
+            inherited_offset=replication.offset2 - 1 if replication.offset2 > 0 else replication.offset,
+        )
 
     def _enroll(self, ctx: Session, hello: Hello) -> None:
         peer = self.master.peer_for(ctx)
@@ -183,7 +194,8 @@ class Downstream:
         return {
             one.site: one.lag_ms(now_ms)
             for one in self.standbys
-            if one.progress is None or now_ms - one.heard_ms <= STANDBY_SILENT_MS
+            if one.peer.session.is_replica
+            and (one.progress is None or now_ms - one.heard_ms <= STANDBY_SILENT_MS)
         }
 
     def disconnect(self) -> None:

@@ -114,6 +114,10 @@ class Answer:
     used_bytes: int = 0
     host: str = ""
     port: int = 0
+    replid: str = ""
+    offset: int = 0
+    inherited_offset: int = 0
+    """The master's stream has `replid` after this offset. It has no later byte of any earlier stream."""
 
 
 @dataclass(frozen=True, slots=True)

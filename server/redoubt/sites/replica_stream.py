@@ -27,10 +27,12 @@ HEARTBEATS_MAX: Final = 600
 class ReplicaStream:
     """The stream of one link, from a partial or full sync on."""
 
-    def __init__(self, site: Site, slots: SlotFollower, start: Position) -> None:
+    def __init__(self, site: Site, slots: SlotFollower, start: Position, written_offset: int) -> None:
         self.site = site
         self.slots = slots
         self.position = start
+        # At or after the end of the last command that changed the data.
+        self.written_offset = written_offset
         # The primary has ended its term. Nothing after the seal is applied.
         self.is_sealed = False
         # Received commands wait for a pause, for memory or for another shard.
@@ -67,6 +69,7 @@ class ReplicaStream:
 
     def _run(self) -> None:
         site, position = self.site, self.position
+        changes = self._changes()
         # The commands must not propagate themselves, because their bytes are copied.
         site.is_applying, site.replication.is_feeding = True, False
         try:
@@ -78,6 +81,11 @@ class ReplicaStream:
             position.offset += sum(map(len, run))
             site.stream.append_upstream(run, database, position)
             self._is_position_stored = True
+            if self._changes() != changes:
+                self.written_offset = position.offset
+
+    def _changes(self) -> int:
+        return sum([keyspace.changes for keyspace in self.site.state.keyspaces])
 
     def _pass(self, argv: list[bytes]) -> None:
         """Skip a command about the primary's cluster, unless it is a record that must wait."""

@@ -67,6 +67,8 @@ class Upstream(LinkOwner):
         self._frames = FrameReader()
         self._line = b""
         self._complete_ms = 0
+        # The offset at which the previous stream stopped, and the end of the last write before that offset.
+        self._last_offsets = (-1, -1)
         self._attempts = self._pause_ms = self._retry_ms = self._received_ms = self._sent_ms = 0
         self._backoff = ResyncBackoff()
 
@@ -181,14 +183,23 @@ class Upstream(LinkOwner):
             return Problem(Reason.REFUSED, f"site {name} is not the primary site yet")
         is_related = site.record is not None and site.record.lineage == source.lineage
         has_data = any(map(len, site.state.keyspaces)) or site.replication.is_dataset_dropped
-        if has_data and not is_related and self.accepted_lineage not in (source.lineage, source.term.group):
-            self.refused_lineage = source.lineage
-            return Problem(
-                Reason.DIFFERENT_DATA,
-                f"shard {site.shard()} of site {name} does not descend from the data here, and may have lost "
-                "its data. Promote this site, or send REDOUBT SITE-RESYNC to replace the data here",
-            )
-        return None
+        start = self._start
+        if has_data and not is_related:
+            cause = "does not descend from the data here, because it lost its data or this site had its own"
+        elif start and sources.has_lost_writes(site, answer, start, self._written_offset(start)):
+            cause = "has lost writes that this site still has, as after a restart from an older file"
+        else:
+            return None
+        if self.accepted_lineage in (source.lineage, source.term.group):
+            return None
+        self.refused_lineage = source.lineage
+        remedy = "Promote this site, or send REDOUBT SITE-RESYNC to replace the data here"
+        return Problem(Reason.DIFFERENT_DATA, f"shard {site.shard()} of site {name} {cause}. {remedy}")
+
+    def _written_offset(self, start: Position) -> int:
+        """Return the end of the last write. Only the process that applied the stream knows it exactly."""
+        stopped_offset, written_offset = self._last_offsets
+        return written_offset if stopped_offset == start.offset else start.offset
 
     def _take_reply(self, data: bytes) -> bytes:
         """Read the reply to PSYNC, and return the data that follows it."""
@@ -265,6 +276,7 @@ class Upstream(LinkOwner):
             self._fail_with_backoff(f"the full sync failed: {error}")
             return
         self.sync, self.accepted_lineage, self._complete_ms = None, "", 0
+        self._last_offsets = (-1, -1)
         self.full_syncs += 1
         self._backoff.synced(self.state.now_ms)
         self._begin_stream(position).take(sync.receiver.rest())
@@ -274,7 +286,7 @@ class Upstream(LinkOwner):
     def _begin_stream(self, start: Position) -> ReplicaStream:
         self.site.problem, self.refused_lineage, self._pause_ms = None, "", 0
         self._renew_safeguards()
-        self.stream = ReplicaStream(self.site, self.slots, start)
+        self.stream = ReplicaStream(self.site, self.slots, start, self._written_offset(start))
         self._acknowledge()
         return self.stream
 
@@ -342,6 +354,8 @@ class Upstream(LinkOwner):
 
     def _close(self) -> None:
         self.complete_ms()
+        if self.stream is not None:
+            self._last_offsets = (self.stream.position.offset, self.stream.written_offset)
         if self._call is not None:
             self._call.abandon()
         if self._link is not None:

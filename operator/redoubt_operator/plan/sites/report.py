@@ -43,6 +43,7 @@ INTERRUPTION_S: Final = 10.0
 POLL_S: Final = 5.0
 
 _RESYNC: Final = f"set the annotation {ANNOTATION_RESYNC} to a new value"
+_COMPARE: Final = "Compare the keys of both sites in `kubectl redoubt status`."
 _OVERRIDE: Final = f"To replace the data here, {_RESYNC}."
 # The blocker for each code of `site-problem`, without its evidence.
 _BLOCKERS: Final = {
@@ -60,11 +61,13 @@ _BLOCKERS: Final = {
     "DifferentGroup": Blocker(
         "SiteDifferentGroup",
         "",
-        f"Check spec.sites.members. To replace the data here, make the other site spec.sites.primary, and then "
-        f"{_RESYNC}.",
+        f"Check spec.sites.members. {_COMPARE} At the site whose data you discard, make the other site "
+        f"spec.sites.primary, and then {_RESYNC}.",
     ),
     "DifferentData": Blocker(
-        "SiteDifferentData", "", f"To keep the data here, force the promotion of this site. {_OVERRIDE}"
+        "SiteDifferentData",
+        "",
+        f"{_COMPARE} {_OVERRIDE} To keep the data here and replace the other site's data, force a promotion.",
     ),
     "WaitingForShard": Blocker(
         "SiteWaitingForShard", "", "Set spec.shards to the value of the primary site."
