@@ -120,8 +120,8 @@ def site_readiness(spec: ClusterSpec, view: ClusterView) -> tuple[Condition, ...
     statuses = {one.index: master_status(one) for one in shards}
     if loading := [index for index, one in statuses.items() if one and one.site_dataset_dropped]:
         message = (
-            f"Reads of {named('shard', loading)} fail until a full sync from site {term.primary} ends, because "
-            "two datasets do not fit in memory. Do not delete the Pods, which keep the old dataset."
+            f"Reads of {named('shard', loading)} fail until a full sync from site {term.primary} ends, "
+            "because two datasets do not fit in memory. Do not delete the Pods, which keep the old dataset."
         )
         return (Condition("Ready", "False", "SiteResyncing", message),)
     if role == STANDBY:
