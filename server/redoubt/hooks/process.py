@@ -60,6 +60,9 @@ class ProcessHook:
     def guard(self, budget: MemoryBudget, ceiling_bytes: int) -> None:
         """Make allocations fail above this much unreclaimable memory while `budget.guard_state` is set."""
 
+    def become_child(self) -> None:
+        """Measure a forked child from now on. The child has closed the descriptors that it inherited."""
+
     def allow_huge_pages(self, is_allowed: bool) -> None:
         """Allow or forbid new huge pages, which would fill the gaps that were returned to the system."""
 

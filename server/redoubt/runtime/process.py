@@ -72,6 +72,9 @@ class RunningProcess(ProcessHook):
     def guard(self, budget: MemoryBudget, ceiling_bytes: int) -> None:
         self._memory.guard(budget, ceiling_bytes)
 
+    def become_child(self) -> None:
+        self._memory.become_child()
+
     def allow_huge_pages(self, is_allowed: bool) -> None:
         self._memory.allow_huge_pages(is_allowed)
 

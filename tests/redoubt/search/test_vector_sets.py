@@ -209,7 +209,7 @@ def test_filters_may_nest_deeply_but_have_a_length_limit():
 @pytest.mark.process
 def test_a_real_server_forks_while_it_builds_and_keeps_its_file_without_the_libraries():
     limited = ["prlimit", f"--as={2 << 30}", *server_command()]
-    server = ServerProcess(limited, ("--snapshot-mode", "fork"), free_port())
+    server = ServerProcess(limited, ("--snapshot-mode", "fork", "--memory-limit", "1gb"), free_port())
     try:
         with closing(server.connect()) as client:
             for number in range(2 * COUNT):

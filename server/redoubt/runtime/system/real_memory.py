@@ -30,6 +30,13 @@ STATM_BYTES_MAX: Final = 128
 PR_GET_THP_DISABLE: Final = 42
 
 
+def _open_statm() -> int:
+    try:
+        return os.open(STATM, os.O_RDONLY | os.O_CLOEXEC)
+    except OSError:
+        return -1
+
+
 class RealMemory:
     """The memory of this process and of its cgroup."""
 
@@ -39,10 +46,12 @@ class RealMemory:
         self._others_bytes = 0
         self._is_governed = False
         self._has_disabled_huge_pages = False
-        try:
-            self._statm = os.open(STATM, os.O_RDONLY | os.O_CLOEXEC)
-        except OSError:
-            self._statm = -1
+        self._statm = _open_statm()
+
+    def become_child(self) -> None:
+        """Open the files again, because a forked child has closed them and must measure itself."""
+        self.cgroup = Cgroup()
+        self._statm = _open_statm()
 
     def resident_set(self) -> tuple[int, int]:
         """Return the RSS and its file-backed part in bytes. Without /proc, return the peak RSS and 0."""

@@ -80,8 +80,9 @@ class Service:
         return self.oom_score.apply(REPLICA if self.is_replica else MASTER)
 
     def become_child(self) -> None:
-        """Set the OOM score and the title of a saving child. Runs in the child."""
+        """Set the OOM score and the title of a saving child, and measure its memory. Runs in the child."""
         config = self.state.config
+        self.state.process.become_child()
         self.oom_score.apply(CHILD)
         title = process_title.expand(config.proc_title_template, "redoubt-rdb-bgsave", config)
         if title is not None and config.set_proc_title:
