@@ -200,13 +200,13 @@ spec:
                         type: string
                         x-kubernetes-validations:
                         - rule: isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
                       max:
                         type: string
                         x-kubernetes-validations:
                         - rule: isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
                     required:
                     - min
@@ -280,7 +280,7 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - rule: isQuantity(self) && self.matches('^[0-9.]')
-                  message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                  message: must be a number. Write 1Gi or 1G instead of 1GB
                 maxLength: 32
               image:
                 type: string
@@ -305,12 +305,12 @@ spec:
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
                       memeory:
@@ -341,12 +341,12 @@ spec:
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
                       memeory:
@@ -389,7 +389,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - rule: isQuantity(self) && self.matches('^[0-9.]')
-                      message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                      message: must be a number. Write 1Gi or 1G instead of 1GB
                     maxLength: 32
                   className:
                     type: string
@@ -960,12 +960,12 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
                           memeory:
@@ -996,12 +996,12 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
                           memeory:
@@ -1233,12 +1233,12 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                       limits:
                         type: object
                         maxProperties: 10
@@ -1255,12 +1255,12 @@ spec:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
               objectMetadata:
                 type: object
                 properties:
@@ -2597,14 +2597,14 @@ spec:
                         type: string
                         x-kubernetes-validations:
                         - rule: isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
                         description: Lower bound of the memory limit.
                       max:
                         type: string
                         x-kubernetes-validations:
                         - rule: isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
                         description: Upper bound of the memory limit.
                     required:
@@ -2711,7 +2711,7 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - rule: isQuantity(self) && self.matches('^[0-9.]')
-                  message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                  message: must be a number. Write 1Gi or 1G instead of 1GB
                 maxLength: 32
                 description: Maximum replication lag in bytes, such as `16Mi`, for a replica to receive
                   traffic from the Service `<cluster>-replicas`. If unset, lag is not limited.
@@ -2743,13 +2743,13 @@ spec:
                         description: Memory, such as `512Mi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
                         description: Local ephemeral storage, such as `1Gi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
                         description: Misspelled name.
@@ -2790,13 +2790,13 @@ spec:
                         description: Memory, such as `512Mi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
                         description: Local ephemeral storage, such as `1Gi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                          message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
                         description: Misspelled name.
@@ -2857,7 +2857,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - rule: isQuantity(self) && self.matches('^[0-9.]')
-                      message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                      message: must be a number. Write 1Gi or 1G instead of 1GB
                     maxLength: 32
                     description: Size of each PersistentVolumeClaim. You can increase the size but not
                       decrease it.
@@ -3596,13 +3596,13 @@ spec:
                             description: Memory, such as `512Mi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             description: Local ephemeral storage, such as `1Gi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
                             description: Misspelled name.
@@ -3643,13 +3643,13 @@ spec:
                             description: Memory, such as `512Mi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             description: Local ephemeral storage, such as `1Gi`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
                             description: Misspelled name.
@@ -3926,13 +3926,13 @@ spec:
                             description: See podTemplate.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             description: See podTemplate.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                         description: See podTemplate.
                       limits:
                         type: object
@@ -3952,13 +3952,13 @@ spec:
                             description: See podTemplate.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             description: See podTemplate.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
-                              message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
                         description: See podTemplate.
                     description: See podTemplate.
                 description: Settings for backup, archive, restore and migration Pods. These Pods inherit

@@ -308,7 +308,7 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - rule: isQuantity(self) && self.matches('^[0-9.]')
-                  message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                  message: must be a number. Write 1Gi or 1G instead of 1GB
                 maxLength: 32
                 description: Maximum bytes per second to read from all servers combined, such as `50Mi`.
                   If unset, bandwidth is unlimited.
@@ -762,7 +762,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - rule: isQuantity(self) && self.matches('^[0-9.]')
-                      message: must be a quantity. Write 1Gi or 1G instead of 1GB
+                      message: must be a number. Write 1Gi or 1G instead of 1GB
                     maxLength: 32
                     description: Maximum bytes per second to read from all servers combined, such as `50Mi`.
                       If unset, bandwidth is unlimited.

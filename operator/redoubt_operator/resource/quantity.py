@@ -8,7 +8,7 @@ import re
 from decimal import Decimal
 from typing import Final
 
-SYNTAX: Final = "must be a quantity. Write 1Gi or 1G instead of 1GB"
+SYNTAX: Final = "must be a number. Write 1Gi or 1G instead of 1GB"
 
 _FORM: Final = re.compile(
     r"^([+-]?(?:[0-9]+\.?[0-9]*|\.[0-9]+))(Ki|Mi|Gi|Ti|Pi|Ei|n|u|m|k|M|G|T|P|E|[eE][+-]?[0-9]{1,3})?$"
