@@ -6,13 +6,19 @@ A column allocates pages on demand, so an unused column is free and growth copie
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import repeat
+from operator import getitem
 from sys import getsizeof
 from typing import Final, Generic, TypeVar
+
+import numpy as np
+from numpy.typing import NDArray
 
 from redoubt.data.work import Work
 
 V = TypeVar("V")
 _PAGE_ROWS: Final = 512
+_EMPTY_PAGE: Final = (None,) * _PAGE_ROWS
 
 
 def allocated_bytes(value: object) -> int:
@@ -35,6 +41,19 @@ class Column(Generic[V]):
     def get(self, row: int) -> V | None:
         page = self._pages.get(row // _PAGE_ROWS)
         return None if page is None else page[row % _PAGE_ROWS]
+
+    def many(self, rows: NDArray[np.uint32]) -> list[V | None]:
+        """Return the values of ascending rows, without a Python frame for each row."""
+        first, last = int(rows[0]), int(rows[-1])
+        if last - first >= 2 * len(rows):
+            pages = map(self._pages.get, (rows // _PAGE_ROWS).tolist(), repeat(_EMPTY_PAGE))
+            return list(map(getitem, pages, (rows % _PAGE_ROWS).tolist()))
+        values: list[V | None] = []
+        for page in range(first // _PAGE_ROWS, last // _PAGE_ROWS + 1):
+            values += self._pages.get(page, _EMPTY_PAGE)
+        if last - first + 1 == len(rows):
+            return values[first % _PAGE_ROWS :][: len(rows)]
+        return list(map(values.__getitem__, (rows - (first - first % _PAGE_ROWS)).tolist()))
 
     def put(self, row: int, value: V | None) -> None:
         page = self._pages.get(row // _PAGE_ROWS)

@@ -239,6 +239,7 @@ class Index:
             elif b"INDEXMISSING" in field_index.field.flags:
                 field_index.missing.add(document_id)
             yield from field_index.store(document_id, parsed or [])
+        yield from self.corpus.measure_peak(document_id)
 
 
 def _attributes_of(definition: Definition, document: Document) -> tuple[bytes, float, bytes | None]:

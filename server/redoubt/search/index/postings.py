@@ -9,7 +9,7 @@ from __future__ import annotations
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 import numpy as np
 from numpy.typing import NDArray
@@ -75,9 +75,10 @@ def blocks(ids: BitMap, size: int) -> Iterator[BitMap]:
         yield ids if count <= size else ids[first : first + size]
 
 
-def gathered(column: array[float], ids: BitMap) -> Floats:
+def gathered(column: array[float], ids: BitMap | NDArray[Any]) -> Floats:
     """Return a copy of some rows of an array of doubles.
 
     A document that is still being added has no row yet and gets any value. A query checks it again later.
     """
-    return np.frombuffer(column, np.float64).take(as_array(ids), mode="clip")
+    rows = as_array(ids) if isinstance(ids, BitMap) else ids
+    return np.frombuffer(column, np.float64).take(rows, mode="clip") if column else np.zeros(len(rows))

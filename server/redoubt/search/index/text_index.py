@@ -9,7 +9,12 @@ from __future__ import annotations
 
 from array import array
 from collections import Counter
+from itertools import chain
+from operator import length_hint
 from typing import Any, Final
+
+import numpy as np
+from numpy.typing import NDArray
 
 from redoubt.data.work import Work
 from redoubt.search.index.columns import Column
@@ -21,6 +26,7 @@ from redoubt.search.schema import Definition, Field, FieldType
 
 # This number separates the strings of a JSON array in a sequence.
 VALUE_BOUNDARY: Final = 0
+_COUNTED_PER_STEP: Final = 2048
 
 
 class Corpus:
@@ -32,17 +38,50 @@ class Corpus:
         self.stop_words = DEFAULT_STOP_WORDS if custom is None else frozenset(custom)
         self.sequences: list[Column[bytes]] = [Column() for _ in self.lexicon.fields]
         self.lengths = array("d")
+        self.peaks = array("d")  # the weighted frequency of the most frequent word, for TFIDF
+        self.has_new_text = False
         self.total_length = 0
         self.position_count = 0
         # The language of the document that is being stored.
         self.language = definition.language
 
-    def sequence_of(self, document_id: int) -> bytes:
-        """Return the entry numbers of all fields, as packed 32-bit integers."""
-        return b"".join([column.get(document_id) or b"" for column in self.sequences])
+    def sequences_of(self, ids: NDArray[np.uint32]) -> tuple[NDArray[np.uint32], NDArray[np.int64]]:
+        """Return the entry numbers of all fields of ascending documents, and where each document starts."""
+        columns = [column.many(ids) for column in self.sequences]
+        parts = columns[0] if len(columns) == 1 else list(chain.from_iterable(zip(*columns, strict=True)))
+        sizes = np.fromiter(map(length_hint, parts), np.int64, len(parts))  # 0 for None
+        starts = (sizes.cumsum() - sizes)[:: len(columns)] // 4
+        return np.frombuffer(b"".join(filter(None, parts)), np.uint32), starts
+
+    def measure_peak(self, document_id: int) -> Work[None]:
+        """Find the frequency of the most frequent word of a document whose texts have changed."""
+        if not self.has_new_text:
+            return
+        self.has_new_text = False
+        lexicon = self.lexicon
+        sequences = [column.get(document_id) or b"" for column in self.sequences]
+        has_one_field = sum(map(bool, sequences)) == 1
+        peak = 0
+        by_word: dict[bytes, int] = {}
+        for sequence, weight in zip(sequences, lexicon.weights, strict=True):
+            numbers, counts = memoryview(sequence).cast("I"), Counter[int]()
+            for first in range(0, len(numbers), _COUNTED_PER_STEP):
+                if first:
+                    yield
+                counts.update(numbers[first : first + _COUNTED_PER_STEP])
+            del counts[VALUE_BOUNDARY]
+            peak = max(peak, weight * max(counts.values(), default=0))
+            for done, (number, count) in enumerate(() if has_one_field else counts.items(), 1):
+                entry = lexicon.by_number.get(number)
+                assert entry is not None
+                word = entry.word
+                by_word[word] = by_word.get(word, 0) + weight * count
+                if not done % (4 * VALUES_PER_STEP):
+                    yield
+        self.peaks[document_id] = max(peak, max(by_word.values(), default=0))
 
     def size_bytes(self) -> int:
-        return self.lexicon.size_bytes() + self.lengths.__sizeof__()
+        return self.lexicon.size_bytes() + self.lengths.__sizeof__() + self.peaks.__sizeof__()
 
 
 class TextIndex(FieldIndex):
@@ -64,10 +103,12 @@ class TextIndex(FieldIndex):
             self._fingerprints.append(0)
         if document_id == len(self._corpus.lengths):
             self._corpus.lengths.append(0)
+            self._corpus.peaks.append(0)
         fingerprint = hash((self._corpus.language, *values)) if values else 0
         if fingerprint == self._fingerprints[document_id]:
             return
         self._fingerprints[document_id] = fingerprint
+        self._corpus.has_new_text = True
         self._store_sort_text(document_id, values)
         if old := self._sequences.get(document_id):
             yield from self._remove(document_id, old)

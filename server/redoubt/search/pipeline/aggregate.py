@@ -9,6 +9,7 @@ and its data is the collector itself.
 
 from __future__ import annotations
 
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from pyroaring import BitMap
@@ -18,13 +19,14 @@ from redoubt.resp.replies import CommandError, Reply
 from redoubt.search.operation import Operation, Partial, ShardView
 from redoubt.search.pipeline.arguments import Arguments
 from redoubt.search.pipeline.collectors import Collector, Table, collector_for, run_stages
+from redoubt.search.pipeline.column_groups import can_group, group_columns
 from redoubt.search.pipeline.cursors import CursorOptions, Cursors
 from redoubt.search.pipeline.expressions.parser import MATCHED_TERMS
 from redoubt.search.pipeline.loading import SCORE, RowLoader, Source
 from redoubt.search.pipeline.meter import Meter
 from redoubt.search.pipeline.ordering import smallest, sort_key
-from redoubt.search.pipeline.plan import Plan
-from redoubt.search.pipeline.ranking import Scores
+from redoubt.search.pipeline.plan import Arrangement, Grouping, Plan
+from redoubt.search.pipeline.ranking import Scores, by_field
 from redoubt.search.pipeline.replies import rows_reply
 from redoubt.search.pipeline.request import Request, RequestCache
 from redoubt.search.pipeline.values import import_row
@@ -32,6 +34,9 @@ from redoubt.search.query import Matches
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
+
+# With fewer matches, loading each row is faster than reading columns.
+COLUMN_ROWS_MIN: Final = 32
 
 
 class AggregateRequest(Request):
@@ -73,7 +78,7 @@ class Aggregate(Operation):
         loader = yield from self.loader(view, matches)
         if matches.knn_count is not None:
             return [view.name, matches.knn_count, (yield from _export_neighbors(loader, matches.neighbors))]
-        collector = yield from self._run_first_stage(loader, matches.ids, view.now_ms)
+        collector = yield from self._run_first_stage(view, loader, matches.ids)
         return [view.name, None, collector if view.is_only_shard else (yield from collector.export())]
 
     def merge(self, partials: list[Partial], ctx: Session) -> Work[Reply]:
@@ -106,9 +111,18 @@ class Aggregate(Operation):
             sources[MATCHED_TERMS] = matches.matched_terms
         return RowLoader(self.request.plan, view, self.request.dialect_on(view), sources, shown=sources)
 
-    def _run_first_stage(self, loader: RowLoader, ids: BitMap, seed: int) -> Work[Collector]:
+    def _run_first_stage(self, view: ShardView, loader: RowLoader, ids: BitMap) -> Work[Collector]:
         stage = self.request.plan.stages[0]
-        collector = collector_for(stage, seed)
+        collector, step = collector_for(stage, view.now_ms), stage.collector
+        if not stage.steps and len(ids) >= COLUMN_ROWS_MIN:
+            if isinstance(step, Grouping) and can_group(step, loader.indexed):
+                yield from group_columns(view.index, ids, step, loader.indexed, collector)
+                return collector
+            if isinstance(step, Arrangement) and len(step.order) == 1 and step.order[0][0] in loader.indexed:
+                name, is_descending = step.order[0]
+                ranked = yield from by_field(view, ids, loader.indexed[name], is_descending, step.end())
+                collector.row_count += len(ids) - len(ranked)
+                ids = BitMap(map(itemgetter(1), ranked))
         units, has_filter = loader.units + stage.units(), stage.has_filter()
         for done, document_id in enumerate(ids):
             if not has_filter and collector.is_full():

@@ -29,6 +29,10 @@ class ExactSum:
         else:
             self._nonfinite += number**self._power
 
+    def add_scaled(self, integer: int, exponent: int) -> None:
+        """Add integer * 2 ** exponent."""
+        self._add(integer << max(exponent, 0), max(-exponent, 0))
+
     def export(self) -> list[bytes | float]:
         """Return the arguments for `absorb`."""
         return [b"%x" % self._numerator, self._shift, self._nonfinite]

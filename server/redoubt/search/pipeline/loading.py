@@ -15,7 +15,7 @@ from redoubt.search.operation import ShardView
 from redoubt.search.pipeline.meter import Meter
 from redoubt.search.pipeline.plan import Plan
 from redoubt.search.pipeline.values import Fields, Row, Value, number_of, size_of
-from redoubt.search.schema import Definition, FieldType
+from redoubt.search.schema import Definition, Field, FieldType
 
 # Computes a property from a document's ID, without the document.
 Source: TypeAlias = Callable[[int], Value]
@@ -55,6 +55,7 @@ class RowLoader:
         self._loads_all = plan.loads_all and not plan.is_grouped
         self._dialect = dialect
         self._inputs = plan.inputs
+        self.indexed: dict[bytes, Field] = {}  # the properties that are columns of the index
         sources = {KEY: view.index.key_of, **sources}
         # For each property, its source or the name of a field in the document.
         columns: dict[bytes, Source | bytes] = {name: sources[name] for name in shown}
@@ -102,5 +103,6 @@ class RowLoader:
         if field is None:
             raise CommandError(b"Property `%b` not loaded nor in schema" % name)
         if index.has_sort_values(field):
+            self.indexed[name] = field
             return lambda document_id: index.sort_value(document_id, field)
         return name

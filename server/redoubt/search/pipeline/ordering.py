@@ -64,11 +64,11 @@ class Best(Generic[T]):
     def __init__(self, count: int) -> None:
         self.count = count
         self.entries: list[tuple[SortKey, T]] = []
-        self._cutoff: SortKey | None = None
+        self.cutoff: SortKey | None = None  # the key of the last entry that was certainly needed
 
     def offer(self, key: SortKey, item: T) -> bool:
         """Keep the entry if it can still be among the first. Return whether the entry was kept."""
-        if not self.count or (self._cutoff is not None and key > self._cutoff):
+        if not self.count or (self.cutoff is not None and key > self.cutoff):
             return False
         self.entries.append((key, item))
         return True
@@ -81,5 +81,5 @@ class Best(Generic[T]):
         """Drop all but the first entries, and return their items in order."""
         self.entries = yield from smallest(self.entries, self.count)
         if self.entries and len(self.entries) == self.count:
-            self._cutoff = self.entries[-1][0]
+            self.cutoff = self.entries[-1][0]
         return [item for _, item in self.entries]

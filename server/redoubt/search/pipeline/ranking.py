@@ -6,14 +6,18 @@ that they can travel between nodes. Ties are in the order of the IDs, which SORT
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Final, TypeAlias
+from collections.abc import Callable, Iterable, Iterator
+from itertools import compress, islice, repeat
+from operator import gt, is_, is_not, lt
+from typing import Any, Final, TypeAlias
 
 import numpy as np
 from numpy.typing import NDArray
 from pyroaring import BitMap
 
 from redoubt.data.work import Work
+from redoubt.search.index.columns import Column
+from redoubt.search.index.postings import as_array
 from redoubt.search.operation import ShardView
 from redoubt.search.pipeline.meter import Meter
 from redoubt.search.pipeline.ordering import ENTRIES_PER_STEP, Best, SortKey, sort_key
@@ -22,8 +26,10 @@ from redoubt.search.schema import Field, FieldType
 
 Ranking: TypeAlias = list[tuple[SortKey, int]]
 
-# numpy sorts this many numbers in about 0.1 ms.
-NUMBERS_PER_STEP: Final = 2048
+# numpy sorts the first number of values in about 0.1 ms, and selects a short page from the second.
+SORTED_PER_STEP: Final = 2048
+SELECTED_PER_STEP: Final = 16384
+TEXTS_PER_STEP: Final = 2048
 
 
 class Scores:
@@ -48,6 +54,8 @@ def by_field(view: ShardView, ids: BitMap, field: Field, is_descending: bool, co
     sign = -1 if is_descending else 1
     if field.type is FieldType.NUMERIC:
         return _by_number(ids, lambda _, chunk: sign * view.index.numbers(chunk, field), sign, count)
+    if view.index.has_sort_values(field):
+        return _by_text(ids, view.index.fields[field.name].sort_texts, is_descending, count)
 
     def key_of(document_id: int) -> SortKey:
         return (*sort_key(sort_value(view, document_id, field), is_descending), sign * document_id)
@@ -88,19 +96,67 @@ def _by_number(
     ids: BitMap, numbers_of: Callable[[int, BitMap], NDArray[np.float64]], tie_sign: int, count: int
 ) -> Work[Ranking]:
     """Rank the lowest number first. `numbers_of` gets a chunk of the IDs, and the position of its start."""
-    best, meter = Best[int](count), Meter()
-    for start in range(0, len(ids), NUMBERS_PER_STEP):
-        chunk = ids[start : start + NUMBERS_PER_STEP]
-        numbers, chunk_ids = numbers_of(start, chunk)[::tie_sign], chunk.to_array()[::tie_sign]
-        for position in numbers.argsort(kind="stable")[:count].tolist():
-            document_id = chunk_ids[position]
-            if not best.offer((*sort_key(float(numbers[position])), tie_sign * document_id), document_id):
-                break
-            if meter.is_due(1):
-                yield
-        if best.is_crowded():
-            yield from best.prune()
-        if meter.is_due(len(chunk) // 10):
+    best = Best[int](count)
+    step = SELECTED_PER_STEP if count <= ENTRIES_PER_STEP else SORTED_PER_STEP
+    for start, chunk in _chunks(ids, step, tie_sign):
+        numbers = numbers_of(start, chunk)[::tie_sign]
+        places = np.arange(len(numbers)) if best.cutoff is None else _places_before(numbers, best.cutoff)
+        if len(places) > max(count, ENTRIES_PER_STEP):
+            found = numbers[places]
+            places = places[~(found > np.partition(found, count - 1)[count - 1])]  # NaN sorts last
+        places = places[numbers[places].argsort(kind="stable")[:count]]
+        chosen = as_array(chunk)[::tie_sign][places].tolist()
+        yield from _offer(best, map(sort_key, numbers[places].tolist()), chosen, tie_sign)
+        if len(ids) > step:
             yield
     yield from best.prune()
     return best.entries
+
+
+def _places_before(numbers: NDArray[np.float64], cutoff: SortKey) -> NDArray[np.intp]:
+    return np.flatnonzero(~np.isnan(numbers) if cutoff[:2] == sort_key(None) else numbers < cutoff[1])
+
+
+def _by_text(ids: BitMap, column: Column[bytes], is_descending: bool, count: int) -> Work[Ranking]:
+    """Rank by a column. Only the texts that beat a full page of an earlier part are sorted."""
+    best, sign = Best[int](count), -1 if is_descending else 1
+    beats = gt if is_descending else lt
+    last: bytes | None = None
+    for _, chunk in _chunks(ids, TEXTS_PER_STEP, sign):
+        rows = as_array(chunk)
+        values: list[Any] = column.many(rows)[::sign]
+        places = range(len(values))
+        present: Iterable[int] = places
+        texts, missing = values, []
+        if not all(values):
+            missing = list(islice(compress(places, map(is_, values, repeat(None))), count))
+            present = list(compress(places, map(is_not, values, repeat(None))))
+            texts = list(map(values.__getitem__, present))
+        if last is not None:
+            present = compress(present, map(beats, texts, repeat(last)))
+        chosen = (sorted(present, key=values.__getitem__, reverse=is_descending) + missing)[:count]
+        if chosen and len(chosen) == count and values[chosen[-1]] is not None:
+            last = values[chosen[-1]]
+        keys = (sort_key(values[place], is_descending) for place in chosen)
+        yield from _offer(best, keys, rows[::sign][chosen].tolist(), sign)
+        if len(ids) > TEXTS_PER_STEP:
+            yield
+    yield from best.prune()
+    return best.entries
+
+
+def _chunks(ids: BitMap, size: int, tie_sign: int) -> Iterator[tuple[int, BitMap]]:
+    """Split the IDs, each part with its start. A later part loses every tie against an earlier part."""
+    for start in range(0, len(ids), size)[::tie_sign]:
+        yield start, ids if len(ids) <= size else ids[start : start + size]
+
+
+def _offer(best: Best[int], keys: Iterator[SortKey], ids: list[int], tie_sign: int) -> Work[None]:
+    """Offer documents in the order of their keys."""
+    for done, (key, document_id) in enumerate(zip(keys, ids, strict=True), 1):
+        if not best.offer((*key, tie_sign * document_id), document_id):
+            break
+        if not done % ENTRIES_PER_STEP:
+            yield
+    if best.is_crowded() or best.count < len(best.entries) + (best.cutoff is None) <= ENTRIES_PER_STEP:
+        yield from best.prune()

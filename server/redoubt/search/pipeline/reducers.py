@@ -102,7 +102,7 @@ class Accumulator(ABC):
         """Return the reduced value."""
 
 
-class _Count(Accumulator):
+class Count(Accumulator):
     def start(self) -> None:
         self.count = 0
 
@@ -119,7 +119,7 @@ class _Count(Accumulator):
         return float(self.count)
 
 
-class _Sum(Accumulator):
+class Sum(Accumulator):
     powers: tuple[int, ...] = (1,)
 
     def start(self) -> None:
@@ -145,12 +145,12 @@ class _Sum(Accumulator):
         return rounded(self.sums[0].value()) if self.count else math.nan
 
 
-class _Average(_Sum):
+class Average(Sum):
     def result(self) -> Value:
         return rounded(self.sums[0].value() / self.count) if self.count else math.nan
 
 
-class _StandardDeviation(_Sum):
+class _StandardDeviation(Sum):
     powers = (1, 2)
 
     def result(self) -> Value:
@@ -160,7 +160,7 @@ class _StandardDeviation(_Sum):
         return math.sqrt(rounded((squares - total * total / self.count) / (self.count - 1)))
 
 
-class _Minimum(Accumulator):
+class Minimum(Accumulator):
     def start(self) -> None:
         self.extreme = math.inf
 
@@ -174,7 +174,7 @@ class _Minimum(Accumulator):
         return self.extreme
 
 
-class _Maximum(_Minimum):
+class Maximum(Minimum):
     def start(self) -> None:
         self.extreme = -math.inf
 
@@ -312,16 +312,16 @@ def _hash(value: object) -> int:
 
 
 _ACCUMULATORS: Final[dict[bytes, type[Accumulator]]] = {
-    b"AVG": _Average,
-    b"COUNT": _Count,
+    b"AVG": Average,
+    b"COUNT": Count,
     b"COUNT_DISTINCT": _DistinctCount,
     b"COUNT_DISTINCTISH": _DistinctEstimate,
     b"FIRST_VALUE": _FirstValue,
-    b"MAX": _Maximum,
-    b"MIN": _Minimum,
+    b"MAX": Maximum,
+    b"MIN": Minimum,
     b"QUANTILE": _Quantile,
     b"RANDOM_SAMPLE": _RandomSample,
     b"STDDEV": _StandardDeviation,
-    b"SUM": _Sum,
+    b"SUM": Sum,
     b"TOLIST": _DistinctList,
 }

@@ -25,7 +25,8 @@ from redoubt.search.query.text_clauses import Words
 
 # A key that changes all the time must not keep a query running. The run after these does not pause.
 PAUSING_RERUNS_MAX: Final = 3
-_SCORES_PER_BLOCK: Final = 4096
+# A scorer numbers its rows with 16 bits.
+SCORES_PER_BLOCK: Final = 16384
 
 
 class Matches:
@@ -84,7 +85,7 @@ class Matches:
         ):
             return scores
         first = 0
-        for block in blocks(ids, _SCORES_PER_BLOCK):
+        for block in blocks(ids, SCORES_PER_BLOCK):
             if first:
                 yield
             scorer = self._scorer(self.index, self._options, block)
@@ -142,15 +143,13 @@ def _consistent_result(index: Index, root: Clause, allowed: BitMap | None) -> Wo
 
 
 def _shares(scorer: Scorer, clause: Clause) -> Any:
-    total = finish(scorer.total(clause, scorer.ids))[0]
+    total = finish(scorer.total(clause))[0]
     details: list[Any] = []
     if isinstance(clause, Words):
         for each in clause.expansions.values():
             if each.matched & scorer.ids:
-                frequency = scorer.frequencies(each, scorer.ids)[0]
-                details.append(
-                    b"%b: frequency %d, in %d documents" % (each.text, frequency, each.document_count)
-                )
+                frequency, holders = np.max(scorer.frequencies(each, scorer.ids)), scorer.holder_count(each)
+                details.append(b"%b: frequency %d, in %d documents" % (each.text, frequency, holders))
     elif not isinstance(clause, Negation):
         details = [_shares(scorer, child) for child in clause.children if child.matched & scorer.ids]
     heading = b"(%b %.2f, weight %.2f)" % (clause.lines()[0].rstrip(b" {"), total, clause.weight)

@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from redoubt.search.query.statistics import Statistics
+
 
 @dataclass(slots=True)
 class MatchOptions:
@@ -24,3 +26,4 @@ class MatchOptions:
     payload: bytes | None = None
     prefix_length_min: int = 2
     expansions_max: int = 10_000
+    statistics: Statistics | None = None  # of all shards
