@@ -9,20 +9,15 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any, Final
 
 from redoubt.client.transfer.connections import text_of
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.follow.calls import Call
 from redoubt.follow.reader import NOT_ALLOWED, Reader
-from redoubt.follow.redis_indexes import Entries, definition_of, entries_of_call, plain, synonyms_of
+from redoubt.follow.redis_indexes import Entries, SourceCatalog
 from redoubt.follow.target_shards import Target
 from redoubt.resp.replies import CommandError, ErrorReply
 from redoubt.search.schema import parse_definition
-from redoubt.search.service.catalog import ALIAS, INDEX, Record, decode_records, encode_records
-from redoubt.search.service.editor import supported_definition
-
-UNLISTED: Final = "aliases and dictionaries from before the full sync, which Redis cannot list"
+from redoubt.search.service.catalog import INDEX, Record, decode_records, encode_records
 
 
 class IndexCopier:
@@ -31,22 +26,19 @@ class IndexCopier:
     def __init__(self, source: Reader, target: Target) -> None:
         self.uncopied: list[str] = []
         """Describes everything that the last `copy` left out."""
-        self._source = source
+        self._source = SourceCatalog(source)
         self._target = target
-        self._refused: dict[bytes, str] = {}
-        """The commands that the source has refused, which are not sent again."""
-        self._replicated: Entries = {}
         self._copied: Entries = {}
 
     def note(self, call: Call) -> None:
         """Remember a search command from the replication stream of a Redis source."""
-        self._replicated |= entries_of_call(call)
+        self._source.note(call)
 
     def copy(self) -> None:
         """Copy the entries that differ. Raises TransferError."""
         uncopied: list[str] = []
-        dump = self._ask(b"FT._DUMP")
-        entries = self._read_redis(uncopied) if dump is None else _entries(dump)
+        dump = self._source.ask(b"FT._DUMP")
+        entries = _scanning_all(self._source.read(uncopied) if dump is None else _entries(dump))
         wanted = {one: words for one, words in entries.items() if self._target.includes_database(one[0])}
         for database in sorted({one[0] for one, words in wanted.items() if words is not None}):
             if not self._target.shards[0].reader.select(database):
@@ -56,41 +48,6 @@ class IndexCopier:
             self._write(dict.fromkeys(self._copied) | wanted, uncopied)
         self._copied, self.uncopied = wanted, uncopied
 
-    def _ask(self, *call: bytes) -> Any:
-        """Return the source's reply, or None if the source does not allow the command."""
-        if call[0] in self._refused:
-            return None
-        [reply] = self._source.execute([list(call)])
-        if not isinstance(reply, ErrorReply):
-            return reply
-        if not text_of(reply).startswith(NOT_ALLOWED):
-            text = f"the source refused {call[0].decode()}: {text_of(reply)}"
-            raise TransferError(Reason.SOURCE_UNAVAILABLE, text)
-        self._refused[call[0]] = text_of(reply)
-        return None
-
-    def _read_redis(self, uncopied: list[str]) -> Entries:
-        self._source.select(0)
-        names = plain(self._ask(b"FT._LIST") or [])
-        entries: Entries = {}
-        for name in sorted(names):
-            try:
-                words = supported_definition(definition_of(self._ask(b"FT.INFO", name))).words
-            except (ValueError, CommandError) as error:
-                uncopied.append(f"index {str(name)[1:]} ({text_of(error)})")
-                continue
-            entries[0, INDEX, name, b""] = words
-            entries |= synonyms_of(name, self._ask(b"FT.SYNDUMP", name) or [])
-        if names:
-            uncopied.append(UNLISTED)
-        for command, what in ((b"FT._LIST", "indexes"), (b"FT.SYNDUMP", "synonyms")):
-            if self._refused.get(command, "").startswith("NOPERM"):
-                uncopied.append(f"any {what}, because the source refuses {command.decode()}")
-        for identity, target in self._replicated.items():
-            if identity[1] == ALIAS and target and target[0] not in names:
-                self._replicated[identity] = None  # Redis deletes an alias with its index
-        return entries | self._replicated
-
     def _write(self, wanted: Entries, uncopied: list[str]) -> None:
         reader = self._target.shards[0].reader
         for reply in reader.execute([[b"FT._DUMP"], [b"FT._RESTORE", b""]]):
@@ -98,17 +55,18 @@ class IndexCopier:
                 if any(words is not None for words in wanted.values()):
                     uncopied.append("all indexes, because the target refuses FT._DUMP or FT._RESTORE")
                 return
-        found = _entries(reader.execute_checked([[b"FT._DUMP"]])[0])
+        found = _scanning_all(_entries(reader.execute_checked([[b"FT._DUMP"]])[0]))
         changes = [Record(*one, 0, words) for one, words in wanted.items() if found.get(one) != words]
         if changes:
             reader.execute_checked([[b"FT._RESTORE", encode_records(changes)]])
 
 
 def _entries(dump: bytes) -> Entries:
-    return {
-        record.identity: _scanning(record.words) if record.kind == INDEX and record.words else record.words
-        for record in decode_records(dump)
-    }
+    return {record.identity: record.words for record in decode_records(dump)}
+
+
+def _scanning_all(entries: Entries) -> Entries:
+    return {one: _scanning(words) if one[1] == INDEX and words else words for one, words in entries.items()}
 
 
 def _scanning(words: tuple[bytes, ...]) -> tuple[bytes, ...]:
