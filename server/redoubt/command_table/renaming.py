@@ -47,6 +47,8 @@ def is_resolved(name: bytes) -> bool:
 
 def with_original_name(argv: list[bytes]) -> list[bytes]:
     """Resolve argv[0] in place for a call from a file or another server, which may use either name."""
+    if argv[0].startswith(b"_") and argv[0][:4].upper() == b"_FT.":
+        argv[0] = argv[0][1:]  # Redis 8 replicates search commands under internal names
     if ORIGINAL_NAMES:
         key = argv[0].lower()
         argv[0] = CLIENT_NAMES.get(key) or ORIGINAL_NAMES.get(key, argv[0])

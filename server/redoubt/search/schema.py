@@ -186,6 +186,10 @@ def _with_option(definition: Definition, arguments: Arguments) -> Definition:
             error = b"Bad arguments for TEMPORARY: expected a positive number of seconds"
             seconds = integer_between(_value(arguments, option), 1, 1 << 40, error)
             return replace(definition, temporary_s=seconds)
+        case b"INDEXALL":  # Redis can keep a list of all documents, which every index here has.
+            if _value(arguments, option).upper() not in (b"ENABLE", b"DISABLE"):
+                raise CommandError(b"Invalid argument for `INDEXALL`, use ENABLE/DISABLE")
+            return definition
         case b"SKIPINITIALSCAN":
             return replace(definition, skips_initial_scan=True)
     if option not in _INDEX_FLAGS:

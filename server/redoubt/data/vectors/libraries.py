@@ -10,6 +10,7 @@ import os
 import sys
 from functools import cache
 from importlib import import_module
+from types import ModuleType
 from typing import Final
 
 from redoubt.build import install_advice
@@ -20,6 +21,9 @@ LIBRARIES: Final = ("numpy", "pyroaring", "sortedcontainers", "faiss")
 LOADED_BYTES: Final = 17 << 20
 # This code stays in the text when another error quotes the error. See `redoubt.persist.replay.errors`.
 NO_LIBRARY: Final = b"[NOLIBRARY]"
+# Some libraries explain a failure over many lines, and end with its cause.
+REASON_CHARACTERS_MAX: Final = 300
+_FIRST_REASONS: Final[dict[str, str]] = {}
 
 
 def limit_threads() -> None:
@@ -37,13 +41,21 @@ def load() -> None:
     """Import the libraries, or raise CommandError."""
     limit_threads()
     for name in LIBRARIES:
-        try:
-            import_module(name)
-        except ModuleNotFoundError:
-            raise missing(name) from None
-        except (ImportError, MemoryError) as error:
-            reason = str(error).strip().rpartition("\n")[2] or "out of memory"
-            raise library_error(f"cannot load the Python package {name}: {reason}") from None
+        if imported(name) is None:
+            raise missing(name)
+
+
+def imported(name: str) -> ModuleType | None:
+    """Return a module, or None if it is not installed. Raise CommandError if the module fails to load."""
+    try:
+        return import_module(name)
+    except Exception as error:  # A library can raise anything, as numpy does on an unsupported CPU.
+        if isinstance(error, ModuleNotFoundError) and error.name in (name, name.partition(".")[0]):
+            return None
+        reason = " ".join(str(error).split())[-REASON_CHARACTERS_MAX:] or type(error).__name__
+        # A second import of a half-loaded extension fails with a message that hides the cause.
+        reason = _FIRST_REASONS.setdefault(name, reason)
+        raise library_error(f"cannot load the Python package {name}: {reason}") from None
 
 
 def missing(name: str) -> CommandError:

@@ -32,6 +32,7 @@ from redoubt.persist.replay.errors import (
     describe_failure,
     exit_after_load,
     is_harmless,
+    is_index_change,
     is_local_fault,
 )
 from redoubt.persist.replay.markers import (
@@ -435,7 +436,7 @@ class CommandFile:
         reply = self.load.state.dispatcher.execute(self.session, with_original_name(argv))
         if isinstance(reply, ErrorReply):
             at = self.start + self.parser.consumed_bytes()
-            if reply.text.startswith(b"ERR unknown command"):
+            if reply.text.startswith(b"ERR unknown command") and not is_index_change(argv[0].upper()):
                 raise CorruptFile(self.path, at, "a known command", repr(argv[0][:64]))
             if is_local_fault(reply.text):
                 found = f"the error: {reply.text.decode(errors='replace')}"

@@ -27,7 +27,10 @@ FILES_DAMAGED: Final = "[FilesDamaged]"
 NAME_BYTES_MAX: Final = 40
 ERROR_BYTES_MAX: Final = 160
 # The search commands of Redis that change no key. They fail for an index that the full sync has left out.
-_INDEX_CHANGES: Final = (b"CREATE", b"ALTER", b"ALIAS", b"DROP", b"SYN", b"DICT")
+# The last two carry a definition in the private format of Redis 8 or of valkey-search.
+_INDEX_CHANGES: Final = (
+    b"CREATE", b"ALTER", b"ALIAS", b"DROP", b"SYN", b"DICT", b"RESTOREIFNX", b"INTERNAL_UPDATE",
+)  # fmt: skip
 
 
 def is_harmless(argv: list[bytes]) -> bool:

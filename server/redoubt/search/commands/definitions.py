@@ -1,16 +1,18 @@
 """Create, describe and drop indexes: FT.CREATE, FT.ALTER, FT.DROPINDEX, FT.INFO, FT._LIST and the aliases.
 
 A Redis master replicates these commands in conditional forms, such as FT._CREATEIFNX. Those forms succeed
-without a change where the plain command fails.
+without a change where the plain command fails. Redis 8 also puts an underscore before each name, which
+`redoubt.command_table.renaming` removes.
 
 Reference: the search commands of Redis 8.
 """
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from redoubt.command_table.declare import DENYOOM, ORIGINALS, READONLY, WRITE, command
+from redoubt.command_table.declare import DENYOOM, ORIGINALS, READONLY, WRITE, Handler, command
 from redoubt.commands.arguments import SYNTAX_ERROR
 from redoubt.resp.replies import OK, CommandError, Reply, SetReply
 from redoubt.search.loader import service_of
@@ -33,6 +35,15 @@ CONDITIONAL_FORMS: Final = {
 }
 
 
+def needs_catalog(handler: Handler) -> Handler:
+    """Make a handler wait until a master that has just started or joined has the cluster's definitions."""
+
+    def run(ctx: Session, argv: list[bytes]) -> Reply:
+        return service_of(ctx.state).with_catalog(ctx, partial(handler, ctx, argv))
+
+    return run
+
+
 @command(
     "FT.CREATE",
     "index [option [option ...]] SCHEMA field [field ...]",
@@ -43,6 +54,7 @@ CONDITIONAL_FORMS: Final = {
     summary="Create an index over hashes or JSON documents.",
     arity=-3,
 )
+@needs_catalog
 def ft_create(ctx: Session, argv: list[bytes]) -> Reply:
     return _editor(ctx, argv).create(argv[1], argv[2:])
 
@@ -57,9 +69,12 @@ def ft_create(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Add fields to an index, and rebuild the index.",
     arity=-5,
 )
+@needs_catalog
 def ft_alter(ctx: Session, argv: list[bytes]) -> Reply:
     if argv[2].upper() == b"SKIPINITIALSCAN":
-        raise CommandError(b"ERR SKIPINITIALSCAN is not supported, because FT.ALTER rebuilds the index")
+        if not ctx.is_master_link or len(argv) < 6:
+            raise CommandError(b"ERR SKIPINITIALSCAN is not supported, because FT.ALTER rebuilds the index")
+        argv = [*argv[:2], *argv[3:]]  # a replica of Redis must get the fields, even with a scan
     if argv[2].upper() != b"SCHEMA":
         raise CommandError(b"ALTER must be followed by SCHEMA")
     if argv[3].upper() != b"ADD":
@@ -77,6 +92,7 @@ def ft_alter(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Drop an index. With DD, also delete its documents.",
     categories=(SEARCH, "dangerous"),
 )
+@needs_catalog
 def ft_dropindex(ctx: Session, argv: list[bytes]) -> Reply:
     return _editor(ctx, argv).drop(argv[1], deletes_documents=_has_option(ctx, argv, b"DD"))
 
@@ -91,6 +107,7 @@ def ft_dropindex(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Drop an index and delete its documents. Deprecated: use FT.DROPINDEX.",
     categories=(SEARCH, "dangerous"),
 )
+@needs_catalog
 def ft_drop(ctx: Session, argv: list[bytes]) -> Reply:
     return _editor(ctx, argv).drop(argv[1], deletes_documents=not _has_option(ctx, argv, b"KEEPDOCS"))
 
@@ -118,7 +135,9 @@ def ft_info(ctx: Session, argv: list[bytes]) -> Reply:
     summary="List the indexes of the selected database.",
 )
 def ft_list(ctx: Session, argv: list[bytes]) -> Reply:
-    return SetReply([*_editor(ctx, argv).index_names()] if ctx.state.search.is_active else [])
+    if not (ctx.state.search.is_active or ctx.state.config.is_cluster_mode):
+        return SetReply([])
+    return service_of(ctx.state).with_catalog(ctx, lambda: SetReply([*_editor(ctx, argv).index_names()]))
 
 
 @command(
@@ -130,6 +149,7 @@ def ft_list(ctx: Session, argv: list[bytes]) -> Reply:
     complexity="O(1)",
     summary="Give an index a further name.",
 )
+@needs_catalog
 def ft_aliasadd(ctx: Session, argv: list[bytes]) -> Reply:
     return _editor(ctx, argv).set_alias(argv[1], argv[2], replaces=False)
 
@@ -143,6 +163,7 @@ def ft_aliasadd(ctx: Session, argv: list[bytes]) -> Reply:
     complexity="O(1)",
     summary="Create an alias, or point an existing alias at another index.",
 )
+@needs_catalog
 def ft_aliasupdate(ctx: Session, argv: list[bytes]) -> Reply:
     return _editor(ctx, argv).set_alias(argv[1], argv[2], replaces=True)
 
@@ -156,6 +177,7 @@ def ft_aliasupdate(ctx: Session, argv: list[bytes]) -> Reply:
     complexity="O(1)",
     summary="Delete an alias.",
 )
+@needs_catalog
 def ft_aliasdel(ctx: Session, argv: list[bytes]) -> Reply:
     return _editor(ctx, argv).delete_alias(argv[1])
 

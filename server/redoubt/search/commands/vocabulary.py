@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from redoubt.command_table.declare import DENYOOM, READONLY, WRITE, command
 from redoubt.resp.replies import OK, CommandError, FlatMap, Reply, SetReply
-from redoubt.search.commands.definitions import SEARCH
+from redoubt.search.commands.definitions import SEARCH, needs_catalog
 from redoubt.search.languages import lowered
 from redoubt.search.loader import service_of
 from redoubt.search.service import operations
@@ -57,6 +57,7 @@ def ft_spellcheck(ctx: Session, argv: list[bytes]) -> Reply:
     complexity="O(N) for N terms",
     summary="Add terms to a spelling dictionary.",
 )
+@needs_catalog
 def ft_dictadd(ctx: Session, argv: list[bytes]) -> Reply:
     service = service_of(ctx.state)
     known = service.catalog.members(ctx.database, DICTIONARY, argv[1])
@@ -75,6 +76,7 @@ def ft_dictadd(ctx: Session, argv: list[bytes]) -> Reply:
     complexity="O(N) for N terms",
     summary="Remove terms from a spelling dictionary.",
 )
+@needs_catalog
 def ft_dictdel(ctx: Session, argv: list[bytes]) -> Reply:
     service = service_of(ctx.state)
     known = service.catalog.members(ctx.database, DICTIONARY, argv[1])
@@ -91,6 +93,7 @@ def ft_dictdel(ctx: Session, argv: list[bytes]) -> Reply:
     complexity="O(N log N) for N terms",
     summary="Return the terms of a spelling dictionary.",
 )
+@needs_catalog
 def ft_dictdump(ctx: Session, argv: list[bytes]) -> Reply:
     service = service_of(ctx.state)
     return SetReply(sorted(service.catalog.members(ctx.database, DICTIONARY, argv[1])))
@@ -105,6 +108,7 @@ def ft_dictdump(ctx: Session, argv: list[bytes]) -> Reply:
     complexity="O(N) for N synonyms of the index",
     summary="Add terms to a synonym group.",
 )
+@needs_catalog
 def ft_synupdate(ctx: Session, argv: list[bytes]) -> Reply:
     service = service_of(ctx.state)
     name, group = service.open(ctx, argv[1], is_write=True).name, argv[2]
@@ -124,6 +128,7 @@ def ft_synupdate(ctx: Session, argv: list[bytes]) -> Reply:
     complexity="O(N) for N synonyms",
     summary="Return each synonym with its groups.",
 )
+@needs_catalog
 def ft_syndump(ctx: Session, argv: list[bytes]) -> Reply:
     service = service_of(ctx.state)
     entries: list[Reply] = []

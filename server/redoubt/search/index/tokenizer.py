@@ -1,7 +1,8 @@
 """Split text into words, and reduce words to their stems.
 
 Whitespace and ASCII punctuation other than the underscore separate words, unless a backslash escapes them.
-Chinese has no spaces, so each Chinese character is a word, and a query term becomes a phrase.
+Chinese has no spaces, so ICU's dictionary divides each run of Chinese characters into words. ICU maps its
+dictionary from a file, and takes about 1 MiB of private memory.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from typing import Any, Final
 import Stemmer
 
 from redoubt.search.index.field_index import batches
+from redoubt.search.index.optional_libraries import WORD_BREAKER, library
 from redoubt.search.languages import CHINESE, lowered
 
 # A longer word is data, such as Base64, and has no stem.
@@ -22,8 +24,12 @@ _PART_BYTES: Final = 8192
 _TOKENS_PER_STEP: Final = 400
 # A word never contains a zero byte, which ends the word in the keys of the lexicon.
 _WORD: Final = re.compile(rb"(?:[\w\x80-\xff]+|\\[^\0])++")
-_CHINESE_WORD: Final = re.compile(
-    rb"(?!\xe3\x80)[\xe3-\xe9][\x80-\xbf]{2}|(?:\w+|\\[^\0]|[\xc2-\xe1\xea-\xed\xf0-\xf4][\x80-\xbf]+)++"
+CHINESE_CHARACTER: Final = rb"(?:(?!\xe3\x80)[\xe3-\xe9][\x80-\xbf]{2})"
+# Dividing a run cannot pause. Punctuation ends the runs of real text long before this limit.
+_RUN_CHARACTERS_MAX: Final = 400
+_CHINESE_RUN_OR_WORD: Final = re.compile(
+    rb"(%b{1,%d})|(?:\w+|\\[^\0]|[\xc2-\xe1\xea-\xed\xf0-\xf4][\x80-\xbf]+)++"
+    % (CHINESE_CHARACTER, _RUN_CHARACTERS_MAX)
 )
 _SPACE: Final = re.compile(rb"(?<!\\)\s")
 _LOWER_CASE_OR_SPACE: Final = re.sub(rb"\W", b" ", bytes(range(256))).lower()
@@ -32,7 +38,7 @@ _ESCAPE: Final = re.compile(rb"\\(.)", re.DOTALL)
 
 def tokens(text: bytes, language: bytes) -> Iterator[re.Match[bytes]]:
     """Find the words of a text as they are written."""
-    return (_CHINESE_WORD if language == CHINESE else _WORD).finditer(text)
+    return _chinese_tokens(text) if language == CHINESE else _WORD.finditer(text)
 
 
 def normalized(token: bytes) -> bytes:
@@ -63,6 +69,23 @@ def stem_of(word: bytes, language: bytes) -> bytes:
     except UnicodeDecodeError:
         return word
     return stem.encode() or word
+
+
+def _chinese_tokens(text: bytes) -> Iterator[re.Match[bytes]]:
+    for found in _CHINESE_RUN_OR_WORD.finditer(text):
+        if found[1] is None:
+            yield found
+            continue
+        first = found.start()
+        for word in _word_breaker()(found[1].decode(), "zh"):
+            past = first + len(word.encode())
+            yield from _WORD.finditer(text, first, past)
+            first = past
+
+
+@cache
+def _word_breaker() -> Any:
+    return library(WORD_BREAKER).WordBreaker
 
 
 @cache

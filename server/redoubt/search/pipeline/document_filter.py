@@ -1,6 +1,7 @@
 """The FILTER option of FT.CREATE, which decides whether a document belongs to an index.
 
-The expression can read `@__key`, the fields of the schema, and any other field of a hash.
+The expression can read `@__key`, the fields of the schema, and any other field of a hash. As in Redis, a
+comparison with a field that the document lacks is false, and the rest of the expression still counts.
 """
 
 from __future__ import annotations
@@ -18,7 +19,8 @@ class DocumentFilter:
 
     def __init__(self, definition: Definition) -> None:
         self._definition = definition
-        self._expression = parse_expression(b"1" if definition.filter is None else definition.filter)
+        text = b"1" if definition.filter is None else definition.filter
+        self._expression = parse_expression(text, is_lenient=True)
 
     def accepts(self, document: Document) -> bool:
         """Return whether the expression is true. As in Redis, an expression that fails is false."""

@@ -88,10 +88,13 @@ class _Words:
         return self.starts[first], past + (last == run[-1] and self.text.startswith(b" ", past))
 
     def marked(self, first: int, past: int, hits: list[int], tags: Tags) -> Work[bytes]:
-        parts = []
+        parts: list[bytes] = []
         for count, hit in enumerate(hits, 1):
             start, end = self.starts[hit], self.ends[hit]
-            parts.append(self.text[first:start] + self.text[start:end].join(tags))
+            if parts and start == first:  # Chinese words have no space between them, and share their tags.
+                parts[-1:] = [self.text[start:end], tags[1]]
+            else:
+                parts += [self.text[first:start] + tags[0] + self.text[start:end], tags[1]]
             first = end
             if not count % VALUES_PER_STEP:
                 yield

@@ -21,8 +21,8 @@ from redoubt.search.index.tag_index import TagIndex
 from redoubt.search.index.text_index import TextIndex
 from redoubt.search.index.tokenizer import normalized, stem_of, tokens
 from redoubt.search.index.vector_index import VectorIndex
-from redoubt.search.languages import CHINESE, LANGUAGES, lowered, shown
-from redoubt.search.query import clauses, syntax
+from redoubt.search.languages import CHINESE, LANGUAGES, characters, lowered, shown
+from redoubt.search.query import chinese, clauses, syntax
 from redoubt.search.query.clauses import CLAUSES_PER_STEP, Clause, nothing
 from redoubt.search.query.field_clauses import AnyTag, GeoRadius, NumericRange, ShapeRelation
 from redoubt.search.query.lexer import unescaped
@@ -158,26 +158,51 @@ class Planner:
         text = lowered(value_of(term.text, self._parameters))
         if term.form is Form.FUZZY:
             return FuzzyWord(scope, unescaped(text), term.distance)
+        is_chinese = self.language == CHINESE and not text.isascii()
+        if is_chinese and term.form in chinese.AFFIXES:
+            return self._chinese_affix(term.form, text, scope)
         if term.form not in (Form.PLAIN, Form.QUOTED):
             return WordPattern(scope, Pattern(term.form, text, self._options.prefix_length_min))
         if not text:
             if not any(b"INDEXEMPTY" in scope.lexicon.fields[each].flags for each in scope.fields):
                 raise CommandError(_NO_EMPTY)
             return Word(scope, b"")
-        if term.form is Form.QUOTED or (self.language == CHINESE and not text.isascii()):
-            return self._phrase(text, scope)
+        if term.form is Form.QUOTED:
+            return self._phrase(self._words(text, scope), scope)
+        if self.language == CHINESE and (is_chinese or self._index.synonyms_of(unescaped(text))):
+            return self._chinese_term(text, scope)
         if self._is_stop_word(word := unescaped(text)):
             return None
         if self._options.verbatim:
             return Word(scope, word)
         return Word(scope, word, stem_of(word, self.language), self._index.synonyms_of(word))
 
-    def _phrase(self, text: bytes, scope: Scope) -> Clause | None:
+    def _chinese_term(self, text: bytes, scope: Scope) -> Clause | None:
+        """Search a term and its synonyms as phrases, because each can consist of several words."""
+        groups = {} if self._options.verbatim else self._index.synonyms_of(unescaped(text))
+        synonyms = [synonym for group in groups.values() for synonym in group]
+        phrases = [self._phrase(self._words(each, scope), scope) for each in dict.fromkeys([text, *synonyms])]
+        return _any_of(phrases, scope)
+
+    def _chinese_affix(self, form: Form, text: bytes, scope: Scope) -> Clause | None:
+        if len(characters(text)) < self._options.prefix_length_min:
+            return nothing()
+        alternatives: list[Clause | None] = [WordPattern(scope, Pattern(form, text, 1))]
+        for word_end, middle, word_start in chinese.divisions(text, form):
+            first = [WordPattern(scope, Pattern(Form.SUFFIX, word_end, 1))] if word_end else []
+            last = [WordPattern(scope, Pattern(Form.PREFIX, word_start, 1))] if word_start else []
+            self._phrase_words += len(first + last)
+            alternatives.append(self._phrase([*first, *self._words(middle, scope), *last], scope))
+        return _any_of(alternatives, scope)
+
+    def _words(self, text: bytes, scope: Scope) -> list[Clause]:
         words = [normalized(token[0]) for token in islice(tokens(text, self.language), PHRASE_WORDS_MAX + 1)]
         self._phrase_words += len(words)
         if self._phrase_words > PHRASE_WORDS_MAX:
             raise CommandError(b"The phrases of the query have more than %d words" % PHRASE_WORDS_MAX)
-        children = [Word(scope, word) for word in words if not self._is_stop_word(word)]
+        return [Word(scope, word) for word in words if not self._is_stop_word(word)]
+
+    def _phrase(self, children: list[Clause], scope: Scope) -> Clause | None:
         if len(children) < 2:
             return children[0] if children else None
         return Phrase(children, scope.label() + b"EXACT ", self._index.corpus, 0, True)
@@ -244,6 +269,13 @@ class Planner:
         for clause in self.vector_ranges:
             if clause.alias == name:
                 raise CommandError(b"Property `%b` specified more than once" % shown(name))
+
+
+def _any_of(alternatives: list[Clause | None], scope: Scope) -> Clause | None:
+    children = [clause for clause in alternatives if clause is not None]
+    if len(children) < 2:
+        return children[0] if children else None
+    return clauses.Union(children, scope.label() + b"UNION ")
 
 
 def _field_error(reason: bytes, name: FieldName) -> CommandError:

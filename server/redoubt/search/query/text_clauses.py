@@ -87,8 +87,8 @@ class Words(Clause):
     def _check_expansions(self, count: int) -> None:
         if count > self.scope.expansions_max and self.cost is Cost.SCAN:
             raise CommandError(
-                b"%b matches more than %d words. Use a longer term, or raise search-max-prefix-expansions"
-                % (shown(self.label()), self.scope.expansions_max)
+                b"ERR %b matches more than %d words. Use a longer term, or raise "
+                b"search-max-prefix-expansions" % (shown(self.label()), self.scope.expansions_max)
             )
 
 

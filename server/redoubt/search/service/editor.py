@@ -48,7 +48,10 @@ class Editor:
 
     def alter(self, name: bytes, fields: list[bytes]) -> Reply:
         record = self._index(name)
-        definition = parse_definition(record.words or ()).altered(fields)
+        definition = parse_definition(record.words or ())
+        if self.is_conditional and definition.field(fields[0]) is not None:
+            return OK
+        definition = definition.altered(fields)
         if not self.ctx.is_master_link:
             require_field_libraries(definition)
         return self._set(INDEX, record.name, definition.arguments())
@@ -100,6 +103,7 @@ class Editor:
     def _validated(self, arguments: list[bytes]) -> Definition:
         self.service.indexes.require_libraries()
         self.ctx.require_growth(libraries.unloaded_bytes())
+        self.service.indexes.load_libraries()
         definition = supported_definition(arguments)
         require_field_libraries(definition)
         return definition

@@ -20,6 +20,7 @@ from redoubt.data.keyspace.listener import KeyListener
 from redoubt.data.keyspace.slot_tables import keys_in_slot
 from redoubt.data.vectors import libraries
 from redoubt.resp.replies import CommandError
+from redoubt.search.index.optional_libraries import require_field_libraries
 from redoubt.search.pipeline.cursors import Cursors
 from redoubt.search.schema import parse_definition
 from redoubt.search.service.backfill_memory import BackfillMemory
@@ -37,7 +38,8 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("redoubt")
 
-LIBRARIES: Final = (*libraries.LIBRARIES, "Stemmer")
+STEMMER: Final = "Stemmer"
+LIBRARIES: Final = (*libraries.LIBRARIES, STEMMER)
 NO_LIBRARIES: Final = "ERR search needs the module {}. {}, then restart the server"
 # A server that learns of an index later than this ignores SKIPINITIALSCAN, because it may have missed writes.
 SKIPPED_SCAN_MS: Final = 1000
@@ -79,8 +81,14 @@ class Indexes(KeyListener):
         """Return the index of a definition. Raise CommandError if this server cannot build the index."""
         return self.by_database[record.database].get(record.name) or self._create(record, is_new=False)
 
+    def load_libraries(self) -> None:
+        """Import the libraries that every index needs, or raise CommandError."""
+        self.require_libraries()
+        libraries.load()
+        libraries.imported(STEMMER)
+
     def require_libraries(self) -> None:
-        """Raise CommandError unless this server can build indexes."""
+        """Raise CommandError unless search is enabled and its libraries are installed."""
         if not self.state.config.search_indexing:
             raise CommandError(b"ERR search is disabled. Restart the server with search-indexing yes")
         if self._missing_library:
@@ -137,12 +145,14 @@ class Indexes(KeyListener):
                 log.warning("Index %r is kept but cannot be built: %s", name.decode(errors="replace"), reason)
 
     def _create(self, record: Record, is_new: bool, failure: Failure | None = None) -> LiveIndex:
-        self.require_libraries()
+        self.load_libraries()
         from redoubt.search.service.live_index import LiveIndex
 
         if record.database >= len(self.state.keyspaces):
             raise CommandError(b"ERR DB index is out of range")
-        live = LiveIndex(self.state, record, parse_definition(list(record.words or ())))
+        definition = parse_definition(list(record.words or ()))
+        require_field_libraries(definition)
+        live = LiveIndex(self.state, record, definition)
         self.by_database[record.database][record.name] = live
         self._load_synonyms(live)
         for store in live.index.vector_stores():

@@ -36,9 +36,12 @@ def register(*names: bytes) -> Callable[[Builder], Builder]:
 
 
 def build(argv: list[bytes], service: SearchService) -> Operation:
-    """Parse a command line. Raise CommandError if the line is invalid, or the search extra is missing."""
+    """Parse a command line. Raise CommandError if the line is invalid, or a library cannot be loaded."""
     builder = _BUILDERS.get(argv[0].upper())
     if builder is None:
         raise CommandError(UNKNOWN_OPERATION)
-    service.indexes.require_libraries()
+    if argv[0].upper() == b"FT.INFO":  # asking whether an index exists must not cost the libraries' memory
+        service.indexes.require_libraries()
+    else:
+        service.indexes.load_libraries()
     return builder(argv, service)

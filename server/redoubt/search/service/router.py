@@ -7,10 +7,11 @@ that return a reply may block the client and return NO_REPLY.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from redoubt.resp.replies import Reply
+    from redoubt.resp.replies import ErrorReply, Reply
     from redoubt.search.operation import Operation
     from redoubt.search.service.catalog import Record
     from redoubt.state.server import Session
@@ -30,6 +31,10 @@ class Router(ABC):
     @abstractmethod
     def run(self, ctx: Session, operation: Operation, argv: list[bytes]) -> Reply:
         """Check the ACL, run an operation on all shards, and pass the reply to `SearchService.answer`."""
+
+    @abstractmethod
+    def await_catalog(self, ctx: Session, on_done: Callable[[ErrorReply | None], None]) -> bool:
+        """Block the client if this master may lack records of other shards. Return whether it blocks."""
 
     @abstractmethod
     def check_change(self, ctx: Session) -> None:

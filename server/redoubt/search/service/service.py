@@ -40,8 +40,9 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-# Clients recognize a missing index by either phrase, depending on the Redis version that they expect.
-NO_SUCH_INDEX: Final = b"%s: no such index (Unknown index name)"
+# Clients recognize a missing index by one of these phrases, depending on the Redis version that they expect.
+# The first word of an error is its code in INFO errorstats, and must never come from a client.
+NO_SUCH_INDEX: Final = b"SEARCH_INDEX_NOT_FOUND Index not found: %s: no such index (Unknown index name)"
 BUILDING: Final = b"INDEXING Index %s is still being built (%d%% done). %s"
 RETIRED: Final = b"ERR Index %s was dropped, altered or emptied while the command ran"
 # A transaction or a script stalls all other clients while it waits for a backfill.
@@ -121,6 +122,19 @@ class SearchService(SearchHook):
                 _resume(ctx, handler)
 
         return NO_REPLY if self._start(ctx, work, on_done) is NO_REPLY else handler()
+
+    def with_catalog(self, ctx: Session, handler: Callable[[], Reply]) -> Reply:
+        """Run a command handler that decides by the catalog, once this node has the cluster's records."""
+        if self.router is None:
+            return handler()
+
+        def on_done(error: ErrorReply | None) -> None:
+            if error is None:
+                _resume(ctx, handler)
+            else:
+                blocking.unblock(ctx, error)
+
+        return NO_REPLY if self.router.await_catalog(ctx, on_done) else handler()
 
     def run_on_shard(
         self, database: int, operation: Operation, on_done: Callable[[Partial | ErrorReply], None]

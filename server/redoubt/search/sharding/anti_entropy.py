@@ -35,6 +35,7 @@ class AntiEntropy:
         # The bus link that each master had at its last exchange, oldest exchange first.
         self._compared: dict[ClusterNode, BusLink | None] = {}
         self._running: set[ClusterNode] = set()
+        self._heard: set[ClusterNode] = set()  # the masters whose records this process has had once
         self._checked_ms = 0
         self._round_ms = 0
 
@@ -59,6 +60,10 @@ class AntiEntropy:
         """Make a master's catalog equal to the catalog of this node."""
         if node not in self._running:
             self._send(node, [], self._service.catalog.digest())
+
+    def unheard_shards(self) -> list[ClusterNode]:
+        """Return the masters whose records this node has not received since it started or joined."""
+        return [node for node in self._member.other_shards() if node not in self._heard]
 
     def inform_empty_masters(self) -> None:
         """Schedule an exchange with the masters that a broadcast skips."""
@@ -87,16 +92,24 @@ class AntiEntropy:
         self._running.add(node)
         self._compared[node] = node.link
         message = [wire.CATALOG, encode_records(records), digest]
-        self._member.peers.call(node, message, partial(self._received, node))
+        self._member.peers.call(node, message, partial(self._received, node, digest is not None))
 
-    def _received(self, node: ClusterNode, outcome: Outcome) -> None:
+    def _note_heard(self, node: ClusterNode) -> None:
+        self._heard = {node, *self._heard.intersection(self._member.topology.node_list())}
+
+    def _received(self, node: ClusterNode, had_digest: bool, outcome: Outcome) -> None:
         self._running.discard(node)
         if isinstance(outcome, Unavailable):
             self._compared.pop(node, None)
-        elif isinstance(outcome, Done) and outcome.result is not None:
+        elif not isinstance(outcome, Done) or outcome.result is None:
+            # The catalogs are equal, or the master refuses search requests, which waiting cannot change.
+            if had_digest:
+                self._note_heard(node)
+        else:
             theirs = decode_records(outcome.result)
             if self._is_writable():
                 self._service.commit(theirs)
+                self._note_heard(node)
             known = set(theirs)
             if lacking := [record for record in self._service.catalog.records() if record not in known]:
                 self._send(node, lacking, None)

@@ -32,7 +32,6 @@ from redoubt.state.server import Session
 PARTIAL_BYTES_MAX: Final = 256 << 20
 MAXMEMORY_DIVISOR: Final = 8
 NEVER_MS: Final = 1 << 62
-NO_DEFINITION_YET: Final = ErrorReply(b"CLUSTERDOWN This node has not received the index definition yet")
 
 
 class FanOut(Task):
@@ -80,9 +79,9 @@ class FanOut(Task):
         else:
             self._restart()
 
-    def _looked_up(self, is_behind: bool) -> None:
-        if is_behind:
-            self._answer(NO_DEFINITION_YET)
+    def _looked_up(self, error: ErrorReply | None) -> None:
+        if error is not None:
+            self._answer(error)
         else:
             self._restart()
 

@@ -7,18 +7,22 @@ FLUSHALL and FLUSHDB -> flushes.py
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
+from redoubt.clients import blocking
 from redoubt.clients.deferred_replies import DeferredReply
 from redoubt.cluster.slots import ALL_SLOTS
 from redoubt.resp.replies import NO_REPLY, OK, CommandError, ErrorReply, Reply
 from redoubt.search.service.catalog import Record, encode_records
+from redoubt.search.service.jobs import JobWaiter
 from redoubt.search.service.router import Router
 from redoubt.search.sharding import wire
 from redoubt.search.sharding.anti_entropy import AntiEntropy
 from redoubt.search.sharding.broadcast import Broadcast
 from redoubt.search.sharding.fan_out import FanOut
 from redoubt.search.sharding.flushes import Flushes
+from redoubt.search.sharding.lookup import CatchUp
 from redoubt.search.sharding.member import Member
 from redoubt.search.sharding.peers import UNREACHABLE
 from redoubt.search.sharding.requests import Requests
@@ -66,6 +70,14 @@ class ClusterRouter(Router):
             self.check_change(ctx)
         FanOut(self.member, self._anti_entropy, ctx, operation, argv).start()
         return NO_REPLY
+
+    def await_catalog(self, ctx: Session, on_done: Callable[[ErrorReply | None], None]) -> bool:
+        if ctx.is_atomic or ctx.is_master_link or not self.member.service.may_write():
+            return False
+        if not self._anti_entropy.unheard_shards():
+            return False
+        blocking.block(ctx, JobWaiter(CatchUp(self.member, self._anti_entropy, on_done).cancel))
+        return True
 
     def check_change(self, ctx: Session) -> None:
         for node in self.member.other_shards():

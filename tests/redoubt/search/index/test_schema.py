@@ -42,7 +42,7 @@ def test_an_altered_definition_survives_its_stored_form() -> None:
     [
         ("ON HASH", "No schema found"),
         ("ON SET SCHEMA a TAG", "Invalid rule type `SET`"),
-        ("INDEXALL ENABLE SCHEMA a TAG", "Unknown argument `INDEXALL`"),
+        ("INDEXALL SCHEMA a TAG", "Invalid argument for `INDEXALL`"),
         ("PREFIX 9 a SCHEMA a TAG", "Bad arguments for PREFIX"),
         ("LANGUAGE klingon SCHEMA a TAG", "Invalid language"),
         ("SCORE 2 SCHEMA a TAG", "from 0 to 1"),

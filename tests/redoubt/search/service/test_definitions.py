@@ -7,6 +7,7 @@ import sys
 
 import pytest
 
+from redoubt.data.vectors import libraries
 from redoubt.resp.replies import OK, ErrorReply
 from redoubt.search.service.permissions import DENIED
 from tests.redoubt.harness import Harness
@@ -204,3 +205,52 @@ def test_a_stored_index_survives_a_run_without_its_library(monkeypatch, caplog, 
     third = Harness(*words, files=second.files)
     third.advance(1000)
     assert client_of(third).run("FT.SEARCH places @name:{x} LIMIT 0 0") == [2]
+
+
+@pytest.mark.parametrize(
+    ("expression", "keys"),
+    [
+        ("@a == 1 || @b == 1", "a b"), ("!(@a == 1)", "b"), ("@a != 5", "a"), ("1 > @a || @b", "b"),
+        ("@a == @c", ""), ("@a && 1", "a"), ("case(@a < 2, 0, 1)", "b"),
+        ("!exists(@a) || @a + 1 == 2", "a b"),
+        ("@a + 1 == 2 || @b == 1", "a"), ("!@a", ""),
+    ],
+)  # fmt: skip
+def test_a_filter_compares_a_missing_field_as_false(client, expression, keys):
+    client.pipeline("HSET a a 1", "HSET b b 1")
+    assert (
+        client.ask("FT.CREATE", "some", "FILTER", expression, "SCHEMA", "a", "NUMERIC", "b", "NUMERIC") == OK
+    )
+    assert client.found("some") == keys.encode().split()
+
+
+def test_no_error_code_comes_from_a_client(client):
+    client.pipeline("FT.CREATE words SCHEMA t TEXT u TEXT", "CONFIG SET search-max-prefix-expansions 1")
+    client.run("HSET a t 'tenant1 tenant2'")
+    for line in (
+        "FT.INFO tenant",
+        "FT.DROPINDEX tenant",
+        "FT.SEARCH words tenant*",
+        "FT.TAGVALS words tenant",
+    ):
+        assert b"tenant" in client.run(line).text
+    assert b"tenant" not in client.run("INFO errorstats")
+
+
+@pytest.mark.parametrize("package", ["numpy", "Stemmer", "shapely", "icu4py.breakers"])
+def test_a_library_that_fails_to_load_gives_an_error(client, monkeypatch, package):
+    def import_module(name):
+        if name == package:
+            raise RuntimeError("unsupported\nCPU")
+        return sys
+
+    monkeypatch.setattr(libraries, "import_module", import_module)
+    monkeypatch.setattr(libraries, "_FIRST_REASONS", {})
+    libraries.load.cache_clear()
+    expected = f"cannot load the Python package {package}: unsupported CPU".encode()
+    assert client.run("FT.CREATE other LANGUAGE chinese SCHEMA t TEXT g GEOSHAPE FLAT").text.endswith(
+        expected
+    )
+    assert client.run("FT._LIST") == [b"items"]
+    if package == "numpy":
+        assert client.run("FT.SEARCH items *").text.endswith(expected)

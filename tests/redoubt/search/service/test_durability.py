@@ -115,3 +115,22 @@ def test_a_redis_replica_keeps_all_keys() -> None:
         assert connection.ask("EXEC") == [OK, OK, 1]
         until(lambda: ask(replica, "KEYS", "*") == [b"item:2"], "the transaction")
         assert b"unexpected_error_replies:0" in ask(replica, "INFO", "stats")
+
+
+def test_the_internal_commands_of_redis_8_apply_but_clients_cannot_send_them() -> None:
+    lines = [
+        "_FT._CREATEIFNX items INDEXALL ENABLE SCHEMA color TAG", "_FT._CREATEIFNX gone SCHEMA color TAG",
+        *["_FT._ALTERIFNX items SKIPINITIALSCAN SCHEMA ADD name TEXT"] * 2, "_FT._ALIASADDIFNX old items",
+        "_ft.aliasupdate shop items", "_FT._ALIASDELIFX old", "_FT.SYNUPDATE items 1 car auto",
+        "_FT.DICTADD words a b", "_FT.DICTDEL words a", "HSET item:1 name car color red",
+        "_FT._DROPINDEXIFX gone _FORCEKEEPDOCS", "_FT._RESTOREIFNX SCHEMA 1 data", "FT.INTERNAL_UPDATE a b c",
+    ]  # fmt: skip
+    log = b"".join(encode_command(line.encode().split()) for line in lines)
+    client = client_of(Harness(*AOF, files={"/data/appendonly.aof": log}))
+    assert client.found("shop", "@name:auto") == [b"item:1"]
+    assert client.pipeline("FT._LIST", "FT.DICTDUMP words", "FT.ALIASADD old items") == [
+        [b"items"],
+        [b"b"],
+        OK,
+    ]
+    assert client.run("_FT._DROPINDEXIFX items").text.startswith(b"ERR unknown command")

@@ -66,8 +66,27 @@ def test_a_shard_that_loads_an_old_snapshot_does_not_bring_back_a_dropped_index(
     assert stage.index_counts() == [0, 0, 0]
 
 
+@pytest.mark.parametrize(
+    "words", [("FT.SEARCH", "things", "*"), ("FT._LIST",), ("FT.SYNDUMP", "things"), CREATE]
+)
+def test_nodes_without_the_definition_do_not_deny_it_while_its_holder_is_slow(words):
+    stage = Searching()
+    stage.fill(0)
+    expected = stage.ask(0, *words)
+    for shard in (1, 2):
+        stage.kill(stage.members[shard][0])
+        stage.world.delays_ms[frozenset((stage.head_of(0), stage.members[shard][0]))] = 1_500
+        stage.world.start(stage.members[shard][0])
+    stage.world.run(200)
+    assert stage.client.ask(stage.members[1][0], *words, limit_ms=60_000).text.startswith(b"CLUSTERDOWN")
+    stage.world.delays_ms.clear()
+    stage.world.run_until(stage.is_settled, 30_000)
+    assert stage.ask(1, *words) == expected
+
+
 def test_a_change_that_misses_a_shard_says_so_and_arrives_later():
     stage = Searching()
+    assert stage.ask(0, "FT._LIST") == []
     isolate(stage, 2)
     assert stage.ask(0, *CREATE).text == (
         b"ERR Search needs every shard, but the shard of 10.0.2.1:6379 (slots 10922-16383) is unreachable. "

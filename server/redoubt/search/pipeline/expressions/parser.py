@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from redoubt.resp.replies import CommandError
 from redoubt.search.pipeline.expressions.functions import FUNCTIONS
-from redoubt.search.pipeline.expressions.operators import OPERATORS, operand
+from redoubt.search.pipeline.expressions.operators import OPERATORS, Operator, operand
 from redoubt.search.pipeline.values import Fields, Value
 
 Evaluator: TypeAlias = Callable[[Fields], Value]
@@ -34,6 +34,7 @@ _LEVELS: Final = (
     (b"+", b"-"),
     (b"*", b"/", b"%"),
 )
+_CONDITION_LEVELS: Final = 4  # The first levels are the logical operators and the comparisons.
 _TOKEN: Final = re.compile(
     rb"""(?sx)
       (?P<number> (?:\d++\.?\d*+|\.\d++)(?:[eE][-+]?\d++)? | inf\b )
@@ -45,6 +46,8 @@ _TOKEN: Final = re.compile(
 )
 _ESCAPE: Final = re.compile(rb"\\([^A-Za-z0-9])")
 _MISSING: Final = b"Could not find the value for a parameter name, consider using EXISTS if applicable for "
+# The value of a missing property in a lenient condition. It is false, and is recognized by its identity.
+_ABSENT: Final[list[Value]] = []
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,11 +59,15 @@ class Expression:
     units: int
 
 
-def parse_expression(text: bytes) -> Expression:
-    """Compile an expression, or raise CommandError."""
+def parse_expression(text: bytes, is_lenient: bool = False) -> Expression:
+    """Compile an expression, or raise CommandError.
+
+    Reading a missing property is an error. In a lenient expression, a comparison with a missing property is
+    false instead, and so is a missing operand of `&&` or `||`.
+    """
     if len(text) > EXPRESSION_BYTES_MAX:
         raise CommandError(b"The expression exceeds %d bytes" % EXPRESSION_BYTES_MAX)
-    parser = _Parser(text)
+    parser = _Parser(text, is_lenient)
     evaluate = parser.binary()
     parser.expect(b"")
     return Expression(evaluate, tuple(dict.fromkeys(parser.properties)), parser.units)
@@ -78,12 +85,14 @@ class _Token(NamedTuple):
 class _Parser:
     """A recursive-descent parser. `tokens` is a stack with the next token on top."""
 
-    def __init__(self, text: bytes) -> None:
+    def __init__(self, text: bytes, is_lenient: bool) -> None:
         tokens = [_Token(found.lastgroup, found[0], found.start()) for found in _TOKEN.finditer(text)]
         self.tokens = [_Token(None, b"", len(text)), *reversed(tokens)]
         self.properties: list[bytes] = []
         self.units = len(self.tokens) // 2
         self.depth = 0
+        self.is_lenient = is_lenient
+        self.lenient_forms: dict[Evaluator, Evaluator] = {}  # For each reference to a property.
 
     def accept(self, *symbols: bytes) -> bytes | None:
         return self.tokens.pop().text if self.tokens[-1].text in symbols else None
@@ -107,7 +116,11 @@ class _Parser:
         while symbol := self.accept(*_LEVELS[level]):
             symbols.append(symbol)
             operands.append(self.binary(level + 1))
-        return _chain(symbols, operands) if symbols else operands[0]
+        if not symbols:
+            return operands[0]
+        if self.is_lenient and level < _CONDITION_LEVELS:
+            return _chain(symbols, [self.lenient_forms.get(each, each) for each in operands], _lenient)
+        return _chain(symbols, operands)
 
     def power(self) -> Evaluator:
         base = self.unary()
@@ -152,6 +165,7 @@ class _Parser:
                 raise CommandError(_MISSING + name)
             return row[name]
 
+        self.lenient_forms[read] = lambda row: row.get(name, _ABSENT)
         return read
 
     def call(self, name: bytes) -> Evaluator:
@@ -187,12 +201,21 @@ def _constant(value: Value) -> Evaluator:
     return lambda row: value
 
 
-def _chain(symbols: list[bytes], operands: list[Evaluator]) -> Evaluator:
+def _lenient(symbol: bytes) -> Operator:
+    compare = OPERATORS[symbol]
+    return lambda left, right: 0.0 if left is _ABSENT or right is _ABSENT else compare(left, right)
+
+
+def _chain(
+    symbols: list[bytes],
+    operands: list[Evaluator],
+    operator_of: Callable[[bytes], Operator] = OPERATORS.__getitem__,
+) -> Evaluator:
     """Combine operands of one precedence from left to right. A long chain does not recurse."""
     if symbols[0] in (b"&&", b"||"):
         holds = all if symbols[0] == b"&&" else any
         return lambda row: float(holds(evaluate(row) for evaluate in operands))
-    rest = [(OPERATORS[symbol], right) for symbol, right in zip(symbols, operands[1:], strict=True)]
+    rest = [(operator_of(symbol), right) for symbol, right in zip(symbols, operands[1:], strict=True)]
 
     def evaluate(row: Fields) -> Value:
         value = operands[0](row)
