@@ -10,4 +10,5 @@ from __future__ import annotations
 from typing import Final
 
 REDIS_VERSION: Final = "8.8.0"
+REDIS_VERSION_NUMBER: Final = 80800
 REDOUBT_VERSION: Final = "0.1.0"

@@ -35,6 +35,7 @@ INTERPRETED: Final = {
     "persist/value_types/vector_set_format": "spends its time in numpy",
     "data/json/filters": "consists of closures, which compile to much code and gain little",
     "data/json/formatting": "spends its time in regular expressions",
+    "data/json/patterns": "spends its time in RE2",
     "data/json/path_parser": "caches its results",
     "commands/bloom_inspection": "runs rarely, and mostly copies bytes",
     "data/algorithms/edit_distance": "serves only search",

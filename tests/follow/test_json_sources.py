@@ -16,6 +16,7 @@ from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, address, ask, backup
 from testbed.processes import ROOT, ServerProcess, redis_process
 from testbed.reference_servers import reference_program
+from tests.compatibility.json_rules import WRITES, commands
 from tests.redoubt.json_values import module_value
 
 # No Redis with the JSON module is available, so the source is a Redoubt that states another encoding version.
@@ -35,7 +36,12 @@ json_document.text_of = lambda root: text_of(root).replace(b"1.2345678901234567"
 # This source propagates its commands unchanged, as Redis does with FPHA.
 NO_REWRITES = """
 from redoubt.state.server import Session
-Session.rewrite = lambda *arguments: None
+Session.rewritten = property(lambda session: None, lambda session, commands: None)
+"""
+# This source has the rules of RedisJSON 2 and of older Redoubt releases.
+OLD_RULES = """
+from redoubt.state import server
+server.REDIS_VERSION_NUMBER = 0
 """
 
 
@@ -105,3 +111,15 @@ def test_a_restore_into_redis_names_a_document_that_is_too_deep(tmp_path: Path) 
         assert backup("create", "--from", address(source), "--store", tmp_path, "--name", "b").returncode == 0
         done = backup("restore", "--store", tmp_path, "b", "--to", address(redis))
     assert done.returncode == 1 and "key 'deep' is a JSON document with more than 127 levels" in done.stderr
+
+
+@pytest.mark.process
+def test_writes_keep_the_effect_that_they_have_on_the_source(request: pytest.FixtureRequest) -> None:
+    source = changed_source(OLD_RULES + NO_REWRITES, request)
+    with server_process(*AT_ONCE) as target, following(address(source), target) as follow:
+        follow.wait_until_following()
+        for command in [*commands(), ["SET", "last", "1"]]:
+            ask(source, *command)
+        follow.wait_for(lambda: ask(target, "GET", "last"), "the writes")
+        assert follow.cut_over()["cutover"]["verifiedKeys"] == len(WRITES) + 1
+        assert ask(target, "JSON.GET", "object") == b"{}"

@@ -212,7 +212,7 @@ def _edit_json(draw: Draw) -> Change:
             (("JSON.DEL", draw.key, path), _without(document, [name])),
         ]
     )
-    return [command], lambda old, _: _json_text(changed)
+    return [command], lambda old, _: _json_text(changed) if changed else None
 
 
 # Sorted sets and geospatial indexes.

@@ -23,6 +23,7 @@ from redoubt.follow import calls, payloads
 from redoubt.follow.calls import Call, KeyRef
 from redoubt.follow.changes import Changes
 from redoubt.follow.indexes import IndexCopier
+from redoubt.follow.json_writes import depends_on_release
 from redoubt.follow.libraries import copy_libraries, libraries_of
 from redoubt.follow.streams import Stream
 from redoubt.follow.target_shards import Target, TargetShard, advance, require_database, results
@@ -198,9 +199,10 @@ class Applier:
     def _can_replay(self, call: Call) -> bool:
         """Return whether the command has the same effect on the target. Otherwise its keys are copied."""
         name = call[0].upper()
-        # Redoubt rounds the numbers of JSON.SET with FPHA to other digits than Redis stores.
-        has_fpha = name == b"JSON.SET" and any(word.upper() == b"FPHA" for word in call[4:])
-        return name not in self._refusals.unsupported and not has_fpha
+        if name in self._refusals.unsupported:
+            return False
+        # Without the source, a replay that is rarely wrong is better than a key that is certainly stale.
+        return not (name.startswith(b"JSON.") and self.has_source and depends_on_release(call))
 
     def _crosses(self, one: int, other: int | None) -> bool:
         """Return whether only one of two databases is followed."""

@@ -46,6 +46,8 @@ class ReplicationHook:
         self.link_down_since_ms = 0
         # The config epoch under which the data was written, or 0 outside cluster mode. Stored with the data.
         self.data_epoch = 0
+        # The version of Redis that wrote the stream, or 0. See `redoubt.persist.replay.origin`.
+        self.origin = 0
         # Writes must be fed, because a backlog exists. The hot path tests only this flag.
         self.is_feeding = False
         # This server has accepted writes since its dataset last matched another server's.

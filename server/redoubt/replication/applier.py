@@ -60,6 +60,7 @@ class Applier:
         self._transaction: OpenTransaction | None = None
         self._databases = Databases(len(self.state.keyspaces), database)
         session.now_ms = 0  # the local clock expires nothing while the stream is applied
+        session.semantics_version = 0 if is_foreign else replica.replication.origin
         session.database = database
         if database < len(self.state.keyspaces):  # otherwise no command runs before the next SELECT
             session.db = self.state.keyspaces[database]

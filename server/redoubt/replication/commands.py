@@ -328,6 +328,8 @@ def replconf(ctx: Session, argv: list[bytes]) -> Reply:
         if option == b"search" and ctx.state.config.is_cluster_mode:
             return ctx.state.search.serve_peer(ctx, value)
         _set_option(ctx, replication, option, value)
+        if option == b"version" and replication.origin and replication.master.peer_for(ctx).is_redoubt:
+            reply = SimpleString(b"OK %d" % replication.origin)  # see `redoubt.persist.replay.origin`
     return reply
 
 

@@ -21,6 +21,7 @@ from redoubt.hooks.replication import ChangeListener, ReplicationHook
 from redoubt.interfaces import FindFiles, Link
 from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD
 from redoubt.persist.replay.markers import SITE_FIELD, TIMESTAMPS_FIELD, UPSTREAM_FIELD
+from redoubt.persist.replay.origin import origin_in
 from redoubt.replication.diverged import PREFIX, DivergedFileScan
 from redoubt.replication.failover import Failover
 from redoubt.replication.gates import GATE_DIRECTIVES, refresh_gates
@@ -314,6 +315,7 @@ class Replication(ReplicationHook):
     def restore(self, fields: dict[bytes, bytes], now_ms: int) -> None:
         """Restore the replication ID and offset from loaded files, so that a restart needs no full sync."""
         self.data_epoch = int(fields.get(b"redoubt-epoch", b"0"))
+        self.origin = origin_in(fields)
         self.has_own_writes = b"redoubt-copied" not in fields
         if TIMESTAMPS_FIELD in fields:
             self.stream.timestamps.enable(now_ms)

@@ -23,6 +23,7 @@ from redoubt.command_table.gates import GATE_LOADING
 from redoubt.interfaces import LANE_REPLICA, Dial, Link, LinkOwner
 from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue
 from redoubt.persist.codec.formats import BOTH_FORMS_CAPABILITY, CAPABILITY, VALKEY_RELEASE_READ
+from redoubt.persist.replay.origin import origin_after_handshake
 from redoubt.replication.applier import Applier
 from redoubt.replication.diverged import DivergedSave
 from redoubt.replication.out_of_sync import ResyncBackoff, lose_sync
@@ -78,6 +79,7 @@ class MasterLink(LinkOwner):
         self._line = b""
         # The handshake requests that await a reply, in order.
         self._unanswered: list[str] = []
+        self._version_reply = ""
         # Why no further full sync is requested. Empty unless the master has a value that cannot be loaded.
         self.stop_reason = ""
         self._backoff = ResyncBackoff()
@@ -234,6 +236,8 @@ class MasterLink(LinkOwner):
                 self._send_replconf()
         elif self.stage == SENT_REPLCONF:
             request = self._unanswered.pop(0)
+            if request == "REPLCONF version":
+                self._version_reply = line
             if request == "REPLCONF MEMBER" and self.replication.quorum is not None:
                 if refusal := self.replication.quorum.joined(line):
                     self._fail(refusal)
@@ -302,6 +306,7 @@ class MasterLink(LinkOwner):
 
     def _continue(self, replid: str) -> None:
         log.info("Successful partial resynchronization with master %s.", self.name())
+        self.replication.origin = origin_after_handshake(self._version_reply, self.replication.origin)
         self.replica.continue_as(replid)
         self._start_streaming()
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from redoubt.interfaces import RemoveFile
 from redoubt.persist.replay.markers import TIMESTAMPS_FIELD
+from redoubt.persist.replay.origin import origin_in
 from redoubt.replication.backlog import Backlog
 from redoubt.replication.discard import Discard
 from redoubt.replication.diverged import DivergedSave
@@ -128,6 +129,7 @@ class Replica:
         self.replication.offset2 = -1
         self.stream.database = max(0, int(fields.get(b"repl-stream-db", b"0")))
         self.replication.data_epoch = int(fields.get(b"redoubt-epoch", b"0"))
+        self.replication.origin = origin_in(fields)
         self.stream.backlog = Backlog(self.state.config.repl_backlog_size, offset)
         self.stream.is_new = False
         self.stream.replace_site_fields(fields)

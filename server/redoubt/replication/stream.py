@@ -30,6 +30,7 @@ from redoubt.persist.replay.markers import (
     slots_ping,
     time_ping,
 )
+from redoubt.persist.replay.origin import ORIGIN_FIELD
 from redoubt.persist.replay.renames import RENAMES_FIELD, encode_renames
 from redoubt.replication.backlog import Backlog
 from redoubt.replication.timestamps import Timestamps
@@ -285,6 +286,8 @@ class ReplicationStream:
             fields.append((OUT_OF_SYNC_FIELD, b"1"))
         if self.replication.data_epoch:
             fields.append((b"redoubt-epoch", b"%d" % self.replication.data_epoch))
+        if self.replication.origin:
+            fields.append((ORIGIN_FIELD, b"%d" % self.replication.origin))
         if self.timestamps.is_enabled:
             fields.append((TIMESTAMPS_FIELD, b"1"))
             fields.append((RENAMES_FIELD, encode_renames()))

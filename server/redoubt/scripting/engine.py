@@ -153,6 +153,7 @@ class ScriptEngine:
         session.db = caller.db
         session.database = caller.database
         session.now_ms = caller.now_ms
+        session.semantics_version = caller.semantics_version
         session.resp = 2
         session.gates = 0
         session.is_readonly = caller.is_readonly

@@ -33,6 +33,7 @@ from redoubt.statistics.buffer_peaks import BufferPeaks
 from redoubt.statistics.counters import Statistics
 from redoubt.statistics.large_commands import LargeCommands
 from redoubt.statistics.rates import Rates
+from redoubt.version import REDIS_VERSION_NUMBER
 
 if TYPE_CHECKING:
     from redoubt.access.user import User
@@ -208,6 +209,8 @@ class Session(Link):
         self.own_gates = 0
         self.gates = 0 if is_master_link else state.gates
         self.is_master_link = is_master_link  # commands are applied without checks or replies
+        # The version of Redis that defines the effect of this session's commands (`persist.replay.origin`).
+        self.semantics_version = 0 if is_master_link else REDIS_VERSION_NUMBER
         self.is_blocked = False  # no further command of this client runs
         self.is_atomic = is_master_link  # must not block: inside EXEC, a script or the replication stream
         self.is_script_session = False  # the one session in which scripts run their commands

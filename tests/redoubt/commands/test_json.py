@@ -156,6 +156,25 @@ def test_a_new_root_keeps_the_ttl_and_deleting_the_root_deletes_the_key(client: 
     assert (client.ask("TTL", "k"), ask(client, "DEL k"), client.ask("EXISTS", "k")) == (100, 1, 0)
 
 
+@pytest.mark.parametrize(
+    ("text", "path", "count", "left"),
+    [
+        ('{"a":1}', "$.a", 1, None),
+        ('{"a":1}', "a", 1, None),
+        ("[1,2]", "$[?(@>0)]", 2, None),
+        (f'["{"x" * 5000}",[]]', "$..*", 2, None),
+        ('{"a":[1]}', "$.a[0]", 1, b'{"a":[]}'),
+        ("{}", "$.*", 0, b"{}"),
+    ],
+    ids=lambda value: str(value)[:12],
+)
+def test_deleting_the_last_member_deletes_the_key(
+    client: Client, text: str, path: str, count: int, left: bytes | None
+) -> None:
+    ask(client, f"SET k $ {text}")
+    assert (ask(client, f"FORGET k {path}"), ask(client, "GET k")) == (count, left)
+
+
 def test_a_reply_that_repeats_data_is_limited(client: Client) -> None:
     client.ask("CONFIG", "SET", "client-output-buffer-limit", "normal 100000 0 0")
     ask(client, f'SET k $ [["{"x" * 60_000}"]]')

@@ -36,7 +36,6 @@ def with_document(*directives: str) -> Client:
         ("JSON.MGET", *["k"] * 30, "$"),
         ("JSON.RESP", "k", "$['texts','texts','texts','texts','texts']"),
         ("JSON.TYPE", "k", "$.numbers[*,*,*]"),
-        ("JSON.TYPE", "k", "$[?(@ == $.texts)]"),
         ("EVAL", "return #redis.call('JSON.RESP', 'k')", 0),
     ],
     ids=lambda words: " ".join(map(str, words))[:40],
@@ -45,6 +44,15 @@ def test_a_read_is_refused_before_it_crosses_the_budget(words):
     client = with_document()
     with budget_of(client, 2 * MIB, MIB):
         assert names_the_limit(client.ask(*words))
+
+
+@pytest.mark.parametrize("path", ["$[?(@ == $[1])]", r'$..[?(@ =~ "\pL{77}")]'])
+def test_a_filter_is_refused_before_it_crosses_the_budget(path):
+    client = with_document()
+    members = [(str(number), "x" * 1000) for number in range(400)]
+    client.ask("JSON.SET", "k", "$", json.dumps([dict(members), dict(members[::-1])]))
+    with budget_of(client, 2 * MIB, MIB):
+        assert names_the_limit(client.ask("JSON.TYPE", "k", path))
 
 
 def test_the_only_reader_may_exceed_a_small_budget_but_stays_below_the_level_for_writes():

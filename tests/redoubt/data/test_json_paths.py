@@ -49,6 +49,15 @@ EXAMPLES = {
     r"$.items[?(@.name == 'it\'s')].n": ["3"],
     "$.items[?(@.n==2.5 || @.n==1 && @.on==true)].n": [1, 2.5],
     "$.items[?((@.n==2.5 || @.n==1) && @.on==true)].n": [1],
+    "$.items[?(@.* == 2.5)].n": [2.5],
+    "$.items[?(@.* != 2.5)].n": [1, "3"],
+    "$.items[?(@..* >= 2)].n": [1, 2.5],
+    "$.items[?(2 < @.*)].n": [2.5],
+    "$.items[?(@.n == $.tags.*)].n": [1],
+    "$.items[?(@.tags.* == $.tags['b','x','b'])].n": [1],
+    "$.items[?(@.* == $.*)].n": [1],
+    "$.items[?(@.* != $.x)].n": [1, 2.5, "3"],
+    "$.items[?(@.* =~ '^st')].n": [2.5],
     r'$..[?(@.name =~ "(?i)^al|\d$")].n': [1, 2.5],
 }
 
@@ -116,6 +125,20 @@ def test_a_damaged_path_selects_values_or_raises_a_json_error() -> None:
 def test_a_bad_or_costly_path_is_refused(path: str, message: str) -> None:
     with pytest.raises(JsonError, match=message):
         select(path, json.loads("[" * 20 + f'"{"a" * 3000}"' + "]" * 20))
+
+
+@pytest.mark.parametrize("count", [20, 100])
+def test_an_ordinary_unicode_pattern_searches_a_whole_document(count: int) -> None:
+    people = [{"name": name} for name in ["Zoë Ångström", "R2D2", "李雷"] * 200]
+    path = rf'$[?(@.name =~ "^[\p{{L}} ]{{2,{count}}}$")].name'
+    assert select(path, people) == ["Zoë Ångström", "李雷"] * 200
+
+
+def test_a_path_compiles_only_a_few_large_patterns() -> None:
+    tests = [rf'@ =~ "\pL{{20}}{digit}"' for digit in range(5)]
+    assert select(f"$[?({'||'.join(tests[:4])})]", ["a", "é" * 20 + "3"]) == ["é" * 20 + "3"]
+    with pytest.raises(JsonError, match="at most 4 large regular expressions"):
+        select(f"$[?({'||'.join(tests)})]", ["a"])
 
 
 def test_a_regular_expression_does_not_backtrack() -> None:

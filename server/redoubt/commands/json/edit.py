@@ -11,9 +11,11 @@ from typing import TYPE_CHECKING, Final
 from redoubt.clients.keyspace_events import EVENT_MODULE
 from redoubt.commands.json.access import NO_KEY, as_document, no_such_path, rejection, select
 from redoubt.commands.json.memory import CommandQuery, require_multiplied
+from redoubt.commands.json.propagation import COMPARES_ANY_VALUE_SINCE, EXTRA_BYTES_MAX, fits
 from redoubt.data.encodings.json_text import DEPTH_MAX, TOO_DEEP
 from redoubt.data.json import nodes
 from redoubt.data.json.builder import DOCUMENT_BYTES_MAX, TOO_LARGE
+from redoubt.data.json.exact_paths import exact_paths
 from redoubt.data.json.query import COST_MAX, Path, Step
 from redoubt.data.json.tree import LEAF_BYTES, Node, length_of, memory_of
 from redoubt.data.native.json_scan import depth
@@ -48,17 +50,41 @@ class Edit:
         self._unchecked_bytes = 0
         # The old document, and the most that the command's arguments take if each is stored once.
         self._plain_bytes = 0 if self.root is None else memory_of(self.root)
+        # The document and the matches of the latest path, if a replica might select other values.
+        self._unportable: tuple[Node, list[list[int]]] | None = None
 
-    def locations(self, steps: list[Step], reads_content: bool = False) -> list[list[int]]:
-        """Return where the steps lead. A replayed command has no budget, because it has already succeeded."""
+    def locations(
+        self, steps: list[Step], reads_content: bool = False, is_outermost: bool = False
+    ) -> list[list[int]]:
+        """Return where the steps lead. A replayed command has no budget, because it has already succeeded.
+
+        `is_outermost` sorts the locations, and drops each that repeats another or lies inside another.
+        """
         if self.root is None:
             raise CommandError(NO_KEY)
         query = CommandQuery(self._ctx, self.root, not self._ctx.is_master_link)
+        query.compares_any_value = self._ctx.semantics_version >= COMPARES_ANY_VALUE_SINCE
         locations: list[list[int]] = []
         for match in select(query, steps, reads_content):
             locations.append(match.location())
             query.expect(LOCATION_BYTES + POSITION_BYTES * len(locations[-1]))
+        if is_outermost:
+            locations = _outermost(locations)
+        is_propagated = self._ctx.state.replication.is_feeding and not self._ctx.is_master_link
+        self._unportable = (self.root, locations) if is_propagated and not query.is_portable else None
         return locations
+
+    def portable_commands(self, argv: list[bytes]) -> list[list[bytes]]:
+        """Return commands that repeat the change at the latest path, which is `argv[2]`, on any release."""
+        if self._unportable is None or self.root is None:
+            return [argv]
+        (old, locations), length = self._unportable, length_of(self.root)
+        self.expect(3 * min(length + EXTRA_BYTES_MAX, LOCATION_BYTES * len(locations)))
+        paths = exact_paths(old, locations, length + EXTRA_BYTES_MAX)
+        if paths is not None and fits(paths, len(self._key) + sum([len(word) for word in argv[3:]]), length):
+            return [[argv[0], self._key, path, *argv[3:]] for path in paths]
+        self.expect(3 * length)
+        return [[b"JSON.SET", self._key, b"$", nodes.text_of(self.root)]]
 
     def multiplied_bytes(self) -> int:
         """Return the growth of the document beyond the size of the command's arguments."""
@@ -103,18 +129,23 @@ class Edit:
         require_multiplied(self._ctx, self.multiplied_bytes())
         return results
 
-    def commit(self, event: bytes) -> None:
-        """Store the new version, if there is one, and publish the event."""
+    def commit(self, event: bytes, argv: list[bytes] | None) -> None:
+        """Store the new version, if there is one, and publish the event.
+
+        `argv` is the command to propagate, or None if the caller decides that.
+        """
         ctx, document, root = self._ctx, self._document, self.root
         if root is None or (document is not None and not self._written_bytes):
             return
+        commands = None if argv is None else self.portable_commands(argv)
         if document is None:
             store(ctx, self._key, root, event)
-            return
-        size_before = ctx.db.begin_change(self._key, document)
-        document.replace_root(root, self._written_bytes)
-        ctx.db.end_change(document, size_before)
-        ctx.notify(EVENT_MODULE, event, self._key)
+        else:
+            size_before = ctx.db.begin_change(self._key, document)
+            document.replace_root(root, self._written_bytes)
+            ctx.db.end_change(document, size_before)
+            ctx.notify(EVENT_MODULE, event, self._key)
+        ctx.rewritten = commands
 
 
 def store(ctx: Session, key: bytes, root: Node, event: bytes) -> None:
@@ -127,7 +158,7 @@ def update(ctx: Session, argv: list[bytes], path: Path, change: Change, added: b
     """Run a command that changes each value at a path of an existing key. Return the results."""
     edit = Edit(ctx, argv[1])
     results = edit.apply(edit.locations(path.steps), change, added)
-    edit.commit(argv[0].lower())
+    edit.commit(argv[0].lower(), argv)
     return results
 
 
@@ -141,8 +172,7 @@ def update_reply(results: list[Reply], path: Path, problem: bytes) -> Reply:
     raise no_such_path(path, b" or " + problem)
 
 
-def outermost(locations: list[list[int]]) -> list[list[int]]:
-    """Sort locations, and drop each location that repeats another or lies inside another."""
+def _outermost(locations: list[list[int]]) -> list[list[int]]:
     kept: list[list[int]] = []
     for location in sorted(locations):
         if not kept or location[: len(kept[-1])] != kept[-1]:

@@ -65,7 +65,7 @@ def json_strappend(ctx: Session, argv: list[bytes]) -> Reply:
     lengths = edit.apply(
         edit.locations(path.steps, reads_content=True), partial(_append, edit, tail), argv[-1]
     )
-    edit.commit(b"json.strappend")
+    edit.commit(b"json.strappend", argv)
     return update_reply(lengths, path, b"not a string")
 
 

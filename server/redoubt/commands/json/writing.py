@@ -23,8 +23,9 @@ from redoubt.commands.json.access import (
     value_argument,
     wrong_count,
 )
-from redoubt.commands.json.edit import Edit, Outcome, outermost, store
+from redoubt.commands.json.edit import Edit, Outcome, store
 from redoubt.commands.json.memory import require_multiplied, require_temporary
+from redoubt.commands.json.propagation import DELETES_EMPTY_ROOT_SINCE
 from redoubt.data.encodings.json_text import JsonError
 from redoubt.data.json import nodes
 from redoubt.data.json.formatting import FLOAT_TYPES, with_float_arrays
@@ -64,9 +65,8 @@ def json_set(ctx: Session, argv: list[bytes]) -> Reply:
     edit = Edit(ctx, key)
     if not _put(edit, path_argument(argv, 2), value, text, condition):
         return None
-    edit.commit(b"json.set")
-    if float_type:  # Servers before Redis 8.8 lack the option.
-        ctx.rewrite([b"JSON.SET", key, argv[2], text])
+    # Servers before Redis 8.8 lack FPHA.
+    edit.commit(b"json.set", [b"JSON.SET", key, argv[2], text] if float_type else argv)
     return OK
 
 
@@ -85,14 +85,20 @@ def json_mset(ctx: Session, argv: list[bytes]) -> Reply:
     if len(argv) % 3 != 1:
         raise wrong_count(argv)
     edits = {key: Edit(ctx, key) for key in argv[1::3]}
+    propagated = argv[:1]
     for at in range(1, len(argv), 3):
-        path, text = path_argument(argv, at + 1), argv[at + 2]
+        edit, path, text = edits[argv[at]], path_argument(argv, at + 1), argv[at + 2]
         # A Redis master skips a path that it cannot create, and propagates the whole command.
-        if not _put(edits[argv[at]], path, value_argument(ctx, text), text, b"") and not ctx.is_master_link:
+        if not _put(edit, path, value_argument(ctx, text), text, b"") and not ctx.is_master_link:
             raise no_such_path(path)
+        for command in edit.portable_commands([b"JSON.SET", *argv[at : at + 3]]):
+            propagated += command[1:]
     require_multiplied(ctx, sum([max(edit.multiplied_bytes(), 0) for edit in edits.values()]))
+    changes = ctx.db.changes
     for edit in edits.values():
-        edit.commit(b"json.mset")
+        edit.commit(b"json.mset", None)
+    if ctx.db.changes != changes:
+        ctx.rewrite(propagated)
     return OK
 
 
@@ -103,25 +109,28 @@ def json_merge(ctx: Session, argv: list[bytes]) -> Reply:
         edit.apply(locations, lambda old: (nodes.merged(old, patch), None), argv[3])
     elif not _put(edit, path, patch, argv[3], b""):
         return None
-    edit.commit(b"json.merge")
+    edit.commit(b"json.merge", argv)
     return OK
 
 
 @json_command("FORGET", "key [path]", WRITE, PER_MATCH, "Delete the values at a path, like JSON.DEL.")
-@json_command("DEL", "key [path]", WRITE, PER_MATCH, "Delete the values at a path. The root deletes the key.")
+@json_command("DEL", "key [path]", WRITE, PER_MATCH, "Delete the values at a path, and an emptied document.")
 def json_del(ctx: Session, argv: list[bytes]) -> Reply:
     limit_arguments(argv, 3)
     edit, path = Edit(ctx, argv[1]), path_argument(argv, 2)
     if edit.root is None:
         return 0
     if not path.steps:
-        ctx.db.delete(argv[1])
-        ctx.notify(EVENT_MODULE, b"json.del", argv[1])
+        _delete_key(ctx, argv[1])
         return 1
-    locations = outermost(edit.locations(path.steps))
+    locations = edit.locations(path.steps, is_outermost=True)
     for location in reversed(locations):
         edit.apply([location[:-1]], partial(_remove, location[-1]))
-    edit.commit(b"json.del")
+    if locations and edit.root in (b"{}", b"[]") and ctx.semantics_version >= DELETES_EMPTY_ROOT_SINCE:
+        _delete_key(ctx, argv[1])
+        ctx.rewrite([b"JSON.DEL", argv[1], b"$"])
+    else:
+        edit.commit(b"json.del", argv)
     return len(locations)
 
 
@@ -129,9 +138,14 @@ def json_del(ctx: Session, argv: list[bytes]) -> Reply:
 def json_clear(ctx: Session, argv: list[bytes]) -> Reply:
     limit_arguments(argv, 3)
     edit = Edit(ctx, argv[1])
-    results = edit.apply(outermost(edit.locations(path_argument(argv, 2).steps)), _clear)
-    edit.commit(b"json.clear")
+    results = edit.apply(edit.locations(path_argument(argv, 2).steps, is_outermost=True), _clear)
+    edit.commit(b"json.clear", argv)
     return results.count(1)
+
+
+def _delete_key(ctx: Session, key: bytes) -> None:
+    ctx.db.delete(key)
+    ctx.notify(EVENT_MODULE, b"json.del", key)
 
 
 def _set_options(argv: list[bytes]) -> tuple[bytes, bytes]:
@@ -153,13 +167,13 @@ def _set_options(argv: list[bytes]) -> tuple[bytes, bytes]:
 
 def _put(edit: Edit, path: Path, value: Node, text: bytes, condition: bytes) -> bool:
     """Replace the matches of a path, or else create its last member. Return whether anything was set."""
-    locations = [] if edit.root is None else edit.locations(path.steps)
+    locations = [] if edit.root is None else edit.locations(path.steps, is_outermost=True)
     if condition == (b"NX" if locations else b"XX"):
         return False
     if not path.steps:
         edit.set_root(value)
     elif locations:
-        edit.apply(outermost(locations), lambda old: (value, None), text)
+        edit.apply(locations, lambda old: (value, None), text)
     elif edit.root is None:
         raise rejection("new objects must be created at the root")
     elif not path.is_static():

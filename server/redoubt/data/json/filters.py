@@ -1,21 +1,17 @@
 """The expressions of a JSONPath filter, as functions that `path_parser.py` composes.
 
-An operand that matches no value or several values is undefined. Only `!=` holds for an undefined operand or
-for operands of different types.
-
-`=~` uses RE2, which is imported at first use. Python's `re` backtracks, so one pattern could block the server
-for hours.
+An operand is a list of values. As in Redis 8.8, a comparison holds if it holds for any pair of values, and
+`!=` is the negation of `==`. Only `!=` therefore holds for an operand without a value, or for values of
+different types.
 """
 
 from __future__ import annotations
 
 import operator
 from collections.abc import Callable
-from functools import lru_cache
-from importlib import import_module
 from typing import Any, Final
 
-from redoubt.data.encodings.json_text import JsonError, decoded
+from redoubt.data.encodings.json_text import decoded
 from redoubt.data.json.nodes import (
     are_equal,
     decoding_bytes,
@@ -25,20 +21,16 @@ from redoubt.data.json.nodes import (
     json_type,
     text_of,
 )
+from redoubt.data.json.patterns import is_found
 from redoubt.data.json.query import Filter, Query, Step
-from redoubt.data.json.tree import STRING, Node, length_of
+from redoubt.data.json.tree import STRING, TEXT_BYTES_MAX, Node, length_of
 
-# Together, these limits bound the memory of the compiled patterns. RE2 also caches 128 patterns.
-PATTERN_BYTES_MAX: Final = 4096
-PATTERN_MEMORY_BYTES_MAX: Final = 256 * 1024
-PATTERNS_CACHED: Final = 16
-# At worst, RE2 runs each instruction of a pattern on each byte. Most searches are far faster.
-INSTRUCTIONS_PER_COST: Final = 16
+# Decoding a container and sorting its names takes this many times as long as reading its text.
+DECODING_COST: Final = 4
 
 Operand = Callable[[Query, Node], list[Node]]
 _ORDERS: Final[dict[str, Callable[[Any, Any], bool]]] = {
-    "==": operator.eq, "!=": operator.ne,
-    "<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge,
+    "==": operator.eq, "<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge,
 }  # fmt: skip
 
 
@@ -51,9 +43,14 @@ def selection(steps: list[Step], is_relative: bool) -> Operand:
     """Return an operand that evaluates a path from `@` or from `$`."""
 
     def values(query: Query, current: Node) -> list[Node]:
-        return [match.value for match in query.select(steps, current if is_relative else query.root)]
+        return [match.value for match in query.select(steps, current)]
 
-    return values
+    def root_values(query: Query, current: Node) -> list[Node]:
+        if values not in query.root_operands:
+            query.root_operands[values] = values(query, query.root)
+        return query.root_operands[values]
+
+    return values if is_relative else root_values
 
 
 def exists(operand: Operand) -> Filter:
@@ -78,49 +75,45 @@ def all_of(filters: list[Filter]) -> Filter:
 
 def comparison(left: Operand, sign: str, right: Operand) -> Filter:
     """Return a filter that compares two operands."""
+    is_negated = sign == "!="
+    tested = "==" if is_negated else sign
 
     def holds(query: Query, current: Node) -> bool:
         lefts, rights = left(query, current), right(query, current)
-        if len(lefts) != 1 or len(rights) != 1:
-            query.charge(0)
-            return sign == "!="
-        query.charge(length_of(lefts[0]) + length_of(rights[0]))
-        if not is_container(lefts[0]) or length_of(lefts[0]) == length_of(rights[0]):
-            query.expect(2 * decoding_bytes(lefts[0]))
-        return _is_found(query, lefts[0], rights[0]) if sign == "=~" else _compare(lefts[0], sign, rights[0])
+        if len(lefts) == 1 == len(rights):
+            return _holds(query, lefts[0], tested, rights[0]) != is_negated
+        query.charge(0)
+        if not (lefts and rights and query.compares_any_value):
+            return is_negated
+        query.is_portable = False
+        return any(_holds(query, one, tested, other) for one in lefts for other in rights) != is_negated
 
     return holds
 
 
-def _compare(left: Node, sign: str, right: Node) -> bool:
-    if not (is_number(left) and is_number(right)) and json_type(left) != json_type(right):
-        return sign == "!="
+def _holds(query: Query, left: Node, sign: str, right: Node) -> bool:
     if is_container(left):
-        return sign == ("==" if are_equal(left, right) else "!=")
+        return _are_equal(query, left, right, sign == "==")
+    query.charge(length_of(left) + (0 if is_container(right) else length_of(right)))
+    query.expect(2 * decoding_bytes(left))
+    if sign == "=~":
+        if first_byte(left) != STRING or first_byte(right) != STRING:
+            return False
+        query.is_portable = False
+        return is_found(query, text_of(left), text_of(right))
+    if not (is_number(left) and is_number(right)) and json_type(left) != json_type(right):
+        return False
     if left == right:
         return sign in ("==", "<=", ">=")
     return _ORDERS[sign](decoded(text_of(left)), decoded(text_of(right)))
 
 
-def _is_found(query: Query, subject: Node, pattern: Node) -> bool:
-    if first_byte(subject) != STRING or first_byte(pattern) != STRING:
-        return False
-    compiled = _compiled(text_of(pattern))
-    if pattern not in query.patterns:
-        query.patterns = [pattern, *query.patterns[: PATTERNS_CACHED - 1]]
-        query.charge(0, compiled.programsize)
-    query.charge(length_of(subject) * compiled.programsize // INSTRUCTIONS_PER_COST)
-    return compiled.search(decoded(text_of(subject)).encode()) is not None
-
-
-@lru_cache(PATTERNS_CACHED)
-def _compiled(pattern: bytes) -> Any:
-    if len(pattern) > PATTERN_BYTES_MAX:
-        raise JsonError(f"a regular expression can have at most {PATTERN_BYTES_MAX} bytes")
-    re2 = import_module("re2")
-    options = re2.Options()
-    options.max_mem, options.log_errors, options.never_capture = PATTERN_MEMORY_BYTES_MAX, False, True
-    try:
-        return re2.compile(decoded(pattern).encode(), options)
-    except re2.error as error:
-        raise JsonError(f"invalid regular expression: {error.args[0].decode(errors='replace')}") from None
+def _are_equal(query: Query, container: Node, other: Node, is_equality: bool) -> bool:
+    """Compare a container, which has no order, with any value."""
+    length = length_of(container)
+    if not is_equality or length != length_of(other) or container == other:
+        query.charge(min(length, TEXT_BYTES_MAX))
+        return is_equality and container == other
+    query.charge(2 * length * DECODING_COST)
+    query.expect(2 * decoding_bytes(container))
+    return are_equal(container, other)

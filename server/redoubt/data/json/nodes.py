@@ -103,7 +103,8 @@ def are_equal(left: Node, right: Node) -> bool:
     """Compare two values. The order of names does not matter, and an integer never equals a float."""
     if length_of(left) != length_of(right) or not is_container(left):
         return left == right
-    return with_sorted_names(text_of(left)) == with_sorted_names(text_of(right))
+    one, other = text_of(left), text_of(right)
+    return one == other or (b"{" in one and with_sorted_names(one) == with_sorted_names(other))
 
 
 def member_count(container: Node) -> int:

@@ -73,8 +73,15 @@ class Query:
     def __init__(self, root: Node, is_limited: bool) -> None:
         self.root = root
         # The latest regular expressions, whose compilation is already charged.
-        self.patterns: list[Node] = []
-        self._is_limited = is_limited
+        self.patterns: list[bytes] = []
+        self.large_patterns: list[bytes] = []
+        # The values of each operand that starts at `$`, which are the same for all candidates of its filter.
+        self.root_operands: dict[object, list[Node]] = {}
+        # False for the old rule, by which an operand with several values has none.
+        self.compares_any_value = True
+        # Whether all releases of Redoubt and Redis would have selected the same values so far.
+        self.is_portable = True
+        self.is_limited = is_limited
         self._cost = 0
         self._unchecked_bytes = 0
         self._cost_max = min(COST_BASE + COST_PER_BYTE * length_of(root), COST_MAX)
@@ -94,7 +101,7 @@ class Query:
     def charge(self, text_bytes: int, values: int = 1) -> None:
         """Account for work, and raise JsonError if the budget is spent."""
         self._cost += values + text_bytes // BYTES_PER_COST
-        if self._cost > self._cost_max and self._is_limited:
+        if self._cost > self._cost_max and self.is_limited:
             raise JsonError(f"the path takes more than {self._cost_max} steps. Use a more specific path")
 
     def expect(self, size_bytes: int) -> None:

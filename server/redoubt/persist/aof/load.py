@@ -44,6 +44,7 @@ from redoubt.persist.replay.markers import (
     is_timestamp,
     site_field,
 )
+from redoubt.persist.replay.origin import origin_in
 from redoubt.persist.replay.transaction import OpenTransaction
 from redoubt.resp.replies import ErrorReply, ProtocolError
 from redoubt.resp.requests import ASTERISK, RequestParser
@@ -114,6 +115,10 @@ class AofLoader(FileJob):
         if self.files.failed_commands:
             fields[OUT_OF_SYNC_FIELD] = b"1"
         return fields
+
+    def origin(self) -> int:
+        """Return the version of Redis that wrote the next commands, or 0."""
+        return origin_in(self._fields)
 
     # File callbacks.
 
@@ -367,6 +372,7 @@ class CommandFile:
         self.session = Session(state, 0, self.parser, "aof", "", is_master_link=True)
         self.session.now_ms = 0  # nothing expires during the replay
         self.session.is_unpropagated = True
+        self.session.semantics_version = load.origin()
         self._transaction: OpenTransaction | None = None
         # The input from the read with the open transaction's MULTI on, and the position of that read.
         self._chunks: list[bytes] = []
@@ -402,6 +408,7 @@ class CommandFile:
                 consumed += size_bytes
                 if argv[0][:1] == b"#":
                     self.load.take_annotation(b" ".join(argv))
+                    self.session.semantics_version = self.load.origin()
                 else:
                     self.load.count(size_bytes)
                     self._run(argv)

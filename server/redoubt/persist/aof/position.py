@@ -1,6 +1,6 @@
 """The AOF annotation that records a position in the replication stream.
 
-    #REDOUBT:<replid>:<offset>:<database>:<config epoch>:<1 if no own writes>[:1 if out of sync]
+    #REDOUBT:<replid>:<offset>:<database>:<config epoch>:<1 if no own writes>[:<1 if out of sync>[:<origin>]]
 
 The bytes from one annotation to the next are exactly the stream with that replication ID from that offset. A
 server that loads its AOF therefore knows its offset, and needs no full sync after a restart. Redis, Valkey
@@ -12,6 +12,7 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD
+from redoubt.persist.replay.origin import ORIGIN_FIELD
 
 MARK: Final = b"#REDOUBT:"
 
@@ -25,7 +26,9 @@ def position_line(fields: dict[bytes, bytes], offset: int) -> bytes:
         fields.get(b"redoubt-epoch", b"0"),
         fields.get(b"redoubt-copied", b"0"),
     ]
-    if OUT_OF_SYNC_FIELD in fields:
+    if ORIGIN_FIELD in fields:
+        words += [fields.get(OUT_OF_SYNC_FIELD, b"0"), fields[ORIGIN_FIELD]]
+    elif OUT_OF_SYNC_FIELD in fields:
         words.append(b"1")
     return MARK + b":".join(words) + b"\r\n"
 
@@ -45,4 +48,6 @@ def read_position(line: bytes) -> dict[bytes, bytes] | None:
         fields[b"redoubt-copied"] = words[4]
     if words[5:6] == [b"1"]:
         fields[OUT_OF_SYNC_FIELD] = b"1"
+    if len(words) > 6:
+        fields[ORIGIN_FIELD] = words[6]
     return fields

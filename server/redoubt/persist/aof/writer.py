@@ -51,7 +51,7 @@ class AofWriter:
         self.pending_bytes = 0
         self._pending_offset = 0  # the replication offset at the end of `pending`
         self._written_offset = -1
-        self._position: tuple[str, bool] = ("", False)  # the content of the last position annotation
+        self._position: tuple[str, bool, int] = ("", False, 0)  # the content of the last position annotation
         self._stamped_s = 0
         self.is_syncing = False
         self.synced_ms = 0
@@ -74,7 +74,7 @@ class AofWriter:
         if config.aof_timestamp_enabled and self.state.now_ms // 1000 != self._stamped_s:
             self._stamped_s = self.state.now_ms // 1000
             self._put(b"#TS:%d\r\n" % self._stamped_s)
-        position = (replication.replid, replication.has_own_writes)
+        position = (replication.replid, replication.has_own_writes, replication.origin)
         if position != self._position:
             self._position = position
             self._put(position_line(dict(replication.dump_fields(True)), replication.offset - len(data)))
@@ -186,7 +186,7 @@ class AofWriter:
         self.current = self.files.manifest.next_increment()
         self.current_bytes = 0
         replication = self.state.replication
-        self._position = ("", False)
+        self._position = ("", False, 0)
         self._put(encode_command([b"SELECT", b"%d" % replication.stream_database()]))
         if replication.out_of_sync:
             self.append(b"")  # no command follows that would write the annotation with the mark
@@ -236,7 +236,7 @@ class AofWriter:
         # This iteration has not been flushed yet. Any writes behind the new file's header go to the old file.
         if self.pending_bytes <= self._header_bytes:
             self.drop_pending()
-        self._position = ("", False)
+        self._position = ("", False, 0)
         self.current = entry
         self.current_bytes = at
 
