@@ -106,7 +106,7 @@ class ClientConnections(LinkOwner):
     def drained(self, link: Link, now_ms: int) -> None:
         """Resume a client that has read its replies."""
         assert isinstance(link, Session)
-        if link.is_paused and not link.is_blocked:
+        if link.is_paused and not link.is_blocked and not link.awaits_indexing:
             link.is_paused = False
             self.state.resumable.append(link)
 
@@ -149,7 +149,7 @@ class ClientConnections(LinkOwner):
                     prefetch_pipeline(ctx.db, parser.ahead, parser.ahead_count)
                 argv = parser.next()
                 if argv is None:
-                    if parser.inline_bytes_left <= 0:
+                    if parser.inline_bytes_left <= 0 or ctx.is_interrupted:
                         interrupt(ctx)
                     break
                 latest = argv
@@ -220,7 +220,14 @@ class ClientConnections(LinkOwner):
         pause_bytes = min(UNSENT_BYTES_PAUSE, limit // 2) if limit else UNSENT_BYTES_PAUSE
         if state.memory.is_tight:
             pause_bytes = TIGHT_OUTPUT_BYTES_MAX
+        if state.search.is_congested:
+            state.search.relieve()
+        waiting: list[Session] = []
         for ctx in ready:
+            if ctx.awaits_indexing and state.search.is_congested and not ctx.is_closed:
+                waiting.append(ctx)
+                continue
+            ctx.awaits_indexing = False
             if ctx.is_closed or ctx.is_blocked:
                 continue
             if ctx.is_interrupted and ctx.out:
@@ -240,6 +247,8 @@ class ClientConnections(LinkOwner):
                     ctx.owner.drained(ctx, state.now_ms)  # a client of the Sentinel port
             if ctx.held_input is not None:
                 held_input.release(ctx, ctx.held_input)
+        if waiting:
+            state.resumable = waiting + state.resumable  # ahead of the clients that have just had a turn
         return True
 
     def run_postponed(self, ctx: Session, argv: list[bytes]) -> None:

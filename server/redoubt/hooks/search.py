@@ -26,12 +26,17 @@ class SearchHook:
         self.is_active = False
         # Indexing or a query needs the next time slice as soon as clients have been served.
         self.is_behind = False
+        # Indexing is so far behind that the clients who write documents must wait.
+        self.is_congested = False
 
     def tick(self, now_ms: int) -> None:
         """Run the periodic work and one time slice."""
 
     def run_slice(self) -> None:
         """Continue indexing and queries for one time slice."""
+
+    def relieve(self) -> None:
+        """Index for one time slice on behalf of the waiting clients, and update `is_congested`."""
 
     def next_tick_ms(self) -> int:
         """Return the time of the next early tick, or 0 if none is needed."""

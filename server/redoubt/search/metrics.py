@@ -30,6 +30,9 @@ DURATION: Final = metrics.histogram(
     "redoubt_search_query_duration_seconds", "Time that this server took for its part of a query."
 )
 TIMEOUTS: Final = metrics.counter("redoubt_search_timeouts_total", "Queries that reached their timeout.")
+REFUSALS: Final = metrics.counter(
+    "redoubt_search_refused_queries_total", "Queries that were refused, because too many were waiting."
+)
 
 
 def collect(state: ServerState) -> list[metrics.Sample]:
@@ -40,6 +43,7 @@ def collect(state: ServerState) -> list[metrics.Sample]:
     counters = service.counters
     indexes = sorted(service.indexes.all(), key=lambda live: (live.completion() == 1, -live.size_bytes()))
     samples = [INDEXES.sample(len(indexes)), TIMEOUTS.sample(counters.timeouts)]
+    samples.append(REFUSALS.sample(service.scheduler.refusal_count))
     samples += metrics.distribution(DURATION, DURATION_BOUNDS_S, counters.durations, counters.usec / 1e6, "")
     for live in indexes[:INDEXES_MAX]:
         name = live.name.decode(errors="backslashreplace")
@@ -50,4 +54,4 @@ def collect(state: ServerState) -> list[metrics.Sample]:
     return samples
 
 
-metrics.register(collect, [INDEXES, DOCUMENTS, SIZE, BACKFILL, DURATION, TIMEOUTS])
+metrics.register(collect, [INDEXES, DOCUMENTS, SIZE, BACKFILL, DURATION, TIMEOUTS, REFUSALS])

@@ -217,6 +217,7 @@ class Session(Link):
         self.is_unpropagated = False  # a script has disabled propagation with redis.set_repl
         # This iteration's output or work limit is reached. The rest of the pipeline runs after the flush.
         self.is_interrupted = False
+        self.awaits_indexing = False  # stays interrupted while `SearchHook.is_congested`
         self.waiter: Waiter | None = None
         self.postponed: list[bytes] | None = None  # see redoubt.clients.pauses
         self.held_input: bytearray | None = None  # see redoubt.clients.held_input

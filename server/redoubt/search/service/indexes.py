@@ -12,9 +12,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import cached_property
 from importlib.util import find_spec
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from redoubt.build import install_advice
+from redoubt.command_table.declare import READONLY
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.data.keyspace.listener import KeyListener
 from redoubt.data.keyspace.slot_tables import keys_in_slot
@@ -27,6 +29,7 @@ from redoubt.search.service.backfill_memory import BackfillMemory
 from redoubt.search.service.builds import Build
 from redoubt.search.service.catalog import INDEX, SYNONYMS, Catalog, Record
 from redoubt.search.service.index_failure import Failure
+from redoubt.search.service.prefixes import PrefixTable
 
 if TYPE_CHECKING:
     from redoubt.data.keyspace.database import Keyspace
@@ -45,6 +48,8 @@ NO_LIBRARIES: Final = "ERR search needs the module {}. {}, then restart the serv
 SKIPPED_SCAN_MS: Final = 1000
 # Measuring an index costs about as much as one step.
 STEPS_PER_MEASUREMENT: Final = 16
+# Vector graphs change their size in the background, so each tick also measures some idle indexes.
+MEASURED_PER_TICK: Final = 8
 
 
 class Indexes(KeyListener):
@@ -60,7 +65,11 @@ class Indexes(KeyListener):
         self._unbuilt: dict[tuple[int, bytes], None] = {}  # the indexes that the next tick creates
         self._freeing: list[Work[None]] = []
         self._is_updating = False
-        self._sizes: dict[LiveIndex, int] = {}
+        self._sizes: dict[LiveIndex, int] = {}  # in the order in which the ticks measure them
+        self._prefixes: defaultdict[int, PrefixTable[LiveIndex]] = defaultdict(PrefixTable)
+        # Ticks and time slices visit only these indexes, so that a thousand idle indexes cost nothing.
+        self._active: dict[LiveIndex, None] = {}
+        self._congested: dict[LiveIndex, None] = {}
 
     def all(self) -> list[LiveIndex]:
         return [live for named in self.by_database.values() for live in named.values()]
@@ -154,6 +163,9 @@ class Indexes(KeyListener):
         require_field_libraries(definition)
         live = LiveIndex(self.state, record, definition)
         self.by_database[record.database][record.name] = live
+        self._active[live] = None
+        self.measure_one(live)
+        self._prefixes[record.database].add(live, live.definition.prefixes)
         self._load_synonyms(live)
         for store in live.index.vector_stores():
             self.state.graph_builder.watch(store)
@@ -169,6 +181,10 @@ class Indexes(KeyListener):
 
     def _retire(self, live: LiveIndex) -> None:
         live.retire()
+        self._prefixes[live.record.database].remove(live, live.definition.prefixes)
+        self._active.pop(live, None)
+        self._congested.pop(live, None)
+        del self._sizes[live]
         self.memory.ended(live)
         named = self.by_database[live.record.database]
         del named[live.name]
@@ -193,17 +209,26 @@ class Indexes(KeyListener):
     # Following the keys.
 
     def key_changed(self, database: int, key: bytes) -> None:
-        for live in self._maintained(database):
-            if live.definition.covers(key):
+        for live in self._prefixes[database].covering(key):
+            if live.failure is None:
                 live.note_change(key)
+                self._active[live] = None
                 self.count_step(live)
                 self._wake()
+                if live.is_congested():
+                    self._pause_writer(live)
+
+    def _pause_writer(self, live: LiveIndex) -> None:
+        """End the current client's turn after its command. A read that finds an expired key continues."""
+        ctx = self.state.current
+        if ctx is not None and ctx.row is not None and not ctx.row.flags & READONLY:
+            self._congested[live] = None
+            self.state.search.is_congested = ctx.is_interrupted = ctx.awaits_indexing = True
 
     def key_evicted(self, database: int, key: bytes) -> None:
-        for live in self.by_database[database].values():
-            if live.definition.covers(key):
-                live.remove_now(key)
-                self.measure_one(live)
+        for live in self._prefixes[database].covering(key):
+            live.remove_now(key)
+            self.measure_one(live)
 
     def database_swapped(self, keyspace: KeyTables, other: KeyTables) -> None:
         self._rebuild(keyspace.database)
@@ -215,6 +240,7 @@ class Indexes(KeyListener):
             slots = occupied_slots(keyspace)
             for live in self._maintained(keyspace.database):
                 live.abandon_slots(slots)
+                self._active[live] = None
             self._wake()
 
     def slot_deleted(self, database: int, slot: int) -> None:
@@ -223,6 +249,7 @@ class Indexes(KeyListener):
         for live in self._maintained(database):
             covered = filter(live.definition.covers, keys)
             live.review(covered)
+            self._active[live] = None
         self._wake()
 
     def import_began(self, staging: Keyspace) -> None:
@@ -248,8 +275,15 @@ class Indexes(KeyListener):
                 self._try_to_create(database, name, is_new=False)
                 if name in self.by_database[database]:
                     self.by_database[database][name].is_rebuild = True
-        for live in self.all():
+        for live in list(self._active):
             live.note_built()
+            if live.steps != live.measured_steps or live.is_idle():
+                self.measure_one(live)
+            if live.is_idle():
+                del self._active[live]
+        for live in list(islice(self._sizes, MEASURED_PER_TICK)):
+            self._sizes[live] = self._sizes.pop(live)
+            self.measure_one(live)
         self.measure()
         self.memory.tick()
         self._fail_excess()
@@ -262,6 +296,20 @@ class Indexes(KeyListener):
         with suppress(StopIteration):
             self.scheduler.advance(self._update())
 
+    def relieve(self) -> None:
+        """Shorten the longest queues of changed keys for one time slice."""
+        with suppress(StopIteration):
+            self.scheduler.advance(self._relief())
+        self.state.search.is_congested = bool(self._congested)
+
+    def _relief(self) -> Work[None]:
+        for live in list(self._congested):
+            while not live.is_relieved():
+                live.step()
+                self.count_step(live)
+                yield
+            del self._congested[live]
+
     def may_scan(self, live: LiveIndex) -> bool:
         """Return whether a scan may continue. A backfill waits for memory, or makes some index fail."""
         if not live.is_backfilling:
@@ -270,14 +318,13 @@ class Indexes(KeyListener):
         return not live.is_retired and self.memory.has_room()
 
     def count_step(self, live: LiveIndex) -> None:
-        """Measure an index after every few steps of indexing. Each tick measures all indexes."""
+        """Measure an index after every few steps of indexing. The next tick measures the rest."""
         live.steps += 1
         if not live.steps % STEPS_PER_MEASUREMENT:
             self.measure_one(live)
 
     def measure(self) -> None:
-        """Update the share of search in used_memory."""
-        self._sizes = {live: live.size_bytes() for live in self.all()}
+        """Update the share of search in used_memory, from the latest size of each index."""
         total = sum(self._sizes.values()) + self.catalog.size_bytes
         self.state.keyspaces[0].search_bytes = total
 
@@ -285,7 +332,7 @@ class Indexes(KeyListener):
         """Update the share of one index, at a cost that does not depend on the number of indexes."""
         if live.is_retired:
             return
-        size_bytes = live.size_bytes()
+        size_bytes, live.measured_steps = live.size_bytes(), live.steps
         self.state.keyspaces[0].search_bytes += size_bytes - self._sizes.get(live, 0)
         self._sizes[live] = size_bytes
 
@@ -299,7 +346,7 @@ class Indexes(KeyListener):
             self.measure()
 
     def _retry_failed(self) -> None:
-        failed = [live for live in self.all() if live.failure is not None]
+        failed = [live for live in self._active if live.failure is not None]
         for live in sorted(failed, key=lambda one: one.record.version):
             if self.memory.fits_now(live):
                 log.info(
@@ -319,7 +366,7 @@ class Indexes(KeyListener):
 
     def _lagging(self) -> list[LiveIndex]:
         has_room = self.memory.has_room()
-        return [live for live in self.all() if _steps_of(live, has_room or not live.is_backfilling)]
+        return [live for live in self._active if _steps_of(live, has_room or not live.is_backfilling)]
 
     def _update(self) -> Work[None]:
         while lagging := self._lagging():

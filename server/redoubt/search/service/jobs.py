@@ -1,8 +1,8 @@
 """Runs pausable computations in time slices, and applies their timeouts.
 
-Jobs take turns, one time slice each, and clients are served between two slices. A simulation has no running
-clock, so the number of steps also ends a slice. Under a hard memory limit, each query has a `Footprint`, and
-the memory budget fails the largest queries before it evicts a key.
+Jobs take turns, one time slice each, and clients are served between two slices. Queries first wait for their
+`admission`. A simulation has no running clock, so the number of steps also ends a slice. Under a hard memory
+limit, each query has a `Footprint`, and the memory budget fails the largest queries before it evicts a key.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 from redoubt.hooks.memory import UNCHECKED_BYTES, MemoryHolder
 from redoubt.resp.replies import CommandError, ErrorReply
 from redoubt.search.footprint import QUERY, Footprint
+from redoubt.search.service.admission import Admission, Line
 from redoubt.state.server import ServerState, Session, Waiter
 
 if TYPE_CHECKING:
@@ -27,10 +28,15 @@ T = TypeVar("T")
 # With one more step of 0.2 ms, another client waits for less than a millisecond.
 SLICE_US: Final = 500
 STEPS_PER_SLICE: Final = 256
+# Queries begin inside their commands until they have used this much of one event-loop iteration.
+DIRECT_US_MAX: Final = 2 * SLICE_US
 # Each paused query holds some memory that no check has seen. Only this many may wait on a full server.
 QUERIES_WITHOUT_BUDGET_MAX: Final = 8
 _SHED: Final = b"OOM the query was stopped to stay within the memory limit of %d bytes"
 TIMED_OUT: Final = b"Timeout limit was reached"
+OVERLOADED: Final = ErrorReply(
+    b"TRYAGAIN Too many search queries are waiting on this server. Retry later, or send fewer queries at once"
+)
 INTERNAL_ERROR: Final = ErrorReply(b"ERR the search command failed unexpectedly. See the server log")
 
 
@@ -44,6 +50,10 @@ class Job(Generic[T]):
         self.footprint = footprint
         self.on_done = on_done
         self.is_done = False
+        self.slices = 0
+        self.queued_ms = 0
+        self.waited_ms = 0
+        self.wait_ms_max = 0
 
     def cancel(self) -> None:
         """End the job without calling its callback."""
@@ -71,7 +81,13 @@ class Scheduler(MemoryHolder):
     def __init__(self, state: ServerState) -> None:
         self.state = state
         self.clock_us = state.latency.clock_us
-        self._jobs: deque[Job[Any]] = deque()
+        self.refusal_count = 0
+        self.queries: Admission[Job[Any]] = Admission()
+        self._jobs: deque[Job[Any]] = deque()  # those that need no admission
+        self._turns: deque[Line[Job[Any]] | None] = deque([None])
+        self._turns += [line for line in self.queries.lines for _ in range(line.running_max)]
+        self._direct_us = 0
+        self._waited_ms = 0  # of the job that runs now
 
     def new_footprint(self) -> Footprint | None:
         """Return the footprint for a new query, which needs none without a hard limit."""
@@ -86,16 +102,49 @@ class Scheduler(MemoryHolder):
         self.state.search.is_behind = True
         return job
 
+    def start(self, job: Job[T], wait_ms_max: int) -> None:
+        """Run the first time slice of a query now, if the event loop has time, and queue the rest.
+
+        Raise StopIteration with an immediate result, or CommandError.
+        """
+        job.wait_ms_max = wait_ms_max
+        is_first = self._direct_us < DIRECT_US_MAX and not self.queries.lines[0].waiting
+        if is_first and (not self.state.search.is_behind or self.queries.is_open(job, self.steady_ms())):
+            began_us = self.clock_us()
+            self.queries.count_slice(job)
+            try:
+                self.advance(job.work, job.footprint)
+            finally:
+                self._direct_us += self.clock_us() - began_us
+                # Only a time slice shows that the iteration has ended.
+                self.state.search.is_behind |= self._direct_us >= DIRECT_US_MAX
+        if not self.queries.enter(job, self.steady_ms()):
+            self.refusal_count += 1
+            raise CommandError(OVERLOADED.text)
+        self.state.search.is_behind = True
+
+    def queue(self, job: Job[T], wait_ms_max: int) -> None:
+        """Start a query in a later time slice. A refusal also reaches the callback only then."""
+        job.wait_ms_max = wait_ms_max
+        if not self.queries.enter(job, self.steady_ms()):
+            self.refusal_count += 1
+            job.work = _refused()
+            self._jobs.append(job)
+        self.state.search.is_behind = True
+
     def run_slice(self) -> None:
         """Give the next jobs one time slice."""
         until_us = self.clock_us() + SLICE_US
-        for _ in range(len(self._jobs)):
-            job = self._jobs.popleft()
-            if not self._take_turn(job):
-                self._jobs.append(job)
-            if self.clock_us() >= until_us:
-                break
-        self.state.search.is_behind = bool(self._jobs)
+        self._direct_us = 0
+        turns = len(self._jobs) + len(self.queries)
+        while turns and self._next_turn() and self.clock_us() < until_us:
+            turns -= 1
+        self.state.search.is_behind = bool(self._jobs or self.queries)
+
+    def refuse_overdue(self) -> None:
+        """Answer the queries that have waited for as long as their timeout."""
+        for job in self.queries.overdue(self.steady_ms()):
+            self._refuse(job)
 
     def advance(self, work: Work[object], footprint: Footprint | None = None) -> None:
         """Run a computation for one time slice. Raise StopIteration with its result when it ends."""
@@ -107,7 +156,7 @@ class Scheduler(MemoryHolder):
                     break
         if footprint is not None:
             footprint.check()
-            if len(self._jobs) > QUERIES_WITHOUT_BUDGET_MAX:
+            if len(self._jobs) + self.queries.begun_count() > QUERIES_WITHOUT_BUDGET_MAX:
                 self.state.memory.require(UNCHECKED_BYTES + 1, QUERY)
 
     def held_bytes(self) -> int:
@@ -124,15 +173,51 @@ class Scheduler(MemoryHolder):
         """Read a clock that also advances inside a transaction or a script."""
         return self.clock_us() // 1000 or self.state.now_ms
 
+    def running_ms(self) -> int:
+        """Read a clock that stands still while the current job waits in line."""
+        return self.steady_ms() - self._waited_ms
+
     def _large_queries(self) -> list[tuple[int, Job[Any]]]:
-        sizes = [(job.footprint.size_bytes(), job) for job in self._jobs if job.footprint and not job.is_done]
+        jobs = [job for job in (*self._jobs, *self.queries) if not job.is_done]
+        sizes = [(job.footprint.size_bytes(), job) for job in jobs if job.footprint]
         return [pair for pair in sizes if pair[0] > UNCHECKED_BYTES]
+
+    def _next_turn(self) -> bool:
+        """Advance one job of the next line that has any. Return False if there is no job."""
+        for _ in range(len(self._turns)):
+            line = self._turns[0]
+            self._turns.rotate(-1)
+            if line is None and self._jobs:
+                job = self._jobs.popleft()
+                if not self._take_turn(job):
+                    self._jobs.append(job)
+                return True
+            if line is not None and (query := line.next_query(self.steady_ms())) is not None:
+                self._advance_query(line, query)
+                return True
+        return False
+
+    def _advance_query(self, line: Line[Job[Any]], job: Job[Any]) -> None:
+        self.queries.count_slice(job)
+        if self._take_turn(job):
+            return
+        if job.slices < line.slices_max:
+            line.running.append(job)
+        elif not self.queries.enter(job, self.steady_ms()):
+            self._refuse(job)
+
+    def _refuse(self, job: Job[Any]) -> None:
+        if not job.is_done:
+            self.refusal_count += 1
+            job.cancel()
+            job.on_done(OVERLOADED)
 
     def _take_turn(self, job: Job[T]) -> bool:
         """Advance a job, and return whether the job has ended."""
         if job.is_done:
             return True
         result: T | ErrorReply
+        self._waited_ms = job.waited_ms
         try:
             self.advance(job.work, job.footprint)
             return False
@@ -143,9 +228,16 @@ class Scheduler(MemoryHolder):
         except Exception:
             log.exception("A search job raised an exception")
             result = INTERNAL_ERROR
+        finally:
+            self._waited_ms = 0
         job.cancel()  # after a failed check of its footprint, the computation is only paused
         job.on_done(result)
         return True
+
+
+def _refused() -> Work[Any]:
+    yield from ()
+    raise CommandError(OVERLOADED.text)
 
 
 def guarded(work: Work[T], check: Callable[[], None]) -> Work[T]:

@@ -40,8 +40,11 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("redoubt")
 
-# Beyond this many changed keys, each write indexes the oldest of them. That slows writers to the speed of
-# indexing, and bounds both the wait of a query and the memory that maxmemory has not seen yet.
+# A client that writes beyond the first number of changed keys is paused until the second number is left.
+CONGESTED_KEYS: Final = 256
+RELIEVED_KEYS: Final = 224
+# A transaction, a script and the replication stream cannot pause, so each of their writes beyond this number
+# indexes the oldest key. That bounds both the wait of a query and the memory that maxmemory has not seen yet.
 CHANGED_KEYS_MAX: Final = 512
 KEYS_PER_SCAN: Final = 64
 # An index counts as built with this many vectors outside its graphs. Brute force searches them about as fast.
@@ -69,7 +72,7 @@ class LiveIndex:
         self._vectors_scanned = 0
         self.failure: Failure | None = None  # set while the index is empty, because it did not fit
         self.uses = 0
-        self.steps = 0
+        self.steps = self.measured_steps = 0
         self.changed: OrderedDict[bytes, None] = OrderedDict()
         self._changes_taken = 0
         self._deadlines = ExpiryIndex()
@@ -100,6 +103,11 @@ class LiveIndex:
         """
         share = self._graph_share() if self._awaits_graphs else 1.0
         return self.progress() if share == 1 else min(self.progress() * share, 0.99)
+
+    def is_idle(self) -> bool:
+        """Return whether only a change of a key can give this index work."""
+        has_work = self.changed or self._update or self._scans or self.leftover_slots or self._awaits_graphs
+        return not (has_work or self.is_rebuild or self._deadlines.next_ms > 0 or self.failure)
 
     def note_built(self) -> None:
         """End a complete build, so that later writes cannot make the index count as unbuilt again."""
@@ -144,6 +152,12 @@ class LiveIndex:
         self.changed[key] = None
         while len(self.changed) > CHANGED_KEYS_MAX:
             self.step()
+
+    def is_congested(self) -> bool:
+        return len(self.changed) > CONGESTED_KEYS
+
+    def is_relieved(self) -> bool:
+        return len(self.changed) <= RELIEVED_KEYS
 
     def backfill(self) -> None:
         """Index the existing keys. Staged keys come first, as they can move to the database meanwhile."""

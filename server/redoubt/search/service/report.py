@@ -31,6 +31,8 @@ def search_fields(state: ServerState) -> info.Fields:
         ("search_errors_indexing_failures", sum(live.index.failures.count for live in indexes)),
         ("search_total_queries_processed", 0 if service is None else service.counters.queries),
         ("search_total_query_timeouts", 0 if service is None else service.counters.timeouts),
+        ("search_total_queries_refused", 0 if service is None else service.scheduler.refusal_count),
+        ("search_unfinished_queries", 0 if service is None else len(service.scheduler.queries)),
     ]
 
 

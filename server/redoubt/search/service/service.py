@@ -105,12 +105,14 @@ class SearchService(SearchHook):
         if self.router is not None and not self.router.is_local(ctx):
             return self.router.run(ctx, operation, argv)
         live = self.open(ctx, operation.index_name, operation.is_write)
-        reply = self._start(ctx, self._run_alone(ctx, live, operation), partial(self.answer, ctx, operation))
+        work, on_done = self._run_alone(ctx, live, operation), partial(self.answer, ctx, operation)
+        reply = self._start(ctx, work, on_done, self._wait_ms_max(operation))
         return reply if reply is NO_REPLY else operation.conclude(ctx, reply)
 
     def respond(self, ctx: Session, work: Work[Reply], timeout_ms: int | None = None) -> Reply:
         """Reply to a client with the result of any computation."""
-        return self._start(ctx, self.limited(work, timeout_ms), partial(blocking.unblock, ctx))
+        work, on_done = self.limited(work, timeout_ms), partial(blocking.unblock, ctx)
+        return self._start(ctx, work, on_done, self._timeout_ms(timeout_ms))
 
     def run_after(self, ctx: Session, work: Work[None], handler: Callable[[], Reply]) -> Reply:
         """Run a computation, and then the rest of a command handler."""
@@ -121,7 +123,7 @@ class SearchService(SearchHook):
             else:
                 _resume(ctx, handler)
 
-        return NO_REPLY if self._start(ctx, work, on_done) is NO_REPLY else handler()
+        return NO_REPLY if self._start(ctx, work, on_done, 0) is NO_REPLY else handler()
 
     def with_catalog(self, ctx: Session, handler: Callable[[], Reply]) -> Reply:
         """Run a command handler that decides by the catalog, once this node has the cluster's records."""
@@ -146,10 +148,12 @@ class SearchService(SearchHook):
             view = yield from self._prepare(live, operation, self.state.config.search_build_wait)
             return (yield from self.limited(self._on_shard(operation, view), operation.timeout_ms, live))
 
-        return self.spawn(work(), on_done)
+        job = Job(self._sendable(work()), on_done, self.scheduler.new_footprint())
+        self.scheduler.queue(job, self._wait_ms_max(operation))
+        return job
 
     def spawn(self, work: Work[T], on_done: Callable[[T | ErrorReply], None]) -> Job[T]:
-        """Run a part of a query in later time slices."""
+        """Run the last part of an admitted query in later time slices."""
         return self.scheduler.spawn(self._sendable(work), on_done, self.scheduler.new_footprint())
 
     def answer(self, ctx: Session, operation: Operation, reply: Reply) -> None:
@@ -161,32 +165,41 @@ class SearchService(SearchHook):
 
     def limited(self, work: Work[T], timeout_ms: int | None, live: LiveIndex | None = None) -> Work[T]:
         """Fail a computation after its timeout, or when the index that it reads is retired."""
-        limit_ms = self.state.config.search_timeout if timeout_ms is None else timeout_ms
-        began_ms = self.scheduler.steady_ms()
+        limit_ms, clock_ms = self._timeout_ms(timeout_ms), self.scheduler.running_ms
+        began_ms = clock_ms()
 
         def check() -> None:
             if live is not None and live.is_retired:
                 _require_usable(live)
-            if limit_ms and self.scheduler.steady_ms() - began_ms > limit_ms:
+            if limit_ms and clock_ms() - began_ms > limit_ms:
                 self.counters.timeouts += 1
                 raise CommandError(TIMED_OUT)
 
         return guarded(work, check)
 
-    def _start(self, ctx: Session, work: Work[Reply], on_done: Callable[[Reply], None]) -> Reply:
-        scheduler, work = self.scheduler, self._sendable(work)
-        footprint = scheduler.new_footprint()
+    def _timeout_ms(self, timeout_ms: int | None) -> int:
+        return self.state.config.search_timeout if timeout_ms is None else timeout_ms
+
+    def _wait_ms_max(self, operation: Operation) -> int:
+        """A deletion is never refused, because the other shards would still delete their documents."""
+        return 0 if operation.is_write else self._timeout_ms(operation.timeout_ms)
+
+    def _start(
+        self, ctx: Session, work: Work[Reply], on_done: Callable[[Reply], None], wait_ms_max: int
+    ) -> Reply:
+        scheduler = self.scheduler
+        job = Job(self._sendable(work), on_done, scheduler.new_footprint())
         try:
-            scheduler.advance(work, footprint)
             while ctx.is_atomic:
-                scheduler.advance(work, footprint)
+                scheduler.advance(job.work, job.footprint)
+            scheduler.start(job, wait_ms_max)
         except StopIteration as stop:
             reply: Reply = stop.value
             return reply
         except CommandError:
-            work.close()
+            job.cancel()
             raise
-        blocking.block(ctx, JobWaiter(scheduler.spawn(work, on_done, footprint).cancel))
+        blocking.block(ctx, JobWaiter(job.cancel))
         return NO_REPLY
 
     def _sendable(self, work: Work[T]) -> Work[T]:
@@ -305,6 +318,7 @@ class SearchService(SearchHook):
 
     def tick(self, now_ms: int) -> None:
         self.indexes.tick()
+        self.scheduler.refuse_overdue()
         self.cursors.expire(self.state)
         self._inform_new_replicas()
         if self.router is not None:
@@ -313,6 +327,9 @@ class SearchService(SearchHook):
 
     def run_slice(self) -> None:
         self.scheduler.run_slice()
+
+    def relieve(self) -> None:
+        self.indexes.relieve()
 
     def next_tick_ms(self) -> int:
         return 0 if self.router is None else self.router.next_tick_ms()

@@ -47,8 +47,8 @@ class FanOut(Task):
         self._argv = argv
         config = member.state.config
         self._timeout_ms = config.search_timeout if operation.timeout_ms is None else operation.timeout_ms
-        # The shards apply the timeout. This deadline is for a shard that does not reply at all.
-        allowed_ms = self._timeout_ms + config.search_build_wait + UNAVAILABLE_MS_MAX
+        # The shards apply the timeout, in line and while running. This is for a shard that does not reply.
+        allowed_ms = 2 * self._timeout_ms + config.search_build_wait + UNAVAILABLE_MS_MAX
         self._deadline_ms = member.state.now_ms + allowed_ms if self._timeout_ms else NEVER_MS
         self._bytes_max = min(config.maxmemory // MAXMEMORY_DIVISOR or PARTIAL_BYTES_MAX, PARTIAL_BYTES_MAX)
         self._size_bytes = 0

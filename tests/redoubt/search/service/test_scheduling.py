@@ -79,10 +79,12 @@ def test_a_backfill_reports_progress_and_never_gives_a_partial_result(client: Se
     assert described(client)[b"indexing"] == 0
 
 
-def test_the_backlog_of_changed_keys_is_bounded() -> None:
+def test_the_backlog_of_changed_keys_is_bounded_in_a_transaction() -> None:
     client = with_index(Harness())
+    client.ask("MULTI")
     fill(client, 2 * CHANGED_KEYS_MAX)
-    assert int(client.info("search")["search_pending_keys"]) == CHANGED_KEYS_MAX
+    client.harness.node.received(client.link, b"EXEC\r\n", client.harness.now_ms)
+    assert len(service_of(client.session.state).find(0, b"items").changed) == CHANGED_KEYS_MAX
     client.harness.advance(10)
     assert int(client.info("search")["search_total_num_docs_in_indexes"]) == 2 * CHANGED_KEYS_MAX
 

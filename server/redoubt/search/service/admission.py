@@ -1,0 +1,114 @@
+"""Decides which queries may use the next time slices, and which queries are refused.
+
+If all queries shared the CPU, an overload would make all of them time out. Queries therefore wait in line,
+and only the first in line run. The cost of a query is unknown until the query has run, so there are three
+lines: for the first time slice, for a few more, and for the rest. The lines take turns, so a short query
+passes the long queries.
+
+A line refuses a query if its oldest query has already waited long. The slices of a refused query are wasted.
+When they exceed a tenth of all slices, the line before refuses queries too, which wastes less.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections import deque
+from collections.abc import Iterator
+from typing import Final, Generic, Protocol, TypeVar
+
+# For each line, the number of slices after which a query moves on, and how many queries run at once.
+LINES: Final = ((1, 1), (16, 1), (sys.maxsize, 2))
+# A line is congested for a query when its oldest query has waited for this share of that query's timeout.
+CONGESTED_SHARE: Final = 1 / 4
+# A wasted slice is paid off by this many other slices.
+SLICES_PER_WASTED: Final = 9
+# A line can owe this many slices before the line before it refuses queries.
+DEBT_SLICES_MAX: Final = 512
+
+
+class Query(Protocol):
+    """A job that waits in line. A `wait_ms_max` of 0 means that the query is never refused."""
+
+    is_done: bool
+    slices: int
+    queued_ms: int
+    waited_ms: int
+    wait_ms_max: int
+
+
+Q = TypeVar("Q", bound=Query)
+
+
+class Line(Generic[Q]):
+    """The queries that have used a similar number of slices."""
+
+    def __init__(self, slices_max: int, running_max: int) -> None:
+        self.slices_max = slices_max
+        self.running_max = running_max
+        self.running: deque[Q] = deque()
+        self.waiting: deque[Q] = deque()
+        self.paid_at_slice = 0
+
+    def is_congested(self, query: Q, now_ms: int) -> bool:
+        while self.waiting and self.waiting[0].is_done:
+            self.waiting.popleft()
+        waited_ms = now_ms - self.waiting[0].queued_ms if self.waiting else 0
+        return 0 < CONGESTED_SHARE * query.wait_ms_max < waited_ms
+
+    def next_query(self, now_ms: int) -> Q | None:
+        """Remove and return the query whose turn it is."""
+        while self.waiting and len(self.running) < self.running_max:
+            query = self.waiting.popleft()
+            if not query.is_done:
+                query.waited_ms += now_ms - query.queued_ms
+                self.running.append(query)
+        return self.running.popleft() if self.running else None
+
+
+class Admission(Generic[Q]):
+    """The lines of one server."""
+
+    def __init__(self) -> None:
+        self.lines = [Line[Q](*limits) for limits in LINES]
+        self._slices = 0
+
+    def __len__(self) -> int:
+        return sum([len(line.running) + len(line.waiting) for line in self.lines])
+
+    def __iter__(self) -> Iterator[Q]:
+        return (query for line in self.lines for queue in (line.running, line.waiting) for query in queue)
+
+    def begun_count(self) -> int:
+        """Return the number of queries that have run, and therefore hold memory."""
+        return len(self) - len(self.lines[0].waiting)
+
+    def count_slice(self, query: Q) -> None:
+        query.slices += 1
+        self._slices += 1
+
+    def is_open(self, query: Q, now_ms: int) -> bool:
+        """Return whether a query may have its next slices."""
+        lines = [line for line in self.lines if query.slices < line.slices_max]
+        for line in lines:
+            if line is not lines[0] and line.paid_at_slice - self._slices <= DEBT_SLICES_MAX:
+                break
+            if line.is_congested(query, now_ms):
+                debt_start = max(lines[0].paid_at_slice, self._slices)
+                lines[0].paid_at_slice = debt_start + SLICES_PER_WASTED * query.slices
+                return False
+        return True
+
+    def enter(self, query: Q, now_ms: int) -> bool:
+        """Put a query at the end of its line. Return False if the query is refused."""
+        if not self.is_open(query, now_ms):
+            return False
+        query.queued_ms = now_ms
+        next(line for line in self.lines if query.slices < line.slices_max).waiting.append(query)
+        return True
+
+    def overdue(self, now_ms: int) -> list[Q]:
+        """Return the queries that have waited for too long."""
+        waiting = (query for line in self.lines for query in line.waiting if not query.is_done)
+        return [
+            query for query in waiting if 0 < query.wait_ms_max < query.waited_ms + now_ms - query.queued_ms
+        ]
