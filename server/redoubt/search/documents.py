@@ -128,6 +128,13 @@ class _JsonFields(Document):
         return {b"$": b"[%b]" % text if dialect >= MULTI_VALUE_DIALECT else text}
 
     def _select(self, path: bytes) -> list[Node]:
+        found = self._select_exactly(path)
+        # Search in Redis reads `$name` as `$.name`, whereas the JSON commands read a member `$name`.
+        if not found and path[:1] == b"$" and path[1:2].isalpha():
+            return self._select_exactly(b"$." + path[1:])
+        return found
+
+    def _select_exactly(self, path: bytes) -> list[Node]:
         try:
             steps = parse_path(path).steps
         except JsonError:  # RETURN and LOAD accept any name, and omit a name that selects nothing.

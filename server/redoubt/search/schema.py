@@ -190,6 +190,8 @@ def _with_option(definition: Definition, arguments: Arguments) -> Definition:
             if _value(arguments, option).upper() not in (b"ENABLE", b"DISABLE"):
                 raise CommandError(b"Invalid argument for `INDEXALL`, use ENABLE/DISABLE")
             return definition
+        case b"ASYNC" | b"NOSCOREIDX":  # Redis has kept these options of its first version without effect.
+            return definition
         case b"SKIPINITIALSCAN":
             return replace(definition, skips_initial_scan=True)
     if option not in _INDEX_FLAGS:

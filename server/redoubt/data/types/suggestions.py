@@ -28,7 +28,7 @@ class Suggestion(NamedTuple):
 
 def folded(string: bytes) -> bytes:
     """Return the form in which prefixes are compared."""
-    return string.decode(errors="replace").lower().encode()
+    return string.decode(errors="replace").casefold().encode()
 
 
 class Suggestions(Structure):

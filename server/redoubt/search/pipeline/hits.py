@@ -12,6 +12,7 @@ from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError, FlatMap, MapReply, SimpleString
 from redoubt.search.documents import Document
 from redoubt.search.operation import ShardView
+from redoubt.search.pipeline.loading import KEY
 from redoubt.search.pipeline.meter import UNITS_PER_STEP, Meter
 from redoubt.search.pipeline.ranking import Scores, sort_value
 from redoubt.search.pipeline.replies import CONTENT, NO_VALUES
@@ -42,7 +43,7 @@ def read_hits(
             continue
         hit: list[Any] = [key, *reader.optional_parts(document_id, scores)] if request.flags else [key]
         if request.has_content:
-            hit.append(content := reader.content(document_id, document, meter))
+            hit.append(content := reader.content(document_id, key, document, meter))
             if reader.has_excerpts:
                 yield from reader.add_excerpts(content, meter)
         hits[document_id] = hit
@@ -74,14 +75,18 @@ class _HitReader:
         # What the content holds besides the whole document, each with its name in the reply.
         self._distances: list[tuple[bytes, dict[int, float]]] = []
         self._paths: list[tuple[bytes, bytes]] = []
+        self._key_names: list[bytes] = []
+        self._returned = request.returned_from(definition.is_json)
         implied = [*matches.distances, request.sort_by] if request.sort_by else matches.distances
-        for source, name in request.returned or zip(implied, implied, strict=True):
+        for source, name in self._returned or zip(implied, implied, strict=True):
             if source in matches.distances:
                 self._distances.append((name, matches.distances[source]))
+            elif source == KEY and definition.field(KEY) is None:
+                self._key_names.append(name)
             else:
                 field = definition.field(source)
                 self._paths.append((name, source if field is None else field.path))
-        self.needs_document = request.has_content and (request.returned is None or bool(self._paths))
+        self.needs_document = request.has_content and (self._returned is None or bool(self._paths))
         self.units = 3 + len(self._paths) * (10 if definition.is_json else 1)
         if b"EXPLAINSCORE" in request.flags:
             self.units = UNITS_PER_STEP
@@ -89,9 +94,9 @@ class _HitReader:
         self._highlighted = self._excerpt_names(request.highlight)
         self.has_excerpts = bool(self._summarized or self._highlighted)
 
-    def content(self, document_id: int, document: Document | None, meter: Meter) -> list[bytes]:
+    def content(self, document_id: int, key: bytes, document: Document | None, meter: Meter) -> list[bytes]:
         """Return alternating names and values."""
-        fields = {}
+        fields = dict.fromkeys(self._key_names, key)
         for name, distances in self._distances:
             if document_id in distances:
                 fields[name] = format_number(distances[document_id])
@@ -99,8 +104,8 @@ class _HitReader:
             for name, path in self._paths:
                 if (value := document.get(path, self._dialect)) is not None:
                     meter.hold(OBJECT_BYTES + len(value))
-                    fields[name] = value
-            if self._request.returned is None:
+                    fields.setdefault(name, value)
+            if self._returned is None:
                 fields = fields | document.all_fields(self._dialect) | fields
                 meter.hold(sum(map(len, fields.values()), 2 * OBJECT_BYTES * len(fields)))
         content: list[bytes] = []
@@ -158,7 +163,7 @@ class _HitReader:
         definition = self._definition
         if b"NOHL" in definition.flags or b"NOOFFSETS" in definition.flags:
             raise CommandError(b"Cannot use HIGHLIGHT or SUMMARIZE on an index with NOOFFSETS or NOHL")
-        if definition.is_json and self._request.returned is None:
+        if definition.is_json and self._returned is None:
             raise CommandError(b"HIGHLIGHT and SUMMARIZE need RETURN or FIELDS on a JSON index")
         for name in option.fields:
             if definition.field(name) is None:

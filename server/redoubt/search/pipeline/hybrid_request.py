@@ -40,6 +40,7 @@ class HybridRequest(Request):
 
     def __init__(self, argv: list[bytes]) -> None:
         arguments = Arguments(argv, 2, b"FT.HYBRID")
+        arguments.accept(b"2")  # Redis 8.8 can announce the number of queries.
         arguments.expect(b"SEARCH")
         super().__init__(arguments.word())
         self.dialect = 2

@@ -59,7 +59,7 @@ class Request:
             case b"FORMAT":
                 arguments.expect(b"STRING")
             case b"EXPANDER":
-                arguments.expect(b"DEFAULT")
+                self.match_options["expander"] = arguments.expect(b"DEFAULT", b"SBSTEM", b"SYNONYM")
             case b"WITHCOUNT" | b"WITHOUTCOUNT":
                 pass  # The total is always exact, which satisfies both options.
             case _:

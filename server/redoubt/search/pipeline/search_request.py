@@ -62,10 +62,13 @@ class SearchRequest(Request):
         self.is_plain_knn = _PLAIN_KNN.match(self.text) is not None
         is_ranked_by_score = self.sort_by is None and not self.is_plain_knn
         self.needs_scores = self.count > 0 and (is_ranked_by_score or b"WITHSCORES" in self.flags)
-        if self.returned is None:
-            excerpts: list[Summary | Highlight | None] = [self.summary, self.highlight]
-            named = [name for part in excerpts if part for name in part.fields]
-            self.returned = [(name, name) for name in named] or None
+
+    def returned_from(self, is_json: bool) -> list[tuple[bytes, bytes]] | None:
+        """Return `returned`, or for JSON the FIELDS, because a whole document cannot be highlighted."""
+        if self.returned is not None or not is_json:
+            return self.returned
+        excerpts: list[Summary | Highlight | None] = [self.summary, self.highlight]
+        return [(name, name) for part in excerpts if part for name in part.fields] or None
 
     def is_ordered_by(self, knn_name: bytes) -> bool:
         """Return whether the nearest neighbor comes first, so that the result of KNN needs no sorting."""

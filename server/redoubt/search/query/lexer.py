@@ -20,7 +20,8 @@ END: Final = "end"
 _ESCAPED: Final = rb"[\s!-/:-@\[-`{-~]"
 _WORD: Final = rb"(?:[\w\x80-\xff]+|\\%b)++" % _ESCAPED
 _NUMBER: Final = (
-    rb"[+-]?(?:\d++(?:\.\d++)?+|(?<![\w\x80-\xff])\.\d++)(?:[eE][+-]?\d++)?+|[+-](?i:inf(?:inity)?)"
+    rb"[+-]?(?:\d++(?:\.(?:\d++|(?=[eE][+-]?\d)))?+|(?<![\w\x80-\xff])\.\d++)"
+    rb"(?:[eE][+-]?\d++)?+|[+-](?i:inf(?:inity)?)"
 )
 _SINGLE_QUOTED: Final = rb"'(?:[^'\\]+|\\.)*+'"
 _DOUBLE_QUOTED: Final = rb'"(?:[^"\\]+|\\.)*+"'
@@ -110,6 +111,13 @@ class Tokens:
         return CommandError(
             b"Syntax error at offset %d near %b%b" % (token.offset, near, hint and b": " + hint)
         )
+
+
+def leading_word(text: bytes) -> bytes:
+    """Return the word at the start of a token, including any escaped space at its end."""
+    found = re.match(_WORD, text)
+    assert found is not None
+    return found[0]
 
 
 def unescaped(text: bytes) -> bytes:

@@ -22,6 +22,7 @@ class MatchOptions:
     infields: tuple[bytes, ...] | None = None
     language: bytes | None = None
     scorer: bytes = b"BM25STD"
+    expander: bytes = b"DEFAULT"
     no_stop_words: bool = False
     payload: bytes | None = None
     prefix_length_min: int = 2

@@ -16,7 +16,7 @@ from redoubt.resp.replies import CommandError
 from redoubt.search import caches
 from redoubt.search.languages import shown
 from redoubt.search.query import syntax
-from redoubt.search.query.lexer import END, Tokens, unescaped
+from redoubt.search.query.lexer import END, Tokens, leading_word, unescaped
 from redoubt.search.query.syntax import Bound, FieldName, Form, Node, Operand, Parameter, Query, Term
 
 # Every pass over a tree is recursive, and must stay well below Python's limit of 1,000 frames.
@@ -201,7 +201,7 @@ class _Parser:
         self._require_dialect_2(b"a comparison")
         _, text, offset = self._tokens.take("comparison")
         sign = text[-2:] if text.endswith(b"=") else text[-1:]
-        field = FieldName(unescaped(text[1 : -len(sign)].rstrip()), offset)
+        field = FieldName(unescaped(leading_word(text[1:])), offset)
         bound = Bound(self._number(), is_exclusive=len(sign) == 1)
         low = Bound(b"-inf") if sign.startswith(b"<") else bound
         high = Bound(b"inf") if sign.startswith(b">") else bound
@@ -216,6 +216,8 @@ class _Parser:
         if self._tokens.skip_keyword(b"INF") or self._tokens.skip_keyword(b"INFINITY"):
             return b"inf"
         if self._tokens.skip("-"):
+            if self._tokens.kind == "number" and self._tokens.peek().text[:1] not in b"+-":
+                return b"-" + self._tokens.take("number").text
             return replace(self._parameter(), is_negated=True)
         return self._operand("number", "parameter")
 

@@ -175,11 +175,16 @@ class Planner:
             return None
         if self._options.verbatim:
             return Word(scope, word)
-        return Word(scope, word, stem_of(word, self.language), self._index.synonyms_of(word))
+        expander = self._options.expander
+        stem = b"" if expander == b"SYNONYM" else stem_of(word, self.language)
+        if expander == b"SBSTEM":
+            return Word(replace(scope, is_phonetic=False), word, stem)
+        return Word(scope, word, stem, self._index.synonyms_of(word))
 
     def _chinese_term(self, text: bytes, scope: Scope) -> Clause | None:
         """Search a term and its synonyms as phrases, because each can consist of several words."""
-        groups = {} if self._options.verbatim else self._index.synonyms_of(unescaped(text))
+        has_synonyms = not self._options.verbatim and self._options.expander != b"SBSTEM"
+        groups = self._index.synonyms_of(unescaped(text)) if has_synonyms else {}
         synonyms = [synonym for group in groups.values() for synonym in group]
         phrases = [self._phrase(self._words(each, scope), scope) for each in dict.fromkeys([text, *synonyms])]
         return _any_of(phrases, scope)
@@ -220,7 +225,7 @@ class Planner:
             text = field.normalized(b" ".join([value_of(term.text, self._parameters) for term in terms]))
             if terms[0].form not in (Form.PLAIN, Form.QUOTED):
                 patterns.append(Pattern(terms[0].form, text, self._options.prefix_length_min))
-            elif text or b"INDEXEMPTY" in field.field.flags:
+            elif text or b"INDEXEMPTY" in field.field.flags or not isinstance(terms[0].text, bytes):
                 tags.append(unescaped(text))
             else:
                 raise CommandError(_NO_EMPTY)

@@ -37,6 +37,7 @@ class SpellCheck(Operation):
         self.index_name = argv[1]
         self._catalog = catalog
         self._distance = 1
+        self._parameters: dict[bytes, bytes] = {}
         self._dictionaries: dict[bytes, list[bytes]] = {b"INCLUDE": [], b"EXCLUDE": []}
         arguments = Arguments(argv, 3)
         while arguments.has_more():
@@ -47,6 +48,11 @@ class SpellCheck(Operation):
                 self._distance = arguments.integer_between(1, DISTANCE_MAX, error)
             elif arguments.skip(b"DIALECT"):
                 dialect = arguments.integer_between(1, 4, b"DIALECT requires an integer from 1 to 4")
+            elif arguments.skip(b"PARAMS"):
+                error = b"Parameters must be specified in PARAM VALUE pairs"
+                if (count := arguments.integer_between(2, len(argv), error)) % 2:
+                    raise CommandError(error)
+                self._parameters |= {arguments.word(): arguments.word() for _ in range(count // 2)}
             elif not arguments.skip(b"TERMS"):
                 raise CommandError(b"Unknown argument `%b`" % shown(arguments.word()))
             elif arguments.peek() in self._dictionaries:
@@ -56,7 +62,9 @@ class SpellCheck(Operation):
         self._query = parse(argv[2], dialect)
 
     def on_shard(self, view: ShardView) -> Work[Partial]:
-        root = yield from Planner(view.index, self._query, MatchOptions(verbatim=True)).root()
+        root = yield from Planner(
+            view.index, self._query, MatchOptions(self._parameters, verbatim=True)
+        ).root()
         yield from view.index.settle()
         ids = view.index.ids if view.allowed is None else view.allowed
         terms = []

@@ -50,7 +50,7 @@ def test_the_options_select_and_order_the_keys(query: str, total: int, keys: str
             ["1", None, "$shoes"],
         ),
         ("blue RETURN 2 name kind HIGHLIGHT TAGS [ ]", [["name", "[blue] shoes", "kind", "Shoes"]]),
-        ("blue SUMMARIZE FIELDS 1 name SEPARATOR | HIGHLIGHT", [["name", "<b>blue</b> |"]]),
+        ("blue RETURN 1 name SUMMARIZE FIELDS 1 name SEPARATOR | HIGHLIGHT", [["name", "<b>blue</b> |"]]),
     ],
 )
 def test_a_hit_has_the_requested_parts(query: str, parts: list[object]) -> None:
