@@ -119,6 +119,14 @@ def test_the_form_of_a_propagated_write(document: str, words: list[str], expecte
     assert expected in b"".join(node.files.values())
 
 
+def test_the_format_of_a_reply_is_not_propagated() -> None:
+    node = Harness(*AOF)
+    node.advance(100)
+    replies = node.connect().pipeline("HELLO 3", "JSON.SET del $ [1,2]", "JSON.ARRPOP del FORMAT EXPAND $")
+    assert replies[2] == [2] and documents(restarted(node))["del"] == b"[1]"
+    assert b"FORMAT" not in b"".join(node.files.values())
+
+
 @settings(max_examples=effort(test=25, proof=3000), deadline=None)
 @given(st.lists(VALUES | st.dictionaries(st.text(max_size=3), VALUES), max_size=4), st.data())
 def test_exact_paths_select_their_locations_from_last_to_first(value: Any, data: st.DataObject) -> None:

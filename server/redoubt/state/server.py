@@ -209,8 +209,7 @@ class Session(Link):
         self.own_gates = 0
         self.gates = 0 if is_master_link else state.gates
         self.is_master_link = is_master_link  # commands are applied without checks or replies
-        # The version of Redis that defines the effect of this session's commands (`persist.replay.origin`).
-        self.semantics_version = 0 if is_master_link else REDIS_VERSION_NUMBER
+        self.semantics_version = 0 if is_master_link else REDIS_VERSION_NUMBER  # see persist.replay.origin
         self.is_blocked = False  # no further command of this client runs
         self.is_atomic = is_master_link  # must not block: inside EXEC, a script or the replication stream
         self.is_script_session = False  # the one session in which scripts run their commands

@@ -10,12 +10,13 @@ import pytest
 from redoubt.data.json.name_index import NameIndex
 from redoubt.data.json.query import Match
 from redoubt.data.json.tree import Piece, Tree
-from redoubt.resp.replies import OK, Double, ErrorReply, SimpleString
+from redoubt.resp.replies import OK, Boolean, Double, ErrorReply, MapReply, SimpleString
 from tests.redoubt.harness import Client, Harness
 from tests.redoubt.json_values import minified
 
 DOCUMENT = {"n": 1, "s": "é\n", "t": True, "a": [1, 2.0, [3]], "o": {"n": 1e308, "e": []}}
 TEXT = minified(DOCUMENT).replace(b"e+", b"e")
+WIDE = minified(dict.fromkeys(range(900))).decode()
 DEEP = "[" * 128 + "]" * 128
 
 
@@ -111,6 +112,7 @@ def test_a_failed_command_names_the_cause_and_changes_nothing(client: Client) ->
         f"ARRAPPEND k a {DEEP[1:-1]}": b"at most 128 levels",
         f'STRAPPEND k $[{",".join([repr("s")] * 600)}] "{"x" * 10**6}"': b"at most 536870912 bytes",
         f"ARRAPPEND k $.a[{'2,' * 3000}2] {'1 ' * 3000}": b"more than 4000000 values",
+        f"MERGE k $[{','.join([repr('o')] * 3000)}] {WIDE}": b"4000000 steps",
         "MSET other $ 1 k x.y 2": b"Path '$.x.y' does not exist",
         "GET k x": b"Path '$.x' does not exist",
         "GET k INDENT": b"wrong number of arguments",
@@ -148,6 +150,34 @@ def test_resp3_has_typed_numbers_and_nested_types(client: Client) -> None:
     client.ask("HELLO", 3)
     assert ask(client, "NUMINCRBY k $.a.* 1") == [2, Double(3.0), None]
     assert (ask(client, "TYPE k"), ask(client, "TYPE k $")) == ([b"object"], [[b"object"]])
+
+
+def test_format_returns_resp3_types(client: Client) -> None:
+    assert b"not supported on RESP2" in ask(client, "GET k FORMAT EXPAND $").text
+    assert b"not supported on RESP2" in ask(client, "ARRPOP k FORMAT STRINGS $.a").text
+    client.ask("HELLO", 3)
+    expected = {
+        "GET k FORMAT EXPAND $.o .s $.x": [
+            [MapReply([(b"n", Double(1e308)), (b"e", [])])],
+            ["é\n".encode()],
+            [],
+        ],
+        "GET k format EXPAND1 SPACE _ $['t','s','o']": [
+            [Boolean(True), '"é\\n"'.encode(), b'{"n":_1e308,"e":_[]}']
+        ],
+        "GET k FORMAT STRING n": b"1",
+        "GET k FORMAT STRINGS n": ErrorReply(b"ERR wrong reply format"),
+        "ARRPOP k FORMAT EXPAND $..['e','a']": [[3], None],
+        "ARRPOP k FORMAT EXPAND1 $.a": [Double(2.0)],
+        "ARRPOP k FORMAT EXPAND a": ErrorReply(b"ERR Legacy paths are supported only with FORMAT STRINGS"),
+        "ARRPOP k FORMAT STRINGS a 0": b"1",
+    }
+    assert {line: ask(client, line) for line in expected} == expected
+
+
+def test_a_member_can_have_the_name_of_the_format_option(client: Client) -> None:
+    ask(client, 'MERGE k $ {"format":1,"FORMAT":[7,8]}')
+    assert (ask(client, "GET k format n"), ask(client, "ARRPOP k FORMAT -2")) == (b'{"format":1,"n":1}', b"7")
 
 
 def test_a_new_root_keeps_the_ttl_and_deleting_the_root_deletes_the_key(client: Client) -> None:

@@ -141,5 +141,16 @@ def test_a_path_compiles_only_a_few_large_patterns() -> None:
         select(f"$[?({'||'.join(tests)})]", ["a"])
 
 
+def test_the_cost_of_a_comparison_follows_its_work() -> None:
+    names = [f"name {number}" for number in range(2000)]
+    document = {"a": dict.fromkeys(names, 0), "b": dict.fromkeys(names[::-1], 0)}
+    assert len(select("$.a[?($ == $)]", document)) == 2000
+    for path in ("$.a[?($.a == $.b)]", "$.a[?($.b.* > 0)]"):
+        with pytest.raises(JsonError, match="steps"):
+            select(path, document)
+    with pytest.raises(JsonError, match="steps"):
+        select('$[?(@ =~ "a[ab]{900}c")]', ["ab" * 100_000])
+
+
 def test_a_regular_expression_does_not_backtrack() -> None:
     assert select('$[?(@ =~ "^(a+)+$")]', ["a" * 200 + "!", "aa"]) == ["aa"]

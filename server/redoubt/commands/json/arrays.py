@@ -25,14 +25,24 @@ from redoubt.commands.json.access import (
 )
 from redoubt.commands.json.edit import Outcome, update, update_reply
 from redoubt.commands.json.memory import ReplyBudget, require_temporary
+from redoubt.commands.json.reply_formats import (
+    EXPAND,
+    expanded,
+    format_argument,
+    is_format_option,
+    require_expansion,
+    require_resp3,
+)
 from redoubt.data.json import nodes
 from redoubt.data.json.tree import ARRAY, Member, Node, length_of
-from redoubt.resp.replies import Reply
+from redoubt.resp.replies import Reply, SimpleString
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
 
 NOT_AN_ARRAY: Final = b"not an array"
+# The result for an empty array is not null, because a legacy path fails only for another type.
+NO_ELEMENT: Final = SimpleString(b"empty")
 # The objects of one new element, without its text.
 ELEMENT_BYTES: Final = 128
 
@@ -49,16 +59,29 @@ def json_arrinsert(ctx: Session, argv: list[bytes]) -> Reply:
     return _insert_all(ctx, argv, integer(argv[3]), argv[4:])
 
 
-@json_command("ARRPOP", "key [path [index]]", WRITE, PER_BYTE, "Remove and return an element of JSON arrays.")
+@json_command(
+    "ARRPOP",
+    "key [FORMAT <STRINGS | EXPAND1 | EXPAND>] [path [index]]",
+    WRITE,
+    PER_BYTE,
+    "Remove and return an element of JSON arrays.",
+)
 def json_arrpop(ctx: Session, argv: list[bytes]) -> Reply:
+    reply_format = b""
+    if is_format_option(argv, 2):
+        reply_format = format_argument(argv[3], b"STRINGS")
+        require_resp3(ctx)
+        argv = argv[:2] + argv[4:]  # This form propagates, because older replicas lack the option.
     limit_arguments(argv, 4)
     path = path_argument(argv, 2)
-    results = update(
-        ctx, argv, path, partial(_pop, ReplyBudget(ctx), integer(argv[3]) if len(argv) > 3 else -1)
-    )
+    if path.is_legacy and reply_format:
+        raise rejection("Legacy paths are supported only with FORMAT STRINGS")
+    index = integer(argv[3]) if len(argv) > 3 else -1
+    results = update(ctx, argv, path, partial(_pop, ctx, ReplyBudget(ctx), reply_format, index))
     if path.is_legacy:
-        return update_reply(results, path, NOT_AN_ARRAY) or None
-    return [result or None for result in results]
+        results = [update_reply(results, path, NOT_AN_ARRAY)]
+    results = [None if result is NO_ELEMENT else result for result in results]
+    return results[0] if path.is_legacy else results
 
 
 @json_command("ARRTRIM", "key path start stop", WRITE, PER_BYTE, "Keep an inclusive range of JSON arrays.")
@@ -106,16 +129,18 @@ def _insert(index: int | None, elements: list[Member], array: Node) -> Outcome:
     return nodes.spliced(array, position, position, elements), count + len(elements)
 
 
-def _pop(budget: ReplyBudget, index: int, array: Node) -> Outcome:
-    """The result for an empty array is empty, because a legacy path fails only for another type."""
+def _pop(ctx: Session, budget: ReplyBudget, reply_format: bytes, index: int, array: Node) -> Outcome:
     if nodes.first_byte(array) != ARRAY:
         return None, None
     if array == b"[]":
-        return None, b""
+        return None, NO_ELEMENT
     position = _nearest(index, nodes.member_count(array))
     element = nodes.member_at(array, position)[1]
     budget.spend(length_of(element))
-    return nodes.without(array, position), nodes.text_of(element)
+    if reply_format == EXPAND:
+        require_expansion(ctx, [element])
+    result = expanded(element, reply_format) if reply_format else nodes.text_of(element)
+    return nodes.without(array, position), result
 
 
 def _trim(start: int, stop: int, array: Node) -> Outcome:

@@ -15,6 +15,7 @@ from redoubt.commands.json.propagation import COMPARES_ANY_VALUE_SINCE, EXTRA_BY
 from redoubt.data.encodings.json_text import DEPTH_MAX, TOO_DEEP
 from redoubt.data.json import nodes
 from redoubt.data.json.builder import DOCUMENT_BYTES_MAX, TOO_LARGE
+from redoubt.data.json.changes import changed
 from redoubt.data.json.exact_paths import exact_paths
 from redoubt.data.json.query import COST_MAX, Path, Step
 from redoubt.data.json.tree import LEAF_BYTES, Node, length_of, memory_of
@@ -31,6 +32,11 @@ COPIED_BYTES: Final = 2 * LEAF_BYTES
 # A location, without its positions, and its places in the lists of a write.
 LOCATION_BYTES: Final = 160
 POSITION_BYTES: Final = 8
+# The changes between two checks of the limits, and the most text that these changes add.
+BATCH_CHANGES_MAX: Final = 512
+BATCH_BYTES_MAX: Final = 64 * 1024
+# A change, in the steps of a path.
+CHANGE_COST: Final = 4
 
 # The new value, or None to change nothing, and the command's result.
 Outcome = tuple[Node | None, Reply]
@@ -48,6 +54,7 @@ class Edit:
         self.root: Node | None = None if self._document is None else self._document.root
         self._written_bytes = 0
         self._unchecked_bytes = 0
+        self._cost = 0
         # The old document, and the most that the command's arguments take if each is stored once.
         self._plain_bytes = 0 if self.root is None else memory_of(self.root)
         # The document and the matches of the latest path, if a replica might select other values.
@@ -68,6 +75,7 @@ class Edit:
         for match in select(query, steps, reads_content):
             locations.append(match.location())
             query.expect(LOCATION_BYTES + POSITION_BYTES * len(locations[-1]))
+        self.charge(query.cost + CHANGE_COST * len(locations))
         if is_outermost:
             locations = _outermost(locations)
         is_propagated = self._ctx.state.replication.is_feeding and not self._ctx.is_master_link
@@ -90,12 +98,24 @@ class Edit:
         """Return the growth of the document beyond the size of the command's arguments."""
         return 0 if self.root is None else memory_of(self.root) - self._plain_bytes
 
+    def charge(self, cost: int) -> None:
+        """Account for work in the steps of a path. Raise CommandError if it would stall other clients."""
+        self._cost += cost
+        if self._cost > COST_MAX and not self._ctx.is_master_link:
+            raise rejection(f"the write takes more than {COST_MAX} steps. Use a more specific path")
+
     def expect(self, size_bytes: int) -> None:
         """Account for memory that a change is about to allocate. Raise CommandError if it does not fit."""
         self._unchecked_bytes += size_bytes
         if self._unchecked_bytes > UNCHECKED_BYTES:
             self._ctx.require_growth(self._unchecked_bytes)
             self._unchecked_bytes = 0
+
+    def expect_copies(self, count: int, container: Node) -> None:
+        """Account for the leaves that one change copies in order to remove this many members."""
+        size_bytes = min(count * COPIED_BYTES, memory_of(container))
+        self.expect(size_bytes)
+        self._written_bytes += size_bytes
 
     def set_root(self, root: Node) -> None:
         """Replace the whole document, so that the old document is freed lazily."""
@@ -110,24 +130,25 @@ class Edit:
         """
         if (len(locations) - 1) * added.count(b",") > COST_MAX and not self._ctx.is_master_link:
             raise rejection(f"the command would copy more than {COST_MAX} values. Use a more specific path")
-        results: list[Reply] = [None] * len(locations)
-        levels_max = DEPTH_MAX - depth(added)
         self._plain_bytes += 2 * len(added)
-        for number in sorted(range(len(locations)), key=locations.__getitem__, reverse=True):
+        order = sorted(range(len(locations)), key=locations.__getitem__, reverse=True)
+        run = _Run(change, locations, order, DEPTH_MAX - depth(added))
+        batch_size = min(BATCH_CHANGES_MAX, 1 + BATCH_BYTES_MAX // (1 + len(added)))
+        for first in range(0, len(order), batch_size):
             assert self.root is not None
-            self.expect(COPIED_BYTES + len(added))
-            root, results[number] = _changed(self.root, locations[number], 0, change)
+            batch = [locations[number] for number in order[first : first + batch_size]]
+            self.expect(len(batch) * (COPIED_BYTES + len(added)))
+            changes_before = run.change_count
+            root = changed(self.root, batch, run.change_next)
             if root is not None:
-                if len(locations[number]) > levels_max:
-                    raise rejection(TOO_DEEP)
                 if max(length_of(root), len(added) * len(locations)) > DOCUMENT_BYTES_MAX:
                     raise rejection(TOO_LARGE)
                 self.root = root
-                self._written_bytes += COPIED_BYTES + len(added)
+                self._written_bytes += (run.change_count - changes_before) * (COPIED_BYTES + len(added))
                 if not self._unchecked_bytes:
                     require_multiplied(self._ctx, self.multiplied_bytes())
         require_multiplied(self._ctx, self.multiplied_bytes())
-        return results
+        return run.results
 
     def commit(self, event: bytes, argv: list[bytes] | None) -> None:
         """Store the new version, if there is one, and publish the event.
@@ -146,6 +167,29 @@ class Edit:
             ctx.db.end_change(document, size_before)
             ctx.notify(EVENT_MODULE, event, self._key)
         ctx.rewritten = commands
+
+
+class _Run:
+    """Applies one change to the value at each location, in the given order, and collects the results."""
+
+    def __init__(self, change: Change, locations: list[list[int]], order: list[int], levels_max: int) -> None:
+        self.results: list[Reply] = [None] * len(locations)
+        self.change_count = 0
+        self._change = change
+        self._locations = locations
+        self._order = order
+        self._levels_max = levels_max
+        self._done = 0
+
+    def change_next(self, old: Node) -> Node | None:
+        number = self._order[self._done]
+        self._done += 1
+        new, self.results[number] = self._change(old)
+        if new is not None:
+            if len(self._locations[number]) > self._levels_max:
+                raise rejection(TOO_DEEP)
+            self.change_count += 1
+        return new
 
 
 def store(ctx: Session, key: bytes, root: Node, event: bytes) -> None:
@@ -178,12 +222,3 @@ def _outermost(locations: list[list[int]]) -> list[list[int]]:
         if not kept or location[: len(kept[-1])] != kept[-1]:
             kept.append(location)
     return kept
-
-
-def _changed(node: Node, location: list[int], level: int, change: Change) -> Outcome:
-    if level == len(location):
-        return change(node)
-    position = location[level]
-    name, old = nodes.member_at(node, position)
-    new, result = _changed(old, location, level + 1, change)
-    return (None if new is None else nodes.spliced(node, position, position + 1, [(name, new)])), result

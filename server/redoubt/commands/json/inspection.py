@@ -22,6 +22,7 @@ from redoubt.commands.json.access import (
     read_values,
 )
 from redoubt.commands.json.memory import ReplyBudget, require_temporary
+from redoubt.commands.json.reply_formats import REPLY_EXPANSION
 from redoubt.data.json import nodes
 from redoubt.data.json.query import Path
 from redoubt.data.json.tree import OBJECT, STRING, TEXT_BYTES_MAX, Node, length_of
@@ -33,8 +34,6 @@ if TYPE_CHECKING:
 
 OBJECT_MARK: Final = SimpleString(b"{")
 ARRAY_MARK: Final = SimpleString(b"[")
-# For each byte of text, the objects of a reply and their copies in Lua take up to this much memory.
-REPLY_EXPANSION: Final = 80
 
 container("JSON.DEBUG", group="json", since="8.0.0", summary="Inspect how JSON documents are stored.")
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.command_table.declare import READONLY, ROWS
 from redoubt.commands.json.access import (
     PER_BYTE,
+    RESULT_BYTES,
     as_document,
     json_command,
     no_such_path,
@@ -18,6 +19,14 @@ from redoubt.commands.json.access import (
     wrong_count,
 )
 from redoubt.commands.json.memory import CommandQuery, ReplyBudget
+from redoubt.commands.json.reply_formats import (
+    EXPAND,
+    expanded,
+    format_argument,
+    is_format_option,
+    require_expansion,
+    require_resp3,
+)
 from redoubt.commands.lookup import read
 from redoubt.data.encodings.json_text import encoded
 from redoubt.data.json import nodes
@@ -35,7 +44,8 @@ LAYOUT_OPTIONS: Final = (b"INDENT", b"NEWLINE", b"SPACE")
 
 @json_command(
     "GET",
-    "key [INDENT indent] [NEWLINE newline] [SPACE space] [path [path ...]]",
+    "key [INDENT indent] [NEWLINE newline] [SPACE space] [FORMAT <STRING | EXPAND1 | EXPAND>] "
+    "[path [path ...]]",
     READONLY,
     PER_BYTE,
     "Return the values at one or more paths as JSON text.",
@@ -84,9 +94,10 @@ def _text_of(budget: ReplyBudget, query: Query, path: Path, is_legacy: bool) -> 
     return (text or None) if is_legacy else b"[%b]" % text
 
 
-def _get_with_options(ctx: Session, argv: list[bytes], query: Query) -> bytes:
+def _get_with_options(ctx: Session, argv: list[bytes], query: Query) -> Reply:
     layout = [b"", b"", b""]
-    words = []
+    words: list[bytes] = []
+    reply_format = b""
     at = 2
     while at < len(argv):
         option = argv[at].upper()
@@ -95,13 +106,44 @@ def _get_with_options(ctx: Session, argv: list[bytes], query: Query) -> bytes:
             if at == len(argv):
                 raise wrong_count(argv)
             layout[LAYOUT_OPTIONS.index(option)] = argv[at]
+        elif is_format_option(argv, at):
+            if not words:
+                require_resp3(ctx)
+            at += 1
+            reply_format = format_argument(argv[at], b"STRING")
         elif option != b"NOESCAPE":  # Clients still send this option of RedisJSON 1, which has no effect.
             words.append(argv[at])
         at += 1
-    text = _text_at(ReplyBudget(ctx), query, words or [b"."])
+    if reply_format and ctx.resp == 3:  # After a path, Redis ignores the format of a RESP2 client.
+        return _expanded_matches(ctx, query, words or [b"."], reply_format, layout)
+    return _laid_out(ReplyBudget(ctx), _text_at(ReplyBudget(ctx), query, words or [b"."]), layout)
+
+
+def _expanded_matches(
+    ctx: Session, query: Query, words: list[bytes], reply_format: bytes, layout: list[bytes]
+) -> Reply:
+    """Return an array of all matches for each path, even for a legacy path."""
+    budget, layout_budget = ReplyBudget(ctx), ReplyBudget(ctx)
+    replies: list[Reply] = []
+    for at in range(len(words)):
+        values = [match.value for match in select(query, path_argument(words, at).steps, reads_content=True)]
+        budget.spend(sum([length_of(value) + RESULT_BYTES for value in values]))
+        items: list[Reply] = []
+        if reply_format == EXPAND:
+            require_expansion(ctx, values)
+        for value in values:
+            if reply_format != EXPAND and nodes.is_container(value):
+                items.append(_laid_out(layout_budget, nodes.text_of(value), layout))
+            else:
+                items.append(expanded(value, reply_format))
+        replies.append(items)
+    return replies
+
+
+def _laid_out(budget: ReplyBudget, text: bytes, layout: list[bytes]) -> bytes:
     if not any(layout):
         return text
-    budget, out = ReplyBudget(ctx), bytearray()
+    out = bytearray()
     for part in indented(text, layout[0], layout[1], layout[2]):
         budget.spend(len(part))
         out += part

@@ -23,7 +23,7 @@ from redoubt.commands.json.access import (
     value_argument,
     wrong_count,
 )
-from redoubt.commands.json.edit import Edit, Outcome, store
+from redoubt.commands.json.edit import CHANGE_COST, Edit, Outcome, store
 from redoubt.commands.json.memory import require_multiplied, require_temporary
 from redoubt.commands.json.propagation import DELETES_EMPTY_ROOT_SINCE
 from redoubt.data.encodings.json_text import JsonError
@@ -36,6 +36,10 @@ from redoubt.resp.replies import OK, Reply
 if TYPE_CHECKING:
     from redoubt.state.server import Session
 
+# In the steps of a path: merging a member or an object, and the surcharge for a member of a large object.
+MEMBER_COST: Final = 2
+OBJECT_COST: Final = 6
+TREE_MEMBER_COST: Final = 24
 EMPTY_VALUES: Final = {b"object": b"{}", b"array": b"[]", b"integer": b"0", b"number": b"0"}
 
 
@@ -106,7 +110,11 @@ def json_mset(ctx: Session, argv: list[bytes]) -> Reply:
 def json_merge(ctx: Session, argv: list[bytes]) -> Reply:
     edit, path, patch = Edit(ctx, argv[1]), path_argument(argv, 2), value_argument(ctx, argv[3])
     if edit.root is not None and (locations := edit.locations(path.steps)):
-        edit.apply(locations, lambda old: (nodes.merged(old, patch), None), argv[3])
+        # A single merge is not limited, because its work is proportional to the command's size.
+        member_count = argv[3].count(b":") if len(locations) > 1 else 0
+        object_count = min(argv[3].count(b"{"), member_count)
+        edit.charge(len(locations) * (MEMBER_COST * member_count + OBJECT_COST * object_count))
+        edit.apply(locations, partial(_merge, edit, patch, TREE_MEMBER_COST * member_count), argv[3])
     elif not _put(edit, path, patch, argv[3], b""):
         return None
     edit.commit(b"json.merge", argv)
@@ -124,8 +132,12 @@ def json_del(ctx: Session, argv: list[bytes]) -> Reply:
         _delete_key(ctx, argv[1])
         return 1
     locations = edit.locations(path.steps, is_outermost=True)
+    positions: dict[tuple[int, ...], list[int]] = {}
     for location in reversed(locations):
-        edit.apply([location[:-1]], partial(_remove, location[-1]))
+        positions.setdefault(tuple(location[:-1]), []).append(location[-1])
+    parents = sorted(positions)
+    pending = [positions[parent] for parent in parents]
+    edit.apply([list(parent) for parent in parents], partial(_remove, edit, pending))
     if locations and edit.root in (b"{}", b"[]") and ctx.semantics_version >= DELETES_EMPTY_ROOT_SINCE:
         _delete_key(ctx, argv[1])
         ctx.rewrite([b"JSON.DEL", argv[1], b"$"])
@@ -191,8 +203,19 @@ def _add(name: bytes, value: Node, parent: Node) -> Outcome:
     return (nodes.with_member(parent, name, value), 1) if nodes.first_byte(parent) == OBJECT else (None, 0)
 
 
-def _remove(position: int, parent: Node) -> Outcome:
-    return nodes.without(parent, position), None
+def _merge(edit: Edit, patch: Node, tree_cost: int, old: Node) -> Outcome:
+    if not isinstance(old, bytes) or not isinstance(patch, bytes):
+        edit.charge(tree_cost)
+    return nodes.merged(old, patch), None
+
+
+def _remove(edit: Edit, pending: list[list[int]], parent: Node) -> Outcome:
+    """`pending` has the positions in each remaining parent. `Edit.apply` starts with the last parent."""
+    positions = pending.pop()
+    edit.expect_copies(len(positions) - 1, parent)
+    if not isinstance(parent, bytes) and nodes.first_byte(parent) == OBJECT:
+        edit.charge(CHANGE_COST * len(positions))
+    return nodes.without_all(parent, positions), None
 
 
 def _clear(value: Node) -> Outcome:

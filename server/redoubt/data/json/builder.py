@@ -10,8 +10,16 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from redoubt.data.encodings.json_text import DEPTH_MAX, TOO_DEEP, JsonError, has_rounded_number
+from redoubt.data.encodings.json_text import (
+    DEPTH_MAX,
+    TOO_DEEP,
+    JsonError,
+    decoded,
+    encoded,
+    has_rounded_number,
+)
 from redoubt.data.json import nodes, tree
+from redoubt.data.json.packed_floats import packed
 from redoubt.data.json.query import UNCHECKED_BYTES_MAX
 from redoubt.data.json.tree import LEAF_BYTES, OBJECT, TEXT_BYTES_MAX, Member, Node, Piece, length_of
 from redoubt.data.native import json_scan
@@ -19,6 +27,9 @@ from redoubt.data.native import json_scan
 # An RDB file stores a document as one string, and this is the limit of such a string.
 DOCUMENT_BYTES_MAX: Final = 512 * 1024 * 1024
 TOO_LARGE: Final = f"a JSON document can have at most {DOCUMENT_BYTES_MAX} bytes"
+# A packed leaf has the floats of this much text, which is enough for a vector of 512 doubles.
+PACKED_TEXT_BYTES_MAX: Final = 12 * 1024
+PACKED_TEXT_BYTES_MIN: Final = 256
 
 _COMMA: Final = 0x2C
 _COLON: Final = 0x3A
@@ -62,6 +73,8 @@ class Builder:
         self._names: list[bytes] = []
         self._text = text
         self._at = 0
+        # The text before this offset is known not to be worth packing.
+        self._unpacked_until = 0
         if self._open(b""):
             self._allocate(len(text) + len(text) // 4)
         else:
@@ -71,8 +84,9 @@ class Builder:
     def step(self) -> None:
         """Read a run of small members or one large scalar, or enter a large container."""
         self._peek()  # Whitespace alone must not count as a large member.
-        end = self._run_end()
-        if end >= 0:
+        if (floats := self._read_floats()) is not None:
+            self._add(floats)
+        elif (end := self._run_end()) >= 0:
             self._read_run(end)
         else:
             name = self._read_name() if self._brackets() == b"{}" else b""
@@ -86,6 +100,37 @@ class Builder:
     def consumed_bytes(self) -> int:
         """Return the length of the text that no later step reads."""
         return self._at
+
+    def _read_floats(self) -> Piece | None:
+        """Consume the next elements if they are many floats that take less memory when packed."""
+        text, start = self._text, self._at
+        if start < self._unpacked_until or text[start : start + 1] not in b"-0123456789":
+            return None
+        end = text.find(b"]", start, start + PACKED_TEXT_BYTES_MAX)
+        if end < 0:
+            end = text.rfind(b",", start, start + PACKED_TEXT_BYTES_MAX)
+        self._unpacked_until = end
+        if (
+            end - start < PACKED_TEXT_BYTES_MIN
+            or text.find(b".", start, end) < 0
+            or self._brackets() != b"[]"
+        ):
+            return None
+        self._allocate(nodes.SCALAR_EXPANSION * (end - start))
+        try:
+            values = decoded(b"[%b]" % text[start:end])
+        except JsonError:  # The run has other values, or an error that the caller locates.
+            return None
+        if set(map(type, values)) != {float}:
+            return None
+        content, run = packed(values), encoded(values)
+        if len(content) >= len(run):
+            return None
+        if self._watches_numbers and run[1:-1] != text[start:end]:
+            rewritten = set(text[start:end].split(b",")) - set(run[1:-1].split(b","))
+            self.has_rounded = self.has_rounded or has_rounded_number(b",".join(rewritten))
+        self._at = end
+        return tree.packed_leaf(content, len(values), len(run))
 
     def _run_end(self) -> int:
         """Return the end of the members that form the next leaf, or -1 if the next member is large."""

@@ -25,6 +25,8 @@ from redoubt.data.json.patterns import is_found
 from redoubt.data.json.query import Filter, Query, Step
 from redoubt.data.json.tree import STRING, TEXT_BYTES_MAX, Node, length_of
 
+# A test takes as long as visiting this many values.
+TEST_COST: Final = 3
 # Decoding a container and sorting its names takes this many times as long as reading its text.
 DECODING_COST: Final = 4
 
@@ -57,7 +59,7 @@ def exists(operand: Operand) -> Filter:
     """Return a filter that holds if the operand has any value."""
 
     def holds(query: Query, current: Node) -> bool:
-        query.charge(0)
+        query.charge(0, TEST_COST)
         return bool(operand(query, current))
 
     return holds
@@ -82,7 +84,7 @@ def comparison(left: Operand, sign: str, right: Operand) -> Filter:
         lefts, rights = left(query, current), right(query, current)
         if len(lefts) == 1 == len(rights):
             return _holds(query, lefts[0], tested, rights[0]) != is_negated
-        query.charge(0)
+        query.charge(0, TEST_COST)
         if not (lefts and rights and query.compares_any_value):
             return is_negated
         query.is_portable = False
@@ -94,7 +96,7 @@ def comparison(left: Operand, sign: str, right: Operand) -> Filter:
 def _holds(query: Query, left: Node, sign: str, right: Node) -> bool:
     if is_container(left):
         return _are_equal(query, left, right, sign == "==")
-    query.charge(length_of(left) + (0 if is_container(right) else length_of(right)))
+    query.charge(length_of(left) + (0 if is_container(right) else length_of(right)), TEST_COST)
     query.expect(2 * decoding_bytes(left))
     if sign == "=~":
         if first_byte(left) != STRING or first_byte(right) != STRING:
@@ -112,8 +114,8 @@ def _are_equal(query: Query, container: Node, other: Node, is_equality: bool) ->
     """Compare a container, which has no order, with any value."""
     length = length_of(container)
     if not is_equality or length != length_of(other) or container == other:
-        query.charge(min(length, TEXT_BYTES_MAX))
+        query.charge(min(length, TEXT_BYTES_MAX), TEST_COST)
         return is_equality and container == other
-    query.charge(2 * length * DECODING_COST)
+    query.charge(2 * length * DECODING_COST, TEST_COST)
     query.expect(2 * decoding_bytes(container))
     return are_equal(container, other)

@@ -13,11 +13,14 @@ from redoubt.data.encodings.integers import parse_integer
 from redoubt.data.encodings.json_text import decoded, with_sorted_names
 from redoubt.data.json import tree
 from redoubt.data.json.name_index import NameIndex
+from redoubt.data.json.packed_floats import element_at, is_packed
 from redoubt.data.json.tree import ARRAY, OBJECT, STRING, TEXT_BYTES_MAX, Member, Node, Piece, Tree, length_of
 from redoubt.data.native import json_scan
 
 # After this many additions to an object, a new tag begins. That bounds the leaves that a lookup searches.
 ADDITIONS_PER_TAG: Final = 64
+# Rebuilding this many members of a small object takes as long as changing one member.
+REBUILT_RATIO: Final = 8
 # For each byte of text, the parser and the Python objects take up to this much memory.
 CONTAINER_EXPANSION: Final = 40
 SCALAR_EXPANSION: Final = 4
@@ -89,8 +92,9 @@ def text_between(node: Node, first: int, past: int) -> bytes:
         elif part.children is not None:
             pending += part.children[::-1]
         else:
-            pending += [part.text[1:-1]] if part.nested is None else [part.nested, part.text[1:-2]]
-            pending.append(part.text[:1] if offset == opened_at else b",")
+            text = tree.text_in(part)
+            pending += [text[1:-1]] if part.nested is None else [part.nested, text[1:-2]]
+            pending.append(text[:1] if offset == opened_at else b",")
     return b"".join(parts)
 
 
@@ -122,10 +126,18 @@ def members_from(container: Node, position: int) -> list[Member]:
     return tree.members_in(tree.locate(_root(container), position)[0])
 
 
+def members_until(container: Node, past: int) -> tuple[int, list[Member]]:
+    """Return the last few members before a position, and the position of the first of them."""
+    leaf, offset = tree.locate(_root(container), past - 1)
+    return past - 1 - offset, tree.members_in(leaf)[: offset + 1]
+
+
 def member_at(container: Node, position: int) -> Member:
     """Return the member at a valid position."""
     if isinstance(container, Tree):
         leaf, position = tree.locate(container.root, position)
+        if is_packed(leaf.text):
+            return b"", element_at(leaf.text, position)
         return member_at(leaf.text, position) if leaf.nested is None else tree.members_in(leaf)[0]
     start = json_scan.item_start(container, position * tree.items_per_member(container))
     end = json_scan.item_end(container, start, len(container))
@@ -194,10 +206,24 @@ def with_member(container: Node, name: bytes, value: Node) -> Node:
 def without(container: Node, position: int) -> Node:
     """Remove a member of an array or an object."""
     if isinstance(container, Tree) and container.names is not None:
-        names = container.names.copy()
-        names.remove(member_at(container, position)[0], tree.locate(container.root, position)[0].tag)
-        container = Tree(container.root, names, container.additions)
+        container = _unindexed(container, position, [member_at(container, position)[0]])
     return spliced(container, position, position + 1, [])
+
+
+def without_all(container: Node, positions: list[int]) -> Node:
+    """Remove members at descending positions, and copy each leaf only once."""
+    if len(positions) == 1:
+        return without(container, positions[0])
+    done = 0
+    while done < len(positions):
+        past = positions[done] + 1
+        first, members = members_until(container, past)
+        removed: list[bytes] = []
+        while done < len(positions) and positions[done] >= first:
+            removed.append(members.pop(positions[done] - first)[0])
+            done += 1
+        container = spliced(_unindexed(container, first, removed), first, past, members)
+    return container
 
 
 def merged(target: Node, patch: Node) -> Node:
@@ -207,6 +233,12 @@ def merged(target: Node, patch: Node) -> Node:
     if first_byte(target) != OBJECT:
         target = b"{}"
     done, count = 0, member_count(patch)
+    if (
+        isinstance(target, bytes)
+        and isinstance(patch, bytes)
+        and member_count(target) <= REBUILT_RATIO * count
+    ):
+        return _merged_texts(target, patch)
     while done < count:
         for name, value in members_from(patch, done):
             done += 1
@@ -237,6 +269,27 @@ def with_leaf(unfinished: Node, leaf: Piece) -> Tree:
 def compacted(node: Node) -> Node:
     """Turn a small tree into text. The margin keeps a value near the limit from changing back and forth."""
     return text_of(node) if length_of(node) <= TEXT_BYTES_MAX // 2 else node
+
+
+def _unindexed(container: Node, position: int, removed: list[bytes]) -> Node:
+    """Remove names of the leaf at a position from a large object's index. The caller removes the members."""
+    if isinstance(container, bytes) or container.names is None:
+        return container
+    names, tag = container.names.copy(), tree.locate(container.root, position)[0].tag
+    for name in removed:
+        names.remove(name, tag)
+    return Tree(container.root, names, container.additions)
+
+
+def _merged_texts(target: bytes, patch: bytes) -> Node:
+    """Merge two small objects, and build the result only once."""
+    values = dict(members_of(target))
+    for name, value in members_of(patch):
+        if value == b"null":
+            values.pop(name, None)
+        else:
+            values[name] = merged(values.get(name, b"null"), value)
+    return spliced(b"{}", 0, 0, list(values.items()))
 
 
 def _root(container: Node) -> Piece:

@@ -14,12 +14,14 @@ from redoubt.data.json import nodes
 from redoubt.data.json.tree import ARRAY, TEXT_BYTES_MAX, Node, length_of
 
 # The budget grows with the document, so that a path can pass over all of it several times. The maximum bounds
-# the memory of the matches.
+# the memory of the matches, and the time: a step takes about 0.4 us in the compiled server.
 COST_BASE: Final = 100_000
-COST_PER_BYTE: Final = 4
+COST_PER_BYTE: Final = 8
 COST_MAX: Final = 4_000_000
 # Reading this much text costs as much as visiting a value.
 BYTES_PER_COST: Final = 64
+# Finding an element of a slice, beyond visiting it.
+SLICE_COST: Final = 1
 # A match without the text of its value.
 MATCH_BYTES: Final = 192
 # `Query.require` is called after this much memory.
@@ -82,7 +84,7 @@ class Query:
         # Whether all releases of Redoubt and Redis would have selected the same values so far.
         self.is_portable = True
         self.is_limited = is_limited
-        self._cost = 0
+        self.cost = 0
         self._unchecked_bytes = 0
         self._cost_max = min(COST_BASE + COST_PER_BYTE * length_of(root), COST_MAX)
 
@@ -100,8 +102,8 @@ class Query:
 
     def charge(self, text_bytes: int, values: int = 1) -> None:
         """Account for work, and raise JsonError if the budget is spent."""
-        self._cost += values + text_bytes // BYTES_PER_COST
-        if self._cost > self._cost_max and self.is_limited:
+        self.cost += values + text_bytes // BYTES_PER_COST
+        if self.cost > self._cost_max and self.is_limited:
             raise JsonError(f"the path takes more than {self._cost_max} steps. Use a more specific path")
 
     def expect(self, size_bytes: int) -> None:
@@ -121,7 +123,10 @@ class Query:
         for selector in step.selectors:
             self.charge(min(length_of(container), TEXT_BYTES_MAX))
             if isinstance(selector, (bytes, int, slice)):
-                for position in _positions(container, selector):
+                positions = _positions(container, selector)
+                if isinstance(selector, slice):
+                    self.charge(0, SLICE_COST * len(positions))
+                for position in positions:
                     found.append(self._child(match, position, nodes.member_at(container, position)[1]))
                 continue
             done, count = 0, self._member_count(container)

@@ -2,7 +2,8 @@
 
 A leaf holds consecutive members as the text of a small container, such as `{"a":1,"b":2}`. A large member has
 a leaf of its own, such as `{"c":0}`, in which the zero stands for `Piece.nested`. A change copies one leaf
-and its ancestors, and shares everything else with the previous version.
+and its ancestors, and shares everything else with the previous version. The builder packs a long run of
+floats into one binary leaf (`packed_floats.py`), which a change turns into text.
 
 The leaves of an object have ascending tags, by which `NameIndex` refers to them. The parts of a split leaf
 keep its tag, so a split does not change the index.
@@ -14,6 +15,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from redoubt.data.json.name_index import NameIndex
+from redoubt.data.json.packed_floats import is_packed, unpacked
 from redoubt.data.native import json_scan
 from redoubt.data.native.gc_tracking import untracked
 from redoubt.data.native.object_sizes import size_of_length
@@ -95,6 +97,8 @@ def depths_in(node: Node) -> Iterator[int]:
             waiting.extend([(child, above) for child in piece.children])
         elif isinstance(piece.nested, Tree):
             waiting.append((piece.nested.root, above + 1))
+        elif is_packed(piece.text):
+            yield above + 1
         else:
             yield above + (
                 json_scan.depth(piece.text) if piece.nested is None else 1 + json_scan.depth(piece.nested)
@@ -111,14 +115,26 @@ def leaf_of(container: bytes, tag: int) -> Piece:
     return Piece(container, json_scan.item_count(container) // items_per_member(container), tag)
 
 
+def packed_leaf(content: bytes, count: int, text_length: int) -> Piece:
+    """Return a leaf with packed floats, whose text as an array has this length."""
+    leaf = Piece(content, count, 0)
+    leaf.length = text_length - 1
+    return leaf
+
+
+def text_in(leaf: Piece) -> bytes:
+    """Return a leaf as the text of a container."""
+    return unpacked(leaf.text) if is_packed(leaf.text) else leaf.text
+
+
 def members_in(piece: Piece) -> list[Member]:
     """Return the members of all leaves of a piece."""
     if piece.children is not None:
         return [member for child in piece.children for member in members_in(child)]
-    items = json_scan.items(piece.text)
+    items = json_scan.items(text_in(piece))
     if piece.nested is not None:
         return [(items[0] if len(items) == 2 else b"", piece.nested)]
-    if piece.text[0] == ARRAY:
+    if piece.text[0] != OBJECT:
         return [(b"", item) for item in items]
     return [(items[at], items[at + 1]) for at in range(0, len(items), 2)]
 
@@ -214,7 +230,8 @@ def splice_text(container: bytes, first: int, past: int, members: list[Member]) 
 
 
 def _splice_leaf(leaf: Piece, first: int, past: int, members: list[Member]) -> list[Piece]:
-    text = splice_text(leaf.text, first, past, members) if leaf.nested is None else b""
+    is_text = leaf.nested is None and not is_packed(leaf.text)
+    text = splice_text(leaf.text, first, past, members) if is_text else b""
     if 0 < len(text) <= LEAF_BYTES + TEXT_BYTES_MAX:
         return [Piece(text, leaf.count + len(members) - (past - first), leaf.tag)]
     old = members_in(leaf)
