@@ -233,8 +233,7 @@ class Session(Link):
         self.known_name = b""
         self.known_row: Row | None = None
         self.rewritten: list[list[bytes]] | None = None  # propagated instead of the running command
-        # The running command's number of changes, for save points. A handler sets it if it is not 1.
-        self.elements = 1
+        self.elements = 1  # the running command's number of changes, for save points; a handler may set it
         self.name = b""
         self.library_name = b""  # CLIENT SETINFO
         self.library_version = b""
