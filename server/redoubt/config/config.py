@@ -164,6 +164,7 @@ class Config:
 
     # Search
     search_indexing: bool = True
+    search_save_indexes: bool = True
     search_timeout: int = 5000
     search_on_timeout: str = "fail"
     search_build_wait: int = 2000

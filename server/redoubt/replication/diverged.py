@@ -58,7 +58,7 @@ class DivergedSave(FileJob):
         self.name = f"{PREFIX}{epoch}{SUFFIX}"
         self.path = f"{state.config.dir}/{self.name}"
         self.on_done = on_done
-        self.snapshot = begin_snapshot(state)
+        self.snapshot = begin_snapshot(state, has_indexes=False)
         self.written_bytes = 0
         self.is_over = False
 

@@ -48,8 +48,9 @@ class FullSync(SyncProgress):
         self.mark = b"%040x" % state.random.getrandbits(160)
         first = peers[0]
         rdb_format = PROBE if first.probe_offset >= 0 else first.rdb_format()
+        has_indexes = first.probe_offset < 0 and any(peer.uses_index_images() for peer in peers)
         self.snapshot = begin_snapshot(
-            state, None, first.wants_data, first.wants_functions, rdb_format, first.is_foreign()
+            state, None, first.wants_data, first.wants_functions, rdb_format, first.is_foreign(), has_indexes
         )
         # Without an EOF mark, the snapshot is gathered here until its size is known.
         self._gathered: list[bytes] = []

@@ -176,6 +176,10 @@ class Peer:
             self.can_apply(NEEDS_LONG_BACK_LENGTHS),
         )
 
+    def uses_index_images(self) -> bool:
+        """Return whether this peer is a Redoubt server, and not a tool such as a backup."""
+        return self.is_redoubt and self.has_announced_port
+
     def is_foreign(self) -> bool:
         """Return whether this peer is neither a Redoubt server nor one of Redoubt's tools."""
         return not (self.is_redoubt or self.reads_newest_format)

@@ -71,7 +71,7 @@ class SyncReceiver:
         self._has_dropped_old = False
         # When loading last had enough memory, or memory was being freed.
         self._fitted_ms = state.now_ms
-        self.loader = DatasetLoader(self.keyspaces, 0)
+        self.loader = DatasetLoader(self.keyspaces, 0, state)
         self.reader = RdbReader(
             source, self.loader, len(state.keyspaces), state.config.proto_max_bulk_len, state.limits
         )

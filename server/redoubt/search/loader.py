@@ -41,6 +41,9 @@ class DormantSearch(SearchHook):
     def install_catalog(self, encoded: bytes) -> str:
         return service_of(self.state).install_catalog(encoded) if encoded else ""
 
+    def load_index_image(self, piece: bytes, dataset_bytes: int) -> None:
+        service_of(self.state).load_index_image(piece, dataset_bytes)
+
     def merge_catalog(self, encoded: bytes) -> str:
         return service_of(self.state).merge_catalog(encoded)
 

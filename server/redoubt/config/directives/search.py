@@ -19,6 +19,12 @@ ROWS: Final[list[Directive]] = [
         is_mutable=False,
     ),
     Directive(
+        "search-save-indexes",
+        YesNo(),
+        "Whether snapshots and full syncs carry the words and vector graphs of indexes. With `no`, snapshots "
+        "are smaller, and a server needs much longer to build its indexes after a load.",
+    ),
+    Directive(
         "search-timeout",
         Integer(),
         "Milliseconds after which a query without a `TIMEOUT` argument fails. 0 disables the timeout.",

@@ -52,6 +52,17 @@ class SortedTerms(Generic[V]):
             self._bounds.insert(block, terms[half])
         return term
 
+    def extend(self, terms: list[bytes], values: list[V]) -> None:
+        """Add a block of ascending terms, which are above all terms of the map."""
+        if self.count:
+            self._bounds.append(terms[0])
+            self._terms.append(terms)
+            self._values.append(values)
+        else:
+            self._terms, self._values = [terms], [values]
+        self.count += len(terms)
+        self.size_bytes += _TERM_BYTES * len(terms) + sum(map(len, terms))
+
     def remove(self, term: bytes) -> None:
         """Remove a term that is in the map."""
         block = bisect_right(self._bounds, term)

@@ -10,11 +10,13 @@ from __future__ import annotations
 
 import logging
 from array import array
+from collections.abc import Iterable
 from typing import Final
 
 import numpy as np
 from pyroaring import BitMap
 
+from redoubt.data.vector_sets.imported_graph import GRAPH_SHIFT
 from redoubt.data.vector_sets.members import Members
 from redoubt.data.vector_sets.similarity import graph_links
 from redoubt.data.vectors.store import GRAPH_VECTORS_MIN
@@ -43,9 +45,11 @@ class ExportedGraph:
         self.m = members.shape.m
         self.layers: list[dict[int, array[int]]] = [{} for _ in range(LAYERS_MAX)]
         self.is_chain = True
+        self._graphs: list[tuple[int, BitMap]] = []  # the upper half of the node IDs of each graph's members
 
     def build(self) -> Work[None]:
         """Derive the links. Without this, the graph is only the chain."""
+        yield from self.members.store.adopt_drafts()
         budget = self.members.store.budget
         room = max(int(BUDGET_SHARE * budget.available_bytes()), UNCHECKED_BYTES)
         needed = len(self.ids) * (NODE_BYTES + 8 * min(self.m, len(self.ids)))
@@ -60,11 +64,23 @@ class ExportedGraph:
         block_bytes = min(max(room - needed, UNCHECKED_BYTES), BLOCK_BYTES_MAX)
         block_size = min(block_bytes // vector_bytes + 1, GRAPH_VECTORS_MIN, len(self.ids))
         needed += block_size * vector_bytes
+        graphs = {graph: graph.members.copy() for graph in self.members.store.table.graphs}
         budget.reserve(needed)
         try:
             yield from self._link_all(block_size)
         finally:
             budget.reserve(-needed)
+        intact = [members for graph, members in graphs.items() if not graph.is_damaged]
+        self._graphs = [(number << GRAPH_SHIFT, members) for number, members in enumerate(intact, 1)]
+
+    def node_ids(self, member_ids: Iterable[int]) -> list[int]:
+        """Return the IDs for the file, which Redis numbers from 1. See `imported_graph`."""
+        nodes = [member_id + 1 for member_id in member_ids]
+        for mark, members in self._graphs:
+            nodes = [
+                node | mark if node < 1 << GRAPH_SHIFT and node - 1 in members else node for node in nodes
+            ]
+        return nodes
 
     def pop(self, node: int) -> list[array[int]]:
         """Remove and return a node's links, starting with layer 0."""

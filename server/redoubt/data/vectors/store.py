@@ -22,6 +22,7 @@ from redoubt.data.vectors.decoding import Vector
 from redoubt.data.vectors.insertion import Insertion
 from redoubt.data.vectors.neighbors import Neighbors, Search
 from redoubt.data.vectors.options import Algorithm, VectorOptions
+from redoubt.data.vectors.stored_graph import Draft
 from redoubt.data.vectors.table import VectorTable
 from redoubt.data.work import Work
 from redoubt.interfaces import ThreadJob
@@ -41,7 +42,15 @@ STEPS_PER_WRITE: Final = 3
 class VectorStore(Buildable):
     """The vectors of one index field or one vector set. `decoding` produces valid vectors."""
 
-    __slots__ = ("compaction", "ef_construction", "options", "postponements", "table")
+    __slots__ = (
+        "awaits_vectors",
+        "compaction",
+        "drafts",
+        "ef_construction",
+        "options",
+        "postponements",
+        "table",
+    )
 
     def __init__(self, options: VectorOptions) -> None:
         super().__init__()
@@ -50,6 +59,9 @@ class VectorStore(Buildable):
         self.ef_construction = options.ef_construction
         self.postponements = 0
         self.compaction: Work[None] | None = None
+        # The stored graphs from a snapshot. Their adoption takes the place of a compaction.
+        self.drafts: list[Draft] = []
+        self.awaits_vectors = False  # the drafts wait, because the owner is still adding their vectors
 
     def __len__(self) -> int:
         return len(self.table.members)
@@ -106,7 +118,7 @@ class VectorStore(Buildable):
 
     def next_job(self, on_done: Callable[[str, int], None]) -> ThreadJob | None:
         table = self.table
-        if self._has_compaction() or len(table.buffer.ids) == len(table.unlinked):
+        if self.drafts or self._has_compaction() or len(table.buffer.ids) == len(table.unlinked):
             return None
         if self.postponements < POSTPONEMENTS_MAX and any(graph.waiting_count for graph in table.graphs):
             self.postponements += 1
@@ -115,7 +127,14 @@ class VectorStore(Buildable):
         return Insertion(table, self.ef_construction, self.budget.spare_bytes(), on_done)
 
     def needs_compaction(self) -> bool:
+        if self.drafts:
+            return not self.awaits_vectors
         return self.compaction is not None or any(map(compaction.is_due, self.table.graphs))
+
+    def adopt_drafts(self) -> Work[None]:
+        """Complete the stored graphs ahead of the builder, unless they await their vectors."""
+        while self.drafts and self.compact(1):
+            yield
 
     def compact(self, steps: int) -> bool:
         if not self._has_compaction():
@@ -134,9 +153,18 @@ class VectorStore(Buildable):
         return self.compaction is not None
 
     def _next_compaction(self) -> Work[None] | None:
+        if self.drafts:
+            return None if self.awaits_vectors else _adopt_last(self.drafts)
         for graph in sorted(filter(compaction.is_due, self.table.graphs), key=lambda one: -len(one.masked)):
             if graph.job is not None:
                 graph.job.is_interrupted |= graph.masked_share() > OVERDUE_SHARE
             elif (work := compaction.start(self.table, graph, self.budget)) is not None:
                 return work
         return None
+
+
+def _adopt_last(drafts: list[Draft]) -> Work[None]:
+    try:
+        yield from drafts[-1].adopt()
+    finally:
+        drafts.pop()

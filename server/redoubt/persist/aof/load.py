@@ -99,7 +99,7 @@ class AofLoader(FileJob):
         self._offset = -1  # the replication offset, or -1 if unknown
         self._commands: CommandFile | None = None
         self._snapshot: RdbReader | None = None
-        self._loader = DatasetLoader(self.state.keyspaces, 0)
+        self._loader = DatasetLoader(self.state.keyspaces, 0, self.state)
         self._first_bytes = b""
 
     def begin(self) -> None:

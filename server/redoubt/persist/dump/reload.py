@@ -34,7 +34,7 @@ class Reload(FileJob):
         self.is_loading = False
         self.error = ""
         state = dump.state
-        self.loader = DatasetLoader(state.keyspaces, 0)
+        self.loader = DatasetLoader(state.keyspaces, 0, state)
         self.loader.replaces = keeps_data
         config = state.config
         databases = len(state.keyspaces)

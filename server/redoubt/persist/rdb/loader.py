@@ -8,7 +8,7 @@ offset.
 from __future__ import annotations
 
 import logging
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from redoubt.data.keyspace.access_hints import store_with_access_hints
 from redoubt.data.keyspace.database import Keyspace
@@ -19,8 +19,11 @@ from redoubt.data.types.hash import Hash
 from redoubt.data.types.value import Value
 from redoubt.persist.rdb.reader import RdbSink
 from redoubt.persist.rdb.writer import LOGGED_KEY_BYTES_MAX
-from redoubt.persist.replay.markers import CATALOG_FIELD
+from redoubt.persist.replay.markers import CATALOG_FIELD, INDEX_IMAGE_FIELD
 from redoubt.persist.value_types.module_type import ModuleType
+
+if TYPE_CHECKING:
+    from redoubt.state.server import ServerState
 
 log = logging.getLogger("redoubt")
 
@@ -33,8 +36,12 @@ SKIPPED_LOGGED_MAX: Final = 32
 class DatasetLoader(RdbSink):
     """Loads an RDB stream into empty keyspaces that the caller provides."""
 
-    def __init__(self, keyspaces: list[Keyspace], drops_before_ms: int) -> None:
+    def __init__(
+        self, keyspaces: list[Keyspace], drops_before_ms: int, state: ServerState | None = None
+    ) -> None:
+        """`state` is the server that receives the images of search indexes."""
         self.keyspaces = keyspaces
+        self._state = state
         # Keys that expired before this time are dropped. 0 keeps all keys.
         self.drops_before_ms = drops_before_ms
         self.fields: dict[bytes, bytes] = {}
@@ -66,6 +73,10 @@ class DatasetLoader(RdbSink):
     def field(self, name: bytes, text: bytes) -> None:
         if name == CATALOG_FIELD:
             self.catalog = text
+        elif name == INDEX_IMAGE_FIELD:
+            if self._state is not None:
+                self._store_gathered()
+                self._state.search.load_index_image(text, self.used_bytes())
         else:
             self.fields[name] = text
 

@@ -110,6 +110,12 @@ class RdbWriter:
             write_text(name, self.is_compressed, self._out)
             write_text(text, self.is_compressed, self._out)
 
+    def packed_field(self, name: bytes, data: bytes) -> None:
+        """Write an auxiliary field that compression would not shorten much."""
+        self._out.append(bytes([OP_AUX]))
+        write_text(name, False, self._out)
+        write_text(data, False, self._out)
+
     def function(self, library: bytes) -> None:
         """Write the source of one function library."""
         self._out.append(bytes([OP_FUNCTION]))

@@ -32,6 +32,8 @@ TIMESTAMPS_FIELD: Final = b"redoubt-timestamps"
 _CATALOG_MARK: Final = b"redoubt-search:"
 # The auxiliary RDB field with the search catalog.
 CATALOG_FIELD: Final = b"redoubt-search"
+# The auxiliary RDB fields after the keys, with the images of search indexes.
+INDEX_IMAGE_FIELD: Final = b"redoubt-index"
 SITE_FIELD: Final = b"redoubt-site"
 UPSTREAM_FIELD: Final = b"redoubt-upstream"
 SITE_FIELDS: Final = (SITE_FIELD, UPSTREAM_FIELD)

@@ -37,7 +37,7 @@ from redoubt.data.storage.hash_table import Bucket
 from redoubt.persist.codec.constants import VERSION_STREAM_PRODUCERS
 from redoubt.persist.codec.formats import FORMATS, NEWEST, RdbFormat
 from redoubt.persist.rdb.writer import RdbWriter
-from redoubt.persist.replay.markers import CATALOG_FIELD
+from redoubt.persist.replay.markers import CATALOG_FIELD, INDEX_IMAGE_FIELD
 from redoubt.persist.snapshot.entry_queue import EntryQueue
 from redoubt.persist.snapshot.stream_version import StreamVersion
 from redoubt.version import REDIS_VERSION
@@ -76,11 +76,13 @@ def begin_snapshot(
     has_functions: bool = True,
     rdb_format: RdbFormat | None = None,
     is_export: bool = False,
+    has_indexes: bool = True,
 ) -> Snapshot:
     """Start an RDB snapshot of the current dataset, with its auxiliary fields.
 
     Tools can omit the keys or the function libraries through `has_data` and `has_functions`. The default
     format is that of the directive rdb-format. `is_export` says that the reader is not Redoubt.
+    `has_indexes` adds the images of the search indexes, which only a Redoubt server can use.
     """
     fields = [
         (b"redis-ver", REDIS_VERSION.encode()),
@@ -104,7 +106,10 @@ def begin_snapshot(
         state.cluster is not None and state.cluster.is_importing()
     )
     stream_version = StreamVersion(state.limits, not is_receiving) if has_data else None
-    return Snapshot(keyspaces, writer, fields, functions, stream_version)
+    snapshot = Snapshot(keyspaces, writer, fields, functions, stream_version)
+    if has_data and has_indexes and not is_export and state.search.is_active:
+        snapshot.index_images = state.search.index_images()
+    return snapshot
 
 
 def catalog_fields(state: ServerState) -> list[tuple[bytes, bytes]]:
@@ -156,6 +161,8 @@ class Snapshot:
         self.pending_bytes = 0
         self.key_count = 0
         self.keys_written = 0
+        # These follow the keys, and are not part of the point-in-time view.
+        self.index_images: Iterator[bytes] | None = None
         self._writer = writer
         self._queue = EntryQueue(writer, writes_usage=True)
         self._queue.on_held = self.check_alarm
@@ -212,7 +219,7 @@ class Snapshot:
         """Serialize until there is more output. Return False if a value needs too many steps for that."""
         pending_bytes, steps = self.pending_bytes, 0
         while not self.is_done and self.pending_bytes == pending_bytes:
-            if not self._queue.is_empty():
+            if not (self._queue.is_empty() and self._cursors):
                 steps += 1
                 if steps > STEPS_WITHOUT_OUTPUT_MAX:
                     return False
@@ -237,6 +244,8 @@ class Snapshot:
     def _write_next(self) -> None:
         if not self._queue.is_empty():
             self._collect(self._queue.step())
+        elif not self._cursors and self.index_images is not None:
+            self._write_image(self.index_images)
         elif not self._cursors:
             if self._stream_version is not None:
                 version_met = self._writer.version_met
@@ -248,6 +257,14 @@ class Snapshot:
             self.give_up()
         elif not self._cursors[-1].advance():
             self._cursors.pop()
+
+    def _write_image(self, pieces: Iterator[bytes]) -> None:
+        piece = next(pieces, None)
+        if piece is None:
+            self.index_images = None
+        elif piece:
+            self._writer.packed_field(INDEX_IMAGE_FIELD, piece)
+            self._collect(self._writer.take())
 
     def take(self) -> list[bytes]:
         """Remove and return all pending chunks."""
@@ -286,6 +303,7 @@ class Snapshot:
         for cursor in self._cursors:
             cursor.finish()
         self._cursors = []
+        self.index_images = None
         self._queue.give_up()
         self.is_done = True
 

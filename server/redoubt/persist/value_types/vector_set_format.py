@@ -4,8 +4,8 @@
     element      name, [attributes], quantized vector, number of parameters, parameters
     parameters   node ID, top layer, each layer's (link count, capacity, links), scales
 
-Newer Redis releases add a number to each layer, and still read the form above. Redoubt writes the links only
-for Redis. The reader skips the links, and the server builds its own graph in the background.
+Newer Redis releases add a number to each layer, and still read the form above. The reader keeps only the
+links that Redoubt wrote (`imported_graph`). For other vectors, the server builds a graph in the background.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from functools import partial
 from typing import Final
 
 from redoubt.data.vector_sets.exported_graph import ExportedGraph
+from redoubt.data.vector_sets.imported_graph import ImportedGraph
 from redoubt.data.vector_sets.projection import matrix_bytes, matrix_slice
 from redoubt.data.vector_sets.quantization import SCALES
 from redoubt.data.vector_sets.shape import M_DEFAULT, Element, Shape
@@ -50,10 +51,10 @@ def write_set(view: VectorSetView, out: ModuleWriter) -> Iterator[None]:
             if out.string(text):
                 yield from out.pause()
         layers = graph.pop(member_id)
-        parameters = [member_id + 1, len(layers) - 1]  # Redis numbers nodes from 1
+        parameters = [*graph.node_ids([member_id]), len(layers) - 1]
         for layer, links in enumerate(layers):
             capacity = max(len(links), shape.m if layer else 2 * shape.m)
-            parameters += [len(links), capacity, *[other + 1 for other in links]]
+            parameters += [len(links), capacity, *graph.node_ids(links)]
         if out.unsigned_list([len(parameters) + 1, *parameters, int.from_bytes(scales, "little")]):
             yield from out.pause()
 
@@ -63,12 +64,14 @@ class VectorSetReader(ValueReader):
 
     def __init__(self) -> None:
         self.vector_set: VectorSet | None = None
+        self.graph: ImportedGraph
         self.count = 0
         self.has_attributes = False
 
     def read(self, source: RdbSource) -> VectorSet:
         if self.vector_set is None:
             self.vector_set = VectorSet(self._read_header(source))
+            self.graph = ImportedGraph(self.vector_set.members.store)
             source.commit()
         vector_set = self.vector_set
         while vector_set.count() < self.count:
@@ -76,6 +79,7 @@ class VectorSetReader(ValueReader):
             source.commit()
         if not self.count:
             raise source.empty()
+        self.graph.finish()
         vector_set.measure()
         if source.limits.on_vectors_loaded is not None:
             source.limits.on_vectors_loaded(vector_set.members.store)
@@ -106,13 +110,15 @@ class VectorSetReader(ValueReader):
         parameter_count = fields.unsigned()
         if not PARAMETERS_MIN <= parameter_count <= PARAMETERS_MAX:
             raise source.corrupt("the links of a vector", f"{parameter_count} parameters")
-        scales = fields.unsigned_list(parameter_count)[-1].to_bytes(SCALES.size, "little")
+        parameters = fields.unsigned_list(parameter_count)
+        scales = parameters[-1].to_bytes(SCALES.size, "little")
         if vector_set.members.id_of(name) is not None:
             raise source.corrupt("distinct elements in a vector set", f"{name[:64]!r} twice")
         try:
             vector_set.put(Element(name, attributes, blob, scales))
         except InvalidVector as error:
             raise source.unsupported("a valid vector", f"{error} in the element {name[:64]!r}") from None
+        self.graph.add(vector_set.count() - 1, parameters)
 
 
 def _is_standard_matrix(shape: Shape, matrix: bytes) -> bool:

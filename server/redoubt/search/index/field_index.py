@@ -39,7 +39,11 @@ class FieldIndex(ABC):
 
     @abstractmethod
     def store(self, document_id: int, values: list[Any]) -> Work[None]:
-        """Replace the values of a document. A new id is always the next one."""
+        """Replace the values of a document. A new id is the next one, unless it is reserved."""
+
+    def reserve(self, id_count: int) -> None:
+        """Let `store` take any id below this count."""
+        return
 
     def sort_value(self, document_id: int) -> float | bytes | None:
         return self.sort_texts.get(document_id)

@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from math import isfinite
 from typing import Any
 
+import numpy as np
+from numpy.typing import NDArray
 from pyroaring import BitMap
 
 from redoubt.commands.arguments import number
@@ -25,7 +27,7 @@ from redoubt.search.index.columns import Column
 from redoubt.search.index.field_index import FieldIndex
 from redoubt.search.index.key_table import KeyTable
 from redoubt.search.index.numeric_index import GeoIndex, NumericIndex
-from redoubt.search.index.postings import Floats, gathered
+from redoubt.search.index.postings import Floats, gathered, pad
 from redoubt.search.index.shape_index import ShapeIndex
 from redoubt.search.index.statistics import statistics_of
 from redoubt.search.index.tag_index import TagIndex
@@ -45,13 +47,14 @@ class Failures:
 
 
 class Pin:
-    """A context that collects the ids that change. The index does not reuse these ids meanwhile."""
+    """A context that collects the ids that change, beginning with `ids`."""
 
-    def __init__(self, pins: dict[int, BitMap]) -> None:
+    def __init__(self, pins: dict[int, BitMap], ids: Iterable[int] = ()) -> None:
         self._pins = pins
+        self._ids = ids
 
     def __enter__(self) -> BitMap:
-        changed = self._pins[id(self)] = BitMap()
+        changed = self._pins[id(self)] = BitMap(self._ids)
         return changed
 
     def __exit__(self, *_: object) -> None:
@@ -74,7 +77,9 @@ class Index:
         self._table = KeyTable()
         self.ids = self._table.ids
         self._pins: dict[int, BitMap] = {}
-        self._changes: deque[Work[None]] = deque()
+        self._watches: dict[int, BitMap] = {}
+        self._changes: deque[tuple[int, Work[None]]] = deque()
+        self.unverified = BitMap()  # the documents from an image whose keys have not been read yet
 
     def __len__(self) -> int:
         return len(self.ids)
@@ -108,14 +113,28 @@ class Index:
     def settle(self) -> Work[None]:
         """Complete the queued changes."""
         while self._changes:
-            if next(self._changes[0], True):
+            if next(self._changes[0][1], True):
                 self._changes.popleft()
             if self._changes:
                 yield
 
     def pinned(self) -> Pin:
-        """Return the context in which a query can keep ids across pauses."""
+        """Return the context in which a query can keep ids across pauses, because no id is reused."""
         return Pin(self._pins)
+
+    def watched(self) -> Pin:
+        """Return a context that also collects the ids with unfinished changes, and lets ids be reused."""
+        return Pin(self._watches, [document_id for document_id, _ in self._changes])
+
+    def restore(self, ids: list[int], keys: list[bytes]) -> None:
+        """Add the keys of an image, with ascending ids."""
+        for document_id, key in zip(ids, keys, strict=True):
+            self._table.restore(key, document_id)
+        self.unverified.update(ids)
+        for field in self.fields.values():
+            field.reserve(ids[-1] + 1)
+        if self.definition.score_field is not None:
+            pad(self._scores, ids[-1] + 1)
 
     def id_of(self, key: bytes) -> int | None:
         return self._table.id_of(key)
@@ -123,6 +142,9 @@ class Index:
     def key_of(self, document_id: int) -> bytes | None:
         """Return the key, or None if the document has been removed."""
         return self._table.keys.get(document_id)
+
+    def keys_of(self, ids: NDArray[np.uint32]) -> list[bytes | None]:
+        return self._table.keys.many(ids)
 
     @property
     def slots(self) -> int:
@@ -227,9 +249,10 @@ class Index:
             raise
 
     def _enqueue(self, document_id: int, values: list[list[Any] | None], language: bytes) -> None:
-        for changed in self._pins.values():
+        for changed in (*self._pins.values(), *self._watches.values()):
             changed.add(document_id)
-        self._changes.append(self._store(document_id, values, language))
+        self.unverified.discard(document_id)
+        self._changes.append((document_id, self._store(document_id, values, language)))
 
     def _store(self, document_id: int, values: list[list[Any] | None], language: bytes) -> Work[None]:
         self.corpus.language = language

@@ -48,12 +48,21 @@ class KeyTable:
             usable = usable - ids
         document_id = usable.min() if usable else len(self.keys)
         self._free.discard(document_id)
+        self._put(key, document_id)
+        return document_id
+
+    def restore(self, key: bytes, document_id: int) -> None:
+        """Give a new key an id that is above all ids so far."""
+        if document_id > len(self.keys):
+            self._free.add_range(len(self.keys), document_id)
+        self._put(key, document_id)
+
+    def _put(self, key: bytes, document_id: int) -> None:
         self.ids.add(document_id)
         self.keys.put(document_id, key)
         position = _position(key)
         self._order.add(position, document_id)
         self._count(position, 1)
-        return document_id
 
     def remove(self, key: bytes, document_id: int) -> None:
         self._free.add(document_id)

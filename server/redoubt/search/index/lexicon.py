@@ -10,10 +10,11 @@ frequency of 1 is free, and scoring reads the frequencies of many documents with
 
 from __future__ import annotations
 
-from array import array
 from dataclasses import dataclass
 from typing import Final
 from unicodedata import normalize
+
+from pyroaring import BitMap
 
 from redoubt.data.storage.sorted_terms import SortedTerms
 from redoubt.data.work import Work
@@ -65,7 +66,7 @@ class Lexicon:
         self._list_count = 0
         self._aliases: SortedTerms[Entry] = SortedTerms()
         self._metaphone = library("doublemetaphone") if any(each.is_phonetic for each in fields) else None
-        self._free_numbers = array("I")
+        self._free_numbers = BitMap()  # below the highest number
 
     def entries_of(self, word: bytes) -> list[Entry]:
         """Return the entries of a word in all fields and languages."""
@@ -114,6 +115,23 @@ class Lexicon:
         if entry.postings is None:
             self._delete(entry)
 
+    def restore(self, entries: list[Entry]) -> None:
+        """Add complete entries in the order of their keys, which are above all keys so far."""
+        if not entries:
+            return
+        words, numbers = [entry.word for entry in entries], BitMap([entry.number for entry in entries])
+        self.word_count += len(set(words)) - (self.first_word_from(words[0]) == words[0])
+        self.words.extend([entry.key for entry in entries], entries)
+        self._free_numbers.add_range(max(len(self.by_number), 1), numbers.max())
+        self._free_numbers -= numbers
+        lists = [entry.postings for entry in entries if not isinstance(entry.postings, int | None)]
+        self._list_count += len(lists)
+        self.record_count += len(entries) - len(lists) + sum(map(len, lists))
+        for entry, word in zip(entries, words, strict=True):
+            self.by_number.put(entry.number, entry)
+            for alias in self._aliases_of(entry, word):
+                self._aliases.put(alias, entry)
+
     def size_bytes(self) -> int:
         entries = self.words.size_bytes + self._aliases.size_bytes + self.by_number.size_bytes
         return entries + self._list_count * _LIST_BYTES + self.record_count * POSTING_BYTES
@@ -125,11 +143,12 @@ class Lexicon:
         yield from self.by_number.free()
 
     def _create(self, key: bytes) -> Entry:
-        entry = Entry(key, self._free_numbers.pop() if self._free_numbers else self.words.count + 1)
+        entry = Entry(key, self._free_numbers.min() if self._free_numbers else self.words.count + 1)
+        self._free_numbers.discard(entry.number)
         self.word_count += self.first_word_from(entry.word) != entry.word
         self.words.put(key, entry)
         self.by_number.put(entry.number, entry)
-        for alias in self._aliases_of(entry):
+        for alias in self._aliases_of(entry, entry.word):
             self._aliases.put(alias, entry)
         return entry
 
@@ -137,12 +156,12 @@ class Lexicon:
         self.words.remove(entry.key)
         self.word_count -= self.first_word_from(entry.word) != entry.word
         self.by_number.put(entry.number, None)
-        self._free_numbers.append(entry.number)
-        for alias in self._aliases_of(entry):
+        self._free_numbers.add(entry.number)
+        for alias in self._aliases_of(entry, entry.word):
             self._aliases.remove(alias)
 
-    def _aliases_of(self, entry: Entry) -> list[bytes]:
-        word, field = entry.word, self.fields[entry.field_number]
+    def _aliases_of(self, entry: Entry, word: bytes) -> list[bytes]:
+        field = self.fields[entry.key[-2]]
         aliases = [self.sound_of(word)] if field.is_phonetic else []
         if len(word) >= STEMMED_BYTES_MIN and b"NOSTEM" not in field.flags:
             aliases.append(stem_of(word, LANGUAGES[entry.key[-1]]))

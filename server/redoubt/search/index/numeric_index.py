@@ -20,7 +20,7 @@ from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError
 from redoubt.search.index.columns import Column
 from redoubt.search.index.field_index import VALUES_PER_STEP, FieldIndex
-from redoubt.search.index.postings import as_array, blocks, gathered
+from redoubt.search.index.postings import as_array, blocks, gathered, pad
 from redoubt.search.index.sorted_numbers import BLOCK_PAIRS_MAX, SortedNumbers
 from redoubt.search.languages import shown
 from redoubt.search.schema import Field
@@ -57,6 +57,9 @@ class NumericIndex(FieldIndex):
         self._multiple_values.put(document_id, array("d", new) if len(new) > 1 else None)
         yield from _for_each(old, self.order.remove, document_id)
         yield from _for_each(new, self.order.add, document_id)
+
+    def reserve(self, id_count: int) -> None:
+        pad(self.first_values, id_count, nan)
 
     def between(self, low: float, high: float, within: BitMap) -> Work[BitMap]:
         """Return the candidates that have a value in a closed range."""

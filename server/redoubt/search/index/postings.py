@@ -75,6 +75,11 @@ def blocks(ids: BitMap, size: int) -> Iterator[BitMap]:
         yield ids if count <= size else ids[first : first + size]
 
 
+def pad(column: array[Any], length: int, value: float = 0) -> None:
+    """Extend an array to a length."""
+    column += array(column.typecode, [value]) * (length - len(column))
+
+
 def gathered(column: array[float], ids: BitMap | NDArray[Any]) -> Floats:
     """Return a copy of some rows of an array of doubles.
 

@@ -19,7 +19,7 @@ from redoubt.resp.replies import CommandError
 from redoubt.search.index.columns import Column
 from redoubt.search.index.field_index import FieldIndex
 from redoubt.search.index.optional_libraries import library
-from redoubt.search.index.postings import as_array, blocks, gathered
+from redoubt.search.index.postings import as_array, blocks, gathered, pad
 from redoubt.search.languages import shown
 from redoubt.search.schema import Field
 
@@ -68,6 +68,10 @@ class ShapeIndex(FieldIndex):
         self._shapes.put(document_id, values[0].wkb if values else None)
         for column, edge in zip(self._edges, values[0].bounds if values else [nan] * 4, strict=True):
             column[document_id : document_id + 1] = array("d", [edge])
+
+    def reserve(self, id_count: int) -> None:
+        for column in self._edges:
+            pad(column, id_count, nan)
 
     def related(self, relation: bytes, other: Any, within: BitMap) -> Work[BitMap]:
         """Return the candidates whose shapes have a relation, such as WITHIN, to another shape."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from array import array
 from collections import Counter
+from hashlib import blake2b
 from itertools import chain
 from operator import length_hint
 from typing import Any, Final
@@ -20,7 +21,8 @@ from redoubt.data.work import Work
 from redoubt.search.index.columns import Column
 from redoubt.search.index.field_index import VALUES_PER_STEP, FieldIndex, batches
 from redoubt.search.index.lexicon import Lexicon, key_suffix
-from redoubt.search.index.tokenizer import word_batches
+from redoubt.search.index.postings import pad
+from redoubt.search.index.tokenizer import rules_of, word_batches
 from redoubt.search.languages import DEFAULT_STOP_WORDS
 from redoubt.search.schema import Definition, Field, FieldType
 
@@ -80,6 +82,12 @@ class Corpus:
                     yield
         self.peaks[document_id] = max(peak, max(by_word.values(), default=0))
 
+    def restore(self, ids: list[int], lengths: list[float], peaks: list[float]) -> None:
+        """Set the statistics of stored documents."""
+        if self.sequences:
+            np.frombuffer(self.lengths)[ids], np.frombuffer(self.peaks)[ids] = lengths, peaks
+            self.total_length += int(sum(lengths))
+
     def size_bytes(self) -> int:
         return self.lexicon.size_bytes() + self.lengths.__sizeof__() + self.peaks.__sizeof__()
 
@@ -92,7 +100,7 @@ class TextIndex(FieldIndex):
         self.number = corpus.lexicon.fields.index(field)
         self._corpus = corpus
         self._sequences = corpus.sequences[self.number]
-        # A keyed 64-bit hash recognizes an unchanged text without a copy of the text.
+        # A 64-bit hash recognizes an unchanged text without a copy of the text, also after a restart.
         self._fingerprints = array("q")
 
     def parse(self, values: list[Any]) -> list[bytes]:
@@ -100,20 +108,33 @@ class TextIndex(FieldIndex):
 
     def store(self, document_id: int, values: list[bytes]) -> Work[None]:
         if document_id == len(self._fingerprints):
-            self._fingerprints.append(0)
-        if document_id == len(self._corpus.lengths):
-            self._corpus.lengths.append(0)
-            self._corpus.peaks.append(0)
-        fingerprint = hash((self._corpus.language, *values)) if values else 0
+            self.reserve(document_id + 1)
+        self._store_sort_text(document_id, values)
+        fingerprint = _fingerprint(self._corpus.language, values)
         if fingerprint == self._fingerprints[document_id]:
             return
         self._fingerprints[document_id] = fingerprint
         self._corpus.has_new_text = True
-        self._store_sort_text(document_id, values)
         if old := self._sequences.get(document_id):
             yield from self._remove(document_id, old)
         if self.field.is_indexed:
             yield from self._add(document_id, values)
+
+    def reserve(self, id_count: int) -> None:
+        for column in (self._fingerprints, self._corpus.lengths, self._corpus.peaks):
+            pad(column, id_count)
+
+    def stored(self, ids: NDArray[np.uint32]) -> list[list[Any]]:
+        """Return the arguments for `restore`, after the ids."""
+        return [np.frombuffer(self._fingerprints, np.int64)[ids].tolist(), self._sequences.many(ids)]
+
+    def restore(self, ids: list[int], fingerprints: list[int], sequences: list[bytes | None]) -> None:
+        """Add documents whose postings the lexicon restores."""
+        np.frombuffer(self._fingerprints, np.int64)[ids] = fingerprints
+        for document_id, sequence in zip(ids, sequences, strict=True):
+            self._sequences.put(document_id, sequence)
+        numbers = np.frombuffer(b"".join(filter(None, sequences)), np.uint32)
+        self._corpus.position_count += int(np.count_nonzero(numbers != VALUE_BOUNDARY))
 
     def size_bytes(self) -> int:
         return super().size_bytes() + self._sequences.size_bytes + self._fingerprints.__sizeof__()
@@ -160,3 +181,13 @@ class TextIndex(FieldIndex):
         corpus.lengths[document_id] += length
         corpus.total_length += length
         corpus.position_count += count
+
+
+def _fingerprint(language: bytes, texts: list[bytes]) -> int:
+    """Return a hash of everything that decides the words of a field, or 0 without texts."""
+    if not texts:
+        return 0
+    digest = blake2b(rules_of(language), digest_size=8)
+    for text in texts:
+        digest.update(len(text).to_bytes(8) + text)
+    return int.from_bytes(digest.digest(), signed=True)

@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterator
 from functools import cache
 from typing import Any, Final
+from unicodedata import unidata_version
 
 import Stemmer
 
@@ -18,6 +19,8 @@ from redoubt.search.index.field_index import batches
 from redoubt.search.index.optional_libraries import WORD_BREAKER, library
 from redoubt.search.languages import CHINESE, lowered
 
+# Raise this number if any text gets other words, so that a server does not keep the words from a snapshot.
+RULES_VERSION: Final = 1
 # A longer word is data, such as Base64, and has no stem.
 STEMMED_BYTES_MAX: Final = 256
 _PART_BYTES: Final = 8192
@@ -58,6 +61,13 @@ def word_batches(text: bytes, language: bytes) -> Iterator[list[bytes]]:
         else:
             for batch in batches(tokens(part, language), _TOKENS_PER_STEP):
                 yield [normalized(token[0]) for token in batch]
+
+
+@cache
+def rules_of(language: bytes) -> bytes:
+    """Return a text that differs whenever `word_batches` may find other words."""
+    dictionary = library("icu4py").icu_version if language == CHINESE else ""
+    return language + f" {RULES_VERSION} {unidata_version} {dictionary}\n".encode()
 
 
 def stem_of(word: bytes, language: bytes) -> bytes:

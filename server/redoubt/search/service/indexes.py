@@ -30,11 +30,13 @@ from redoubt.search.service.builds import Build
 from redoubt.search.service.catalog import INDEX, SYNONYMS, Catalog, Record
 from redoubt.search.service.index_failure import Failure
 from redoubt.search.service.prefixes import PrefixTable
+from redoubt.search.service.stored_indexes import StoredIndexes
 
 if TYPE_CHECKING:
     from redoubt.data.keyspace.database import Keyspace
     from redoubt.data.keyspace.key_tables import KeyTables
     from redoubt.data.work import Work
+    from redoubt.search.index.index import Index
     from redoubt.search.service.jobs import Scheduler
     from redoubt.search.service.live_index import LiveIndex
     from redoubt.state.server import ServerState
@@ -61,6 +63,7 @@ class Indexes(KeyListener):
         self.catalog = Catalog()
         self.cursors = Cursors()
         self.memory = BackfillMemory(state, self.all)
+        self.stored = StoredIndexes(state, self.load_libraries, self._free)
         self.by_database: defaultdict[int, dict[bytes, LiveIndex]] = defaultdict(dict)
         self._unbuilt: dict[tuple[int, bytes], None] = {}  # the indexes that the next tick creates
         self._freeing: list[Work[None]] = []
@@ -161,7 +164,9 @@ class Indexes(KeyListener):
             raise CommandError(b"ERR DB index is out of range")
         definition = parse_definition(list(record.words or ()))
         require_field_libraries(definition)
-        live = LiveIndex(self.state, record, definition)
+        live = LiveIndex(
+            self.state, record, definition, self.stored.claim(record) if failure is None else None
+        )
         self.by_database[record.database][record.name] = live
         self._active[live] = None
         self.measure_one(live)
@@ -171,7 +176,11 @@ class Indexes(KeyListener):
             self.state.graph_builder.watch(store)
         for keyspace in (live.keyspace, *live.keyspace.arriving):
             keyspace.listen(self)
-        is_recent = is_new and record.version // 1000 >= self.state.now_ms - SKIPPED_SCAN_MS
+        is_recent = (
+            is_new
+            and not live.index.unverified
+            and record.version // 1000 >= self.state.now_ms - SKIPPED_SCAN_MS
+        )
         live.failure = failure
         if failure is None and not (is_recent and live.definition.skips_initial_scan):
             live.backfill()
@@ -191,7 +200,10 @@ class Indexes(KeyListener):
         if not named:
             for keyspace in (live.keyspace, *live.keyspace.arriving):
                 keyspace.unlisten(self)
-        work = live.index.free()
+        self._free(live.index)
+
+    def _free(self, index: Index) -> None:
+        work = index.free()
         self._freeing.append(work)
         self.scheduler.spawn(work, lambda _: self._freeing.remove(work))
 
@@ -275,6 +287,8 @@ class Indexes(KeyListener):
                 self._try_to_create(database, name, is_new=False)
                 if name in self.by_database[database]:
                     self.by_database[database][name].is_rebuild = True
+            if not self.state.replication.is_syncing:
+                self.stored.discard()
         for live in list(self._active):
             live.note_built()
             if live.steps != live.measured_steps or live.is_idle():

@@ -57,7 +57,9 @@ UNCHECKED_DOCUMENT_BYTES: Final = 8 << 20
 class LiveIndex:
     """An index, and the keys that it has yet to read."""
 
-    def __init__(self, state: ServerState, record: Record, definition: Definition) -> None:
+    def __init__(
+        self, state: ServerState, record: Record, definition: Definition, image: Index | None
+    ) -> None:
         self.state = state
         self.record = record
         self.name = record.name
@@ -85,6 +87,9 @@ class LiveIndex:
         self._filter = None if definition.filter is None else DocumentFilter(definition)
         self._update: Work[None] | None = None  # of a large document, which takes several steps
         self._empty_bytes = self.size_bytes()
+        self._has_image = image is not None
+        if image is not None:
+            self.index, self.definition = image, image.definition
 
     @property
     def is_building(self) -> bool:
@@ -166,6 +171,9 @@ class LiveIndex:
                 self._keys_to_scan += keyspace.key_count
                 self._scans.append(self._covered_keys(keyspace))
                 self.is_backfilling = self._awaits_graphs = True
+        if self._has_image:
+            self._scans.append(self._unverified_keys())
+            self.is_backfilling = self._awaits_graphs = True
 
     def review(self, keys: Iterator[bytes | None]) -> None:
         """Read these keys again before the next query."""
@@ -199,6 +207,13 @@ class LiveIndex:
             if not cursor:
                 return
             yield None
+
+    def _unverified_keys(self) -> Iterator[bytes | None]:
+        """Name the documents of an image that the backfill has not found, and then release the graphs."""
+        yield from map(self.index.key_of, self.index.unverified.copy())
+        for store in self.index.vector_stores():
+            store.awaits_vectors = False
+            store.request_building()
 
     # Reading keys.
 

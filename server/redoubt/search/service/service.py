@@ -9,7 +9,7 @@ continues. Inside a transaction or a script nothing can block, and the operation
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Final, TypeVar
 
@@ -30,6 +30,7 @@ from redoubt.search.service.catalog import Catalog, Record, decode_records, enco
 from redoubt.search.service.indexes import Indexes, occupied_slots
 from redoubt.search.service.jobs import TIMED_OUT, Job, JobWaiter, Scheduler, guarded
 from redoubt.search.service.permissions import require_access
+from redoubt.search.service.stored_indexes import pieces_of
 from redoubt.state.server import ServerState, Session, Waiter
 
 if TYPE_CHECKING:
@@ -336,6 +337,13 @@ class SearchService(SearchHook):
 
     def encoded_catalog(self) -> bytes:
         return self.catalog.encode()
+
+    def index_images(self) -> Iterator[bytes]:
+        if self.state.config.search_save_indexes:
+            yield from pieces_of(self.indexes.all())
+
+    def load_index_image(self, piece: bytes, dataset_bytes: int) -> None:
+        self.indexes.stored.load(piece, dataset_bytes)
 
     def catalog_changes(self) -> int:
         return self.catalog.changes

@@ -52,7 +52,7 @@ def test_a_build_ends_with_its_graph_and_queries_do_not_wait_for_the_graph():
     first.release()
     assert counts(client) == (0, 0, 0)
 
-    client.run("SAVE")
+    client.pipeline("CONFIG SET search-save-indexes no", "SAVE")
     restarted = SlowThreads(files=first.files)
     restarted.held = []
     restarted.advance(1000)

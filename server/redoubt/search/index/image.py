@@ -1,0 +1,179 @@
+"""The image of an index: the parts that are expensive to build, in a form that a snapshot can carry.
+
+An image has the document ids, the words and postings of TEXT fields, and the links of vector graphs. It is
+only a head start. The usual backfill then reads every key, and skips the texts and vectors that are
+unchanged. An image that is outdated in any way therefore gives the same index.
+
+That also lets the index change while the image is written. From its first change on, a document is left out
+of all further records. The documents come before the postings, so the image has the words of every document
+that it has postings for. The last records name the changed documents, and the reader removes their texts.
+
+Each record is a list of plain values that takes less than a millisecond to write or to read.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Generator, Iterator
+from typing import Any, Final
+
+from pyroaring import BitMap
+
+from redoubt.data.vectors.store import VectorStore
+from redoubt.data.vectors.stored_graph import Draft, Nodes, nodes_of
+from redoubt.data.work import finish
+from redoubt.search.index.index import Index
+from redoubt.search.index.lexicon import Entry
+from redoubt.search.index.postings import Postings, as_array, as_bitmap, blocks, gathered
+from redoubt.search.index.text_index import TextIndex
+from redoubt.search.index.vector_index import VectorIndex
+from redoubt.search.schema import Definition
+
+DOCUMENTS, WORDS, CHANGED, NODES, GRAPH = range(5)
+DOCUMENTS_PER_RECORD: Final = 128
+WORDS_PER_RECORD: Final = 128
+# A record ends early at this size.
+RECORD_BYTES: Final = 64 << 10
+# Removing a text costs about as much as indexing the text.
+CHANGED_PER_RECORD: Final = 2
+
+
+def is_worth_storing(index: Index) -> bool:
+    """Return whether an image would shorten the backfill."""
+    return bool(index.corpus.position_count) or any(
+        store.table.graphs or store.drafts for store in index.vector_stores()
+    )
+
+
+def records_of(index: Index) -> Generator[list[Any] | None, None, None]:
+    """Yield the records of an image, with None for a pause."""
+    with index.watched() as changed:
+        written = BitMap()
+        for block in blocks(index.ids, DOCUMENTS_PER_RECORD):
+            words = gathered(index.corpus.lengths, block).sum()
+            for ids in blocks(block, 1 + int(len(block) * RECORD_BYTES // (4 * words + 1))):
+                if ids := ids - changed:
+                    written |= ids
+                    yield _documents(index, ids)
+        yield from _words(index, changed)
+        doubtful = changed & written
+    for ids in blocks(doubtful, CHANGED_PER_RECORD):
+        yield [CHANGED, list(ids)]
+    for name, field in index.fields.items():
+        if isinstance(field, VectorIndex):
+            yield from _graphs(name, field.stores[0])
+
+
+def _documents(index: Index, ids: BitMap) -> list[Any]:
+    rows, corpus = as_array(ids), index.corpus
+    texts = [field.stored(rows) for field in _text_fields(index)]
+    lengths, peaks = (gathered(column, rows).tolist() for column in (corpus.lengths, corpus.peaks))
+    return [DOCUMENTS, rows.tolist(), index.keys_of(rows), lengths, peaks, texts]
+
+
+def _words(index: Index, changed: BitMap) -> Iterator[list[Any] | None]:
+    entries: list[list[Any]] = []
+    size_bytes = 0
+    for block in index.corpus.lexicon.words.with_prefix(b""):
+        for _, entry in block:  # An entry that has been deleted meanwhile has no postings.
+            if (postings := _packed(entry.postings, changed)) is not None:
+                planes = entry.planes and [_packed(plane, changed) for plane in entry.planes]
+                entries.append([entry.key, entry.number, postings, planes])
+                size_bytes += 0 if isinstance(postings, int) else len(postings)
+            if len(entries) == WORDS_PER_RECORD or size_bytes > RECORD_BYTES:
+                yield [WORDS, entries]
+                entries, size_bytes = [], 0
+        yield None
+    yield [WORDS, entries]
+
+
+def _packed(postings: Postings, changed: BitMap) -> int | bytes | None:
+    """Return one id, or the bytes of an array or a bitmap after the letter of that type."""
+    if postings is None or isinstance(postings, int):
+        return None if postings is None or postings in changed else postings
+    if changed and changed.intersect(ids := as_bitmap(postings)):
+        postings = ids - changed
+        if len(postings) < 2:
+            return postings[0] if postings else None
+    return b"B" + postings.serialize() if isinstance(postings, BitMap) else b"A" + postings.tobytes()
+
+
+def _unpacked(packed: int | bytes | None) -> Postings:
+    if not isinstance(packed, bytes):
+        return packed
+    return BitMap.deserialize(packed[1:]) if packed.startswith(b"B") else array("I", packed[1:])
+
+
+def _graphs(name: bytes, store: VectorStore) -> Iterator[list[Any] | None]:
+    """Yield each graph as nodes. Only a graph that ends with a true GRAPH record is complete."""
+    for draft in list(store.drafts) if store.awaits_vectors else ():
+        for nodes in draft.nodes():
+            yield [NODES, name, *nodes]
+            if not store.awaits_vectors:
+                break
+        yield [GRAPH, name, store.awaits_vectors]
+        if not store.awaits_vectors:
+            break
+    yield from store.adopt_drafts()
+    for graph in store.table.graphs:
+        for some in nodes_of(store.table, graph):
+            yield some and [NODES, name, *some]
+        yield [GRAPH, name, not graph.is_damaged]
+
+
+class ImageReader:
+    """Fills a new index. After any exception, the index is only good for `free`."""
+
+    def __init__(self, definition: Definition) -> None:
+        self.index = Index(definition)
+        self._draft: Draft | None = None
+        self._draft_bytes = 0
+
+    def size_bytes(self) -> int:
+        """Return the size of the index, before the backfill adds the vectors and the other fields."""
+        return self.index.size_bytes() + self._draft_bytes
+
+    def read(self, record: list[Any]) -> None:
+        kind, *values = record
+        if kind == DOCUMENTS:
+            self._read_documents(*values)
+        elif kind == WORDS:
+            entries = [
+                Entry(key, number, _unpacked(postings), planes and list(map(_unpacked, planes)))
+                for key, number, postings, planes in values[0]
+            ]
+            self.index.corpus.lexicon.restore(entries)
+        elif kind == CHANGED:
+            for document_id in values[0]:
+                for field in _text_fields(self.index):
+                    finish(field.store(document_id, []))
+                finish(self.index.corpus.measure_peak(document_id))
+        else:
+            self._read_graph(kind, *values)
+
+    def _read_documents(
+        self, ids: list[int], keys: list[bytes], lengths: list[float], peaks: list[float], texts: list[Any]
+    ) -> None:
+        self.index.restore(ids, keys)
+        self.index.corpus.restore(ids, lengths, peaks)
+        for field, stored in zip(_text_fields(self.index), texts, strict=True):
+            field.restore(ids, *stored)
+
+    def _read_graph(self, kind: int, name: bytes, *values: Any) -> None:
+        field = self.index.fields[name]
+        if kind not in (NODES, GRAPH) or not isinstance(field, VectorIndex):
+            raise ValueError("a record has an unknown kind")
+        store = field.stores[0]
+        if kind == NODES:
+            self._draft = self._draft or Draft(store.table)
+            self._draft.add(Nodes(*values))
+            self._draft_bytes += sum(map(len, values))
+            return
+        draft, self._draft = self._draft, None
+        if draft is not None and values[0]:
+            store.drafts.append(draft)
+            store.awaits_vectors = True
+
+
+def _text_fields(index: Index) -> list[TextIndex]:
+    return [field for field in index.fields.values() if isinstance(field, TextIndex)]

@@ -1,0 +1,163 @@
+"""Writes the images of indexes into snapshots, and keeps loaded images until their indexes are created.
+
+The images follow the keys, as many auxiliary fields of the same name, which other servers and older releases
+ignore. A field is one letter and a piece of a message. The letter says whether the message continues. A
+message is a CRC-32 and a MessagePack list:
+
+    [BEGIN, format, byte order, database, name, the arguments of FT.CREATE]
+    [RECORD, a record of `redoubt.search.index.image`]
+    [END]
+
+Each CRC continues the previous one from BEGIN on, so a lost or repeated message is also noticed. An image is
+only an optimization. Whatever is wrong with an image, the server drops it and builds the index from the keys.
+"""
+
+from __future__ import annotations
+
+import logging
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from typing import TYPE_CHECKING, Any, Final
+from zlib import crc32
+
+from redoubt.resp.replies import CommandError
+from redoubt.search.schema import parse_definition
+from redoubt.search.service.backfill_memory import BACKFILL_MEMORY_MAX
+
+if TYPE_CHECKING:
+    from redoubt.search.index.image import ImageReader
+    from redoubt.search.index.index import Index
+    from redoubt.search.service.catalog import Record
+    from redoubt.search.service.live_index import LiveIndex
+    from redoubt.state.server import ServerState
+
+log = logging.getLogger("redoubt")
+
+# Raise this number with any change of the records. A server builds the index again if the number differs.
+FORMAT: Final = 1
+BEGIN, RECORD, END = range(3)
+PIECE_BYTES: Final = 128 << 10
+_CONTINUED: Final = b"+"
+_LAST: Final = b"."
+# An image gives way this far below the level at which a full sync would drop the replica's old dataset.
+FREE_BYTES_MIN: Final = 4 << 20
+
+Identity = tuple[int, bytes, tuple[bytes, ...]]
+
+
+def pieces_of(indexes: list[LiveIndex]) -> Iterator[bytes]:
+    """Yield the fields for a snapshot, with an empty string for a pause."""
+    from msgpack import packb
+
+    for live in indexes:
+        checksum = 0
+        for message in _messages(live):
+            if message is None:
+                yield b""
+                continue
+            packed = packb(message)
+            checksum = crc32(packed, checksum)
+            data = checksum.to_bytes(4) + packed
+            for first in range(0, len(data), PIECE_BYTES):
+                past = first + PIECE_BYTES
+                yield (_CONTINUED if past < len(data) else _LAST) + data[first:past]
+
+
+def _messages(live: LiveIndex) -> Iterator[list[Any] | None]:
+    from redoubt.search.index.image import is_worth_storing, records_of
+
+    if live.is_retired or not is_worth_storing(live.index):
+        return
+    yield [BEGIN, FORMAT, sys.byteorder, live.record.database, live.name, live.record.words]
+    with closing(records_of(live.index)) as records:
+        while not live.is_retired:  # A retired index is being freed.
+            if (record := next(records, [])) == []:
+                yield [END]
+                return
+            yield record and [RECORD, record]
+
+
+class StoredIndexes:
+    """The images of the current load. `prepare` loads the libraries, and `free` takes an unused index."""
+
+    def __init__(
+        self, state: ServerState, prepare: Callable[[], None], free: Callable[[Index], None]
+    ) -> None:
+        self._state = state
+        self._prepare = prepare
+        self._free = free
+        self._complete: dict[Identity, Index] = {}
+        self._complete_bytes = 0
+        self._reading: tuple[Identity, ImageReader] | None = None
+        self._pieces: list[bytes] = []
+        self._checksum = 0
+
+    def load(self, piece: bytes, dataset_bytes: int) -> None:
+        """Read the next field of a snapshot, whose keys have taken `dataset_bytes`."""
+        self._pieces.append(piece[1:])
+        try:
+            if not piece.startswith(_CONTINUED):
+                data, self._pieces = b"".join(self._pieces), []
+                self._read(data)
+            self._require_room(dataset_bytes)
+        except Exception as error:  # This is the edge between a file's content and the server.
+            self._drop(error.text.decode("latin-1") if isinstance(error, CommandError) else str(error))
+
+    def claim(self, record: Record) -> Index | None:
+        """Hand over the image of a definition, if the load had one."""
+        return self._complete.pop((record.database, record.name, record.words or ()), None)
+
+    def discard(self) -> None:
+        """Free the images that no index has claimed."""
+        self._drop("the image is incomplete")
+        while self._complete:
+            self._free(self._complete.popitem()[1])
+        self._complete_bytes = 0
+
+    def _read(self, data: bytes) -> None:
+        from msgpack import unpackb
+
+        checksum, packed = int.from_bytes(data[:4]), memoryview(data)[4:]
+        if checksum == crc32(packed):
+            self._drop("the image is incomplete")
+        elif self._reading is None:
+            return
+        elif checksum != crc32(packed, self._checksum):
+            raise ValueError("the image is damaged")
+        self._checksum = checksum
+        kind, *values = unpackb(packed)
+        if kind == BEGIN:
+            self._begin(*values)
+        elif self._reading is not None and kind == RECORD:
+            self._reading[1].read(values[0])
+        elif self._reading is not None:
+            (identity, reader), self._reading = self._reading, None
+            self._complete_bytes += reader.size_bytes()
+            self._complete[identity] = reader.index
+
+    def _begin(self, format_number: int, *values: Any) -> None:
+        if format_number != FORMAT or values[0] != sys.byteorder:
+            raise ValueError("another release or platform wrote the image")
+        self._prepare()
+        from redoubt.search.index.image import ImageReader
+
+        _, database, name, words = values
+        self._reading = (database, name, tuple(words)), ImageReader(parse_definition(words))
+
+    def _require_room(self, dataset_bytes: int) -> None:
+        """Raise MemoryError before an image takes memory that the dataset or a backfill would not get."""
+        if self._reading is None:
+            return
+        used_bytes = dataset_bytes + self._complete_bytes + self._reading[1].size_bytes()
+        if 0 < BACKFILL_MEMORY_MAX * self._state.config.maxmemory < used_bytes:
+            raise MemoryError("the image does not fit in maxmemory")
+        if self._state.memory.available_bytes() < FREE_BYTES_MIN + 4 * PIECE_BYTES * len(self._pieces):
+            raise MemoryError("the image does not fit in the memory limit")
+
+    def _drop(self, reason: str) -> None:
+        reading, self._reading, self._pieces = self._reading, None, []
+        if reading is not None:
+            name = reading[0][1].decode(errors="replace")
+            log.warning("Index %r is built from its keys, and not from the snapshot: %s", name, reason)
+            self._free(reading[1].index)
