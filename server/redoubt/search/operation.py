@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from redoubt.resp.replies import ErrorReply
+from redoubt.resp.replies import CommandError, ErrorReply
 
 if TYPE_CHECKING:
     from pyroaring import BitMap
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from redoubt.data.work import Work
     from redoubt.resp.replies import Reply
     from redoubt.search.documents import Document
+    from redoubt.search.index.corpus_statistics import Statistics
     from redoubt.search.index.index import Index
     from redoubt.state.server import Session
 
@@ -41,6 +42,7 @@ class ShardView:
     allowed: BitMap | None = None  # the documents that this shard answers for, or None for all
     is_repeat: bool = False  # this node has already answered the same command for other slots
     is_only_shard: bool = False  # the merge gets no other partial result
+    statistics: Statistics | None = None  # of all shards, for text scores
 
 
 class Operation(ABC):
@@ -51,6 +53,7 @@ class Operation(ABC):
     needs_complete_index = True  # False if the operation also runs during a backfill
     is_write = False  # the operation deletes documents
     has_cursor = False  # FT.AGGREGATE with WITHCURSOR
+    is_preliminary = False  # the operation prepares a query, and does not count as one
 
     @abstractmethod
     def on_shard(self, view: ShardView) -> Work[Partial]:
@@ -59,6 +62,14 @@ class Operation(ABC):
     @abstractmethod
     def merge(self, partials: list[Partial], ctx: Session) -> Work[Reply]:
         """Combine the parts, which are in no particular order."""
+
+    def scores_text(self, config: Config) -> bool:
+        """Return whether the result depends on the statistics of the corpus."""
+        return False
+
+    def count_terms(self, view: ShardView) -> Work[Statistics]:
+        """Return one shard's statistics for an operation that scores text."""
+        raise CommandError(b"ERR the command scores no text")
 
     def has_follow_up(self, reply: Reply) -> bool:
         """Return whether a blocked client needs `conclude` after this merged reply or error."""

@@ -1,7 +1,7 @@
 """The arguments of a VECTOR field in FT.CREATE.
 
 `schema.py` calls the parser. SVS-VAMANA fields use the same graph as HNSW fields, so each Vamana parameter
-sets its HNSW counterpart.
+sets its HNSW counterpart. As in Redis Open Source, every COMPRESSION means 8 bits for each component.
 """
 
 from __future__ import annotations
@@ -22,11 +22,15 @@ _MANDATORY: Final = (b"TYPE", b"DIM", b"DISTANCE_METRIC")
 _OPTIONAL: Final = {
     FLAT: (b"INITIAL_CAP", b"BLOCK_SIZE"),
     HNSW: (b"INITIAL_CAP", b"BLOCK_SIZE", b"M", b"EF_CONSTRUCTION", b"EF_RUNTIME", b"EPSILON"),
-    VAMANA: (b"GRAPH_MAX_DEGREE", b"CONSTRUCTION_WINDOW_SIZE", b"SEARCH_WINDOW_SIZE", b"EPSILON"),
-}
+    VAMANA: (
+        b"GRAPH_MAX_DEGREE", b"CONSTRUCTION_WINDOW_SIZE", b"SEARCH_WINDOW_SIZE", b"EPSILON",
+        b"COMPRESSION", b"TRAINING_THRESHOLD", b"REDUCE",
+    ),
+}  # fmt: skip
 _CHOICES: Final = {
     b"TYPE": (b"FLOAT32", b"FLOAT64", b"FLOAT16", b"BFLOAT16", b"INT8", b"UINT8"),
     b"DISTANCE_METRIC": (b"L2", b"IP", b"COSINE"),
+    b"COMPRESSION": (b"LVQ8", b"LVQ4", b"LVQ4X4", b"LVQ4X8", b"LEANVEC4X8", b"LEANVEC8X8", b"GLOBALSQ8"),
 }
 # The upper bounds limit the memory of a vector, and the time of one step in a graph.
 EF_RUNTIME_MAX: Final = 1_000_000
@@ -40,7 +44,10 @@ _RANGES: Final = {
     b"CONSTRUCTION_WINDOW_SIZE": (1, 4096),
     b"EF_RUNTIME": (1, EF_RUNTIME_MAX),
     b"SEARCH_WINDOW_SIZE": (1, EF_RUNTIME_MAX),
+    b"TRAINING_THRESHOLD": (1024, 100 * 1024),
+    b"REDUCE": (1, 32768),
 }
+TRAINING_THRESHOLD_DEFAULT: Final = 10 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +62,7 @@ class VectorSchema:
     ef_construction: int
     ef_runtime: int
     epsilon: float
+    training_threshold: int = 0  # the number of vectors at which the field is compressed, or 0
 
     def describe(self) -> dict[bytes, bytes | int | float]:
         """Return the entries for FT.INFO."""
@@ -69,6 +77,8 @@ class VectorSchema:
             entries[b"ef_runtime"] = self.ef_runtime
         elif self.algorithm == VAMANA:
             entries |= {b"graph_max_degree": self.degree, b"construction_window_size": self.ef_construction}
+        if self.training_threshold:
+            entries |= {b"compression": b"GlobalSQ8", b"training_threshold": self.training_threshold}
         return entries
 
 
@@ -93,7 +103,21 @@ def parse_vector_schema(arguments: Arguments) -> VectorSchema:
         ef_construction=int(given.get(b"EF_CONSTRUCTION", given.get(b"CONSTRUCTION_WINDOW_SIZE", 200))),
         ef_runtime=int(given.get(b"EF_RUNTIME", given.get(b"SEARCH_WINDOW_SIZE", 10))),
         epsilon=number(given.get(b"EPSILON", b"0.01")),
+        training_threshold=_training_threshold(given),
     )
+
+
+def _training_threshold(given: dict[bytes, bytes]) -> int:
+    compression = given.get(b"COMPRESSION", b"")
+    if b"REDUCE" in given and not compression.startswith(b"LEANVEC"):
+        raise CommandError(b"REDUCE is irrelevant when compression is not of type LeanVec")
+    if not compression:
+        if b"TRAINING_THRESHOLD" in given:
+            raise CommandError(b"TRAINING_THRESHOLD is irrelevant when compression was not requested")
+        return 0
+    if given[b"TYPE"] not in (b"FLOAT32", b"FLOAT16"):
+        raise CommandError(b"COMPRESSION needs the TYPE FLOAT32 or FLOAT16")
+    return int(given.get(b"TRAINING_THRESHOLD", TRAINING_THRESHOLD_DEFAULT))
 
 
 def _parameters(arguments: Arguments, algorithm: bytes) -> dict[bytes, bytes]:

@@ -62,7 +62,7 @@ def test_added_copied_and_loaded_sets_get_a_graph_without_any_query(filled):
     for line in ("PING", "DEBUG RELOAD", "COPY v copy"):
         filled.ask(*line.split())
         assert (pending(filled), filled.ask("VSIM", "v", "ELE", 5)) == (COUNT, nearest(5, range(COUNT)))
-        filled.harness.advance(100)
+        filled.harness.advance(150)  # the next tick, and the steps that adopt a stored graph
         assert (pending(filled), filled.ask("VSIM", "v", "ELE", 5, "EF", 40)) == (0, nearest(5, range(COUNT)))
     assert nearest(5, range(COUNT))[1] in filled.ask("VLINKS", "v", 5)[-1]
 

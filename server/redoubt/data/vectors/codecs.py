@@ -33,8 +33,6 @@ _QUANTIZERS: Final = {
 }
 _ONE: Final = np.ones((), np.float32)
 _FLOAT32_MAX: Final = np.finfo(np.float32).max
-# Rounding a unit vector to FLOAT16 changes its squared length by less than this.
-FLOAT16_ERROR_MAX: Final = 0.001
 # Stores with equal options share a codec. An application has only a few kinds of vectors.
 SHARED_CODECS_MAX: Final = 64
 
@@ -44,6 +42,8 @@ def codec_for(options: VectorOptions) -> Codec:
     """Return the codec for a store."""
     if options.element_type is ElementType.BIT:
         return BitCodec(options)
+    if options.ranges:
+        return RangeCodec(options)
     return ScalarCodec(options) if options.element_type in _QUANTIZERS else Codec(options)
 
 
@@ -124,10 +124,12 @@ class ScalarCodec(Codec):
     the squared Euclidean distance is insensitive to that, and equals the cosine distance of unit vectors.
     """
 
+    # Rounding a unit vector changes its squared length by less than this.
+    length_error_max = 0.001
+
     def __init__(self, options: VectorOptions) -> None:
         super().__init__(options)
-        stored_type = ElementType.FLOAT16 if self.is_cosine else options.element_type
-        self.quantizer = faiss.ScalarQuantizer(options.dimensions, _QUANTIZERS[stored_type])
+        self.quantizer = self._new_quantizer()
         self.code_bytes = self.quantizer.code_size
         self.is_euclidean = options.metric is not Metric.IP
         self.scanner = self.quantizer.select_InvertedListScanner(self._faiss_metric(), None, True, None)
@@ -157,12 +159,16 @@ class ScalarCodec(Codec):
         raw[positions] = heap
         distances = self.distances(raw[:count])
         if self.is_cosine:
-            _correct_zero_vectors(distances, query, chosen)
+            self._correct_zero_vectors(distances, query, chosen)
         return distances
 
     def new_storage(self) -> tuple[Any, Any]:
         storage = faiss.IndexScalarQuantizer(self.quantizer.d, self.quantizer.qtype, self._faiss_metric())
         return storage, storage.codes
+
+    def _new_quantizer(self) -> Any:
+        stored_type = ElementType.FLOAT16 if self.is_cosine else self.options.element_type
+        return faiss.ScalarQuantizer(self.options.dimensions, _QUANTIZERS[stored_type])
 
     def _code(self, vector: Vector) -> Codes:
         vector = super().query(vector)
@@ -170,14 +176,40 @@ class ScalarCodec(Codec):
         self.quantizer.compute_codes_c(pointer(vector), pointer(code), 1)
         return code
 
+    def _correct_zero_vectors(self, distances: Distances, query: Operand, codes: Codes) -> None:
+        """Give zero vectors the cosine distance 1. The Euclidean formula gives about 0.5 instead."""
+        if query.any():
+            suspects = np.flatnonzero(abs(distances - 0.5) < self.length_error_max)
+            is_zero = (codes[suspects] == np.frombuffer(self.zero_code, np.uint8)).all(axis=1)
+            distances[suspects[is_zero]] = 1
+        else:
+            distances.fill(1)
 
-def _correct_zero_vectors(distances: Distances, query: Operand, codes: Codes) -> None:
-    """Give zero vectors the cosine distance 1. The Euclidean formula gives about 0.5 instead."""
-    if query.any():
-        suspects = np.flatnonzero(abs(distances - 0.5) < FLOAT16_ERROR_MAX)
-        distances[suspects[~codes[suspects].any(axis=1)]] = 1
-    else:
-        distances.fill(1)
+
+class RangeCodec(ScalarCodec):
+    """Divides the range of each dimension into 256 levels. A component outside its range takes the limit."""
+
+    length_error_max = 0.05
+
+    def query(self, vector: Vector) -> Operand:
+        return Codec.query(self, vector)
+
+    def new_storage(self) -> tuple[Any, Any]:
+        storage, codes = super().new_storage()
+        faiss.copy_array_to_vector(self._ranges(), storage.sq.trained)
+        storage.is_trained = True
+        return storage, codes
+
+    def _new_quantizer(self) -> Any:
+        quantizer = faiss.ScalarQuantizer(self.options.dimensions, faiss.ScalarQuantizer.QT_8bit)
+        faiss.copy_array_to_vector(self._ranges(), quantizer.trained)
+        return quantizer
+
+    def _ranges(self) -> NDArray[np.float32]:
+        ranges = np.frombuffer(self.options.ranges, "<f4").astype(np.float32)
+        if len(ranges) != 2 * self.options.dimensions or not np.isfinite(ranges).all():
+            raise ValueError("the ranges do not fit the vectors")
+        return ranges
 
 
 class BitCodec(Codec):

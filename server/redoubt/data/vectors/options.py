@@ -58,6 +58,8 @@ class VectorOptions:
     algorithm: Algorithm = Algorithm.FLAT
     m: int = 16
     ef_construction: int = 200
+    # For 8 bits per component: the lowest value of each dimension, and then each width, as 32-bit floats.
+    ranges: bytes = b""
 
     def blob_bytes(self) -> int:
         """Return the length of one vector in binary form."""

@@ -42,6 +42,18 @@ def build_query(argv: list[bytes], service: SearchService) -> Operation:
     return operation_of(argv, service.cursors, service.scheduler.clock_us)
 
 
+@operations.register(operations.COUNT_TERMS, operations.WITH_COUNTS)
+def build_round(argv: list[bytes], service: SearchService) -> Operation:
+    """Parse another node's request for one round of a query with text scores."""
+    from redoubt.search.pipeline.shared_statistics import Counting, Informed
+
+    query = argv[2:] if argv[0] == operations.COUNT_TERMS else argv[3:]
+    if len(query) < 3:
+        raise CommandError(b"ERR the query is incomplete")
+    operation = build_query(query, service)
+    return Counting(operation) if argv[0] == operations.COUNT_TERMS else Informed(operation, argv[2])
+
+
 @operations.register(operations.CURSOR_LISTING, operations.CURSOR_PAGE)
 def build_cursor_operation(argv: list[bytes], service: SearchService) -> Operation:
     """Parse another node's request for the keys or the rows of a cursor."""

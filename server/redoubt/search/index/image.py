@@ -29,7 +29,7 @@ from redoubt.search.index.text_index import TextIndex
 from redoubt.search.index.vector_index import VectorIndex
 from redoubt.search.schema import Definition
 
-DOCUMENTS, WORDS, CHANGED, NODES, GRAPH = range(5)
+DOCUMENTS, WORDS, CHANGED, RANGES, NODES, GRAPH = range(6)
 DOCUMENTS_PER_RECORD: Final = 128
 WORDS_PER_RECORD: Final = 128
 # A record ends early at this size.
@@ -77,7 +77,7 @@ def _words(index: Index, changed: BitMap) -> Iterator[list[Any] | None]:
     for block in index.corpus.lexicon.words.with_prefix(b""):
         for _, entry in block:  # An entry that has been deleted meanwhile has no postings.
             if (postings := _packed(entry.postings, changed)) is not None:
-                planes = entry.planes and [_packed(plane, changed) for plane in entry.planes]
+                planes = [_packed(plane, changed) for plane in entry.planes] if entry.planes else None
                 entries.append([entry.key, entry.number, postings, planes])
                 size_bytes += 0 if isinstance(postings, int) else len(postings)
             if len(entries) == WORDS_PER_RECORD or size_bytes > RECORD_BYTES:
@@ -106,6 +106,8 @@ def _unpacked(packed: int | bytes | None) -> Postings:
 
 def _graphs(name: bytes, store: VectorStore) -> Iterator[list[Any] | None]:
     """Yield each graph as nodes. Only a graph that ends with a true GRAPH record is complete."""
+    if store.options.ranges:
+        yield [RANGES, name, store.options.ranges]
     for draft in list(store.drafts) if store.awaits_vectors else ():
         for nodes in draft.nodes():
             yield [NODES, name, *nodes]
@@ -161,8 +163,11 @@ class ImageReader:
 
     def _read_graph(self, kind: int, name: bytes, *values: Any) -> None:
         field = self.index.fields[name]
-        if kind not in (NODES, GRAPH) or not isinstance(field, VectorIndex):
+        if kind not in (RANGES, NODES, GRAPH) or not isinstance(field, VectorIndex):
             raise ValueError("a record has an unknown kind")
+        if kind == RANGES:
+            field.stores = field.compressed_stores(values[0])
+            return
         store = field.stores[0]
         if kind == NODES:
             self._draft = self._draft or Draft(store.table)

@@ -2,17 +2,22 @@
 
 The first vector of a document has the document's id. A JSONPath can select further vectors, which go into a
 second store under ids of their own. The distance of a document is that of its nearest vector.
+
+A field with COMPRESSION starts with exact vectors and no graph. At its training threshold, the field learns
+the range of each dimension, and replaces its stores with 8-bit stores.
 """
 
 from __future__ import annotations
 
 from array import array
+from dataclasses import replace
 from math import inf
 from typing import Any
 
 from pyroaring import BitMap
 
 from redoubt.data.json.path_parser import parse_path
+from redoubt.data.vectors.compression import copy_vectors, learn_ranges
 from redoubt.data.vectors.decoding import InvalidVector, Vector, from_blob, from_numbers
 from redoubt.data.vectors.neighbors import Neighbors
 from redoubt.data.vectors.options import Algorithm, ElementType, Metric, VectorOptions
@@ -37,7 +42,7 @@ class VectorIndex(FieldIndex):
             schema.dimensions,
             ElementType(schema.element_type.decode()),
             Metric(schema.metric.decode()),
-            Algorithm.FLAT if schema.algorithm == FLAT else Algorithm.HNSW,
+            Algorithm.FLAT if schema.algorithm == FLAT or schema.training_threshold else Algorithm.HNSW,
             schema.degree // 2,
             schema.ef_construction,
         )
@@ -76,6 +81,16 @@ class VectorIndex(FieldIndex):
                 self.stores[1].remove(vector_id)
             if not position % 16:
                 yield
+        if 0 < self.schema.training_threshold <= self.record_count() and not self.stores[0].options.ranges:
+            stores = self.compressed_stores((yield from learn_ranges(self.stores)))
+            for source, target in zip(self.stores, stores, strict=True):
+                yield from copy_vectors(source, target)
+            self.stores = stores  # A paused search continues in the old stores.
+
+    def compressed_stores(self, ranges: bytes) -> list[VectorStore]:
+        """Return empty stores for 8-bit vectors. Raise ValueError if the ranges are invalid."""
+        options = replace(self.options, algorithm=Algorithm.HNSW, ranges=ranges)
+        return [VectorStore(options) for _ in self.stores]
 
     def nearest(self, vector: Vector, count: int, allowed: BitMap | None, ef: int) -> Work[dict[int, float]]:
         """Return the distances of the nearest `count` documents, in ascending order."""

@@ -16,7 +16,7 @@ from pyroaring import BitMap
 
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError, Reply
-from redoubt.search.operation import Operation, Partial, ShardView
+from redoubt.search.operation import Partial, ShardView
 from redoubt.search.pipeline.arguments import Arguments
 from redoubt.search.pipeline.collectors import Collector, Table, collector_for, run_stages
 from redoubt.search.pipeline.column_groups import can_group, group_columns
@@ -28,7 +28,7 @@ from redoubt.search.pipeline.ordering import smallest, sort_key
 from redoubt.search.pipeline.plan import Arrangement, Grouping, Plan
 from redoubt.search.pipeline.ranking import Scores, by_field
 from redoubt.search.pipeline.replies import rows_reply
-from redoubt.search.pipeline.request import Request, RequestCache
+from redoubt.search.pipeline.request import QueryOperation, Request, RequestCache
 from redoubt.search.pipeline.values import import_row
 from redoubt.search.query import Matches
 
@@ -62,12 +62,15 @@ class AggregateRequest(Request):
 _REQUESTS: Final = RequestCache(AggregateRequest)
 
 
-class Aggregate(Operation):
+class Aggregate(QueryOperation):
     """One call of FT.AGGREGATE."""
+
+    request: AggregateRequest
 
     def __init__(self, argv: list[bytes], cursors: Cursors) -> None:
         self.request = _REQUESTS.get(argv)
         self.parameters = self.request.parameters(argv)
+        self.uses_scores = self.request.adds_scores
         self.index_name = argv[1]
         self.timeout_ms = self.request.timeout_ms
         self.has_cursor = self.request.cursor is not None

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError, MapReply, Reply, SimpleString
-from redoubt.search.operation import Operation, Partial, ShardView
+from redoubt.search.operation import Partial, ShardView
 from redoubt.search.pipeline import ranking
 from redoubt.search.pipeline.collectors import Table, run_stages
 from redoubt.search.pipeline.cursors import CursorOptions, Cursors
@@ -24,7 +24,7 @@ from redoubt.search.pipeline.meter import Meter
 from redoubt.search.pipeline.ordering import SortKey, smallest, sort_key
 from redoubt.search.pipeline.ranking import Ranking, Scores
 from redoubt.search.pipeline.replies import row_reply
-from redoubt.search.pipeline.request import RequestCache
+from redoubt.search.pipeline.request import QueryOperation, RequestCache
 from redoubt.search.pipeline.values import Row, import_row
 from redoubt.search.query import MatchOptions, match, parse
 
@@ -35,8 +35,10 @@ _SIDES: Final = (b"SEARCH", b"VSIM")
 _REQUESTS: Final = RequestCache(HybridRequest)
 
 
-class Hybrid(Operation):
+class Hybrid(QueryOperation):
     """One call of FT.HYBRID."""
+
+    request: HybridRequest
 
     def __init__(self, argv: list[bytes], cursors: Cursors) -> None:
         self.request = request = _REQUESTS.get(argv)

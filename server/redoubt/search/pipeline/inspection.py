@@ -9,8 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from redoubt.config.config import Config
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError, FlatMap, MapReply, Reply, SimpleString
+from redoubt.search.index.corpus_statistics import Statistics
 from redoubt.search.operation import Operation, Partial, ShardView
 from redoubt.search.pipeline.aggregate import Aggregate, AggregateRequest
 from redoubt.search.pipeline.arguments import Arguments
@@ -69,6 +71,12 @@ class Profile(Operation):
         self._clock_us = clock_us
         self.index_name = argv[1]
         self.timeout_ms = self._inner.timeout_ms
+
+    def scores_text(self, config: Config) -> bool:
+        return self._inner.scores_text(config)
+
+    def count_terms(self, view: ShardView) -> Work[Statistics]:
+        return self._inner.count_terms(view)
 
     def on_shard(self, view: ShardView) -> Work[Partial]:
         partial, profile = yield from self._timed(self._inner.on_shard(view))

@@ -12,12 +12,15 @@ from typing import Any, Final, Generic, TypeAlias, TypeVar
 
 from pyroaring import BitMap
 
+from redoubt.config.config import Config
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError
 from redoubt.search import caches
-from redoubt.search.operation import ShardView
+from redoubt.search.index.corpus_statistics import Statistics
+from redoubt.search.operation import Operation, ShardView
 from redoubt.search.pipeline.arguments import INTEGER_MAX, Arguments
-from redoubt.search.query import Matches, MatchOptions, explain, match, parse
+from redoubt.search.query import Matches, MatchOptions, count_terms, explain, match, parse
+from redoubt.search.query.syntax import Everything, has_scored_text
 
 Parameters: TypeAlias = dict[bytes, bytes]
 
@@ -92,6 +95,7 @@ class Request:
             parameters,
             prefix_length_min=view.config.search_min_prefix,
             expansions_max=view.config.search_max_prefix_expansions,
+            statistics=view.statistics,
             **self.match_options,
         )
 
@@ -100,10 +104,33 @@ class Request:
         query = parse(self.text, self.dialect_on(view))
         return match(view.index, query, self.options_on(view, parameters), allowed)
 
+    def has_scored_text(self, config: Config) -> bool:
+        """Return whether the scores depend on the statistics of the corpus. Raise CommandError if invalid."""
+        query = parse(self.text, self.dialect or config.search_default_dialect)
+        return has_scored_text(query.root) and not (query.knn and isinstance(query.root, Everything))
+
+    def count_terms(self, view: ShardView, parameters: Parameters) -> Work[Statistics]:
+        query = parse(self.text, self.dialect_on(view))
+        return count_terms(view.index, query, self.options_on(view, parameters), view.allowed)
+
     def explain(self, view: ShardView, parameters: Parameters) -> bytes:
         """Describe how the query was parsed."""
         query = parse(self.text, self.dialect_on(view))
         return explain(view.index, query, self.options_on(view, parameters))
+
+
+class QueryOperation(Operation):
+    """An operation that runs a `Request`."""
+
+    request: Request
+    parameters: Parameters
+    uses_scores = True
+
+    def scores_text(self, config: Config) -> bool:
+        return self.uses_scores and self.request.has_scored_text(config)
+
+    def count_terms(self, view: ShardView) -> Work[Statistics]:
+        return self.request.count_terms(view, self.parameters)
 
 
 def escaped(name: bytes) -> bytes:

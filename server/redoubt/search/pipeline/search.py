@@ -15,14 +15,14 @@ from pyroaring import BitMap
 
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError, Reply
-from redoubt.search.operation import Operation, Partial, ShardView
+from redoubt.search.operation import Partial, ShardView
 from redoubt.search.pipeline import ranking
 from redoubt.search.pipeline.hits import labeled, read_hits
 from redoubt.search.pipeline.meter import Meter
 from redoubt.search.pipeline.ordering import ENTRIES_PER_STEP, smallest, sort_key
 from redoubt.search.pipeline.ranking import Ranking, Scores
 from redoubt.search.pipeline.replies import results_reply
-from redoubt.search.pipeline.request import RequestCache
+from redoubt.search.pipeline.request import QueryOperation, RequestCache
 from redoubt.search.pipeline.search_request import SearchRequest
 from redoubt.search.query import Matches, MatchOptions, match, parse
 
@@ -33,12 +33,15 @@ _SORT_KEY, _KNN_KEY, _HIT = range(3)
 _REQUESTS: Final = RequestCache(SearchRequest)
 
 
-class Search(Operation):
+class Search(QueryOperation):
     """One call of FT.SEARCH."""
+
+    request: SearchRequest
 
     def __init__(self, argv: list[bytes]) -> None:
         self.request = _REQUESTS.get(argv)
         self.parameters = self.request.parameters(argv)
+        self.uses_scores = self.request.needs_scores
         self.index_name = argv[1]
         self.timeout_ms = self.request.timeout_ms
 

@@ -13,9 +13,10 @@ import numpy as np
 from pyroaring import BitMap
 
 from redoubt.data.work import Work, finish
+from redoubt.search.index.corpus_statistics import Statistics
 from redoubt.search.index.index import Index
-from redoubt.search.index.postings import Floats, blocks
-from redoubt.search.query.clauses import Clause, Negation, Wildcard, enclosed
+from redoubt.search.index.postings import Floats, blocks, gathered
+from redoubt.search.query.clauses import CLAUSES_PER_STEP, Clause, Negation, Wildcard, enclosed
 from redoubt.search.query.field_clauses import AnyTag
 from redoubt.search.query.options import MatchOptions
 from redoubt.search.query.planner import Planner
@@ -112,6 +113,26 @@ def match(index: Index, query: Query, options: MatchOptions, allowed: BitMap | N
         assert clause.alias is not None
         matches.distances[clause.alias] = clause.distances
     return matches
+
+
+def count_terms(
+    index: Index, query: Query, options: MatchOptions, allowed: BitMap | None
+) -> Work[Statistics]:
+    """Return the statistics of the allowed documents for the terms of a query."""
+    root = yield from Planner(index, query, options).root()
+    counted = Statistics(len(index), index.corpus.total_length)
+    for ids in () if allowed is None else blocks(index.ids - allowed, SCORES_PER_BLOCK):
+        counted.document_count -= len(ids)
+        counted.total_length -= int(gathered(index.corpus.lengths, ids).sum())
+        yield
+    for leaf in root.leaves():
+        for count, each in enumerate((yield from leaf.expand()) if isinstance(leaf, Words) else (), 1):
+            if holders := each.document_count if allowed is None else len(each.holders() & allowed):
+                counted.holders[each.text] = holders
+            if not count % CLAUSES_PER_STEP:
+                yield
+        yield
+    return counted
 
 
 def explain(index: Index, query: Query, options: MatchOptions) -> bytes:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from redoubt.search.query.statistics import Statistics
+from redoubt.search.index.corpus_statistics import Statistics
 
 
 @dataclass(slots=True)

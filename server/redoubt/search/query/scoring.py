@@ -17,6 +17,7 @@ from pyroaring import BitMap
 
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError
+from redoubt.search.index.corpus_statistics import Statistics
 from redoubt.search.index.index import Index
 from redoubt.search.index.postings import Floats, as_array, as_bitmap, gathered
 from redoubt.search.languages import shown
@@ -24,7 +25,6 @@ from redoubt.search.query.clauses import Clause, Negation, Union, Wildcard
 from redoubt.search.query.field_clauses import AnyTag
 from redoubt.search.query.options import MatchOptions
 from redoubt.search.query.positions import Locator
-from redoubt.search.query.statistics import Statistics
 from redoubt.search.query.text_clauses import Expansion, Words
 
 # Some documents of a block, as an index into the block's arrays.
@@ -105,7 +105,7 @@ class Scorer:
             return _ALL
         if self._table is None:
             return self._ids.searchsorted(as_array(ids))
-        return self._table.take(as_array(ids) - self._ids[0]).astype(np.intp)
+        return np.asarray(self._table.take(as_array(ids) - self._ids[0]), np.intp)
 
     def _add(self, clause: Clause, ids: BitMap, weight: float, scores: Floats) -> Work[None]:
         """Add the scores of a clause for the documents that match the clause and all of its ancestors."""

@@ -214,3 +214,12 @@ class Query:
         """Return the names of all distances in the results."""
         names = [self.knn_name(parameters), *[each.alias(parameters) for each in self.vector_ranges]]
         return [name for name in names if name is not None]
+
+
+def has_scored_text(node: Node) -> bool:
+    """Return whether the score of an expression depends on the statistics of the corpus."""
+    if isinstance(node, And | Or):
+        return any(map(has_scored_text, node.children))
+    if isinstance(node, Maybe | InFields | Attributed):
+        return has_scored_text(node.child)
+    return isinstance(node, Term | Everything)

@@ -49,7 +49,11 @@ class Expansion:
         self.entries = entries
         self.searched = [entry for entry in entries if entry.field_number in fields]
         self.matched = BitMap()
-        self.document_count = len(_documents_of(entries))
+        self.document_count = len(_documents_of(entries)) if entries else 0
+
+    def holders(self) -> BitMap:
+        """Return the documents that have the term in any field."""
+        return _documents_of(self.entries)
 
 
 class Words(Clause):

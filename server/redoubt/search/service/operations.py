@@ -18,6 +18,9 @@ if TYPE_CHECKING:
 # The operations of a cursor, which only nodes send.
 CURSOR_LISTING: Final = b"CURSOR-LISTING"
 CURSOR_PAGE: Final = b"CURSOR-PAGE"
+# The two rounds of a query with text scores (`redoubt.search.pipeline.shared_statistics`).
+COUNT_TERMS: Final = b"COUNT-TERMS"
+WITH_COUNTS: Final = b"WITH-COUNTS"
 # A coordinator recognizes a shard of an older release by this text.
 UNKNOWN_OPERATION: Final = b"ERR the command is not a search operation"
 

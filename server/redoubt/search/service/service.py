@@ -234,7 +234,7 @@ class SearchService(SearchHook):
             _require_usable(live)
         if not (live.is_complete() and live.is_current()):
             yield from self.limited(self._update(live, operation, wait_ms), 0, live)
-        live.uses += 1
+        live.uses += not operation.is_preliminary
         state, clock_us = self.state, self.scheduler.clock_us
         database = live.record.database
         return ShardView(live.index, live.name, database, live.document, state.now_ms, clock_us, state.config)
@@ -262,7 +262,8 @@ class SearchService(SearchHook):
             with view.index.pinned():
                 return (yield from operation.on_shard(view))
         finally:
-            self.counters.add_query(view.clock_us() - began_us)
+            if not operation.is_preliminary:
+                self.counters.add_query(view.clock_us() - began_us)
 
     # Catalog changes.
 

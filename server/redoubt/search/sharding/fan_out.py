@@ -2,6 +2,9 @@
 
 Slots that a node declines, and the slots of an unreachable node, are requested again from their owner in the
 current slot map. The client gets the complete result, or an error that names a shard.
+
+A query with text scores has two such rounds. The first collects the statistics of all shards. A shard of an
+older release knows no such round, so the query then runs with each shard's own statistics.
 """
 
 from __future__ import annotations
@@ -17,6 +20,7 @@ from redoubt.resp.replies import CommandError, ErrorReply, Reply
 from redoubt.search.operation import Operation, Partial
 from redoubt.search.service.catalog import INDEX
 from redoubt.search.service.jobs import TIMED_OUT, Job, JobWaiter
+from redoubt.search.service.operations import COUNT_TERMS, UNKNOWN_OPERATION, WITH_COUNTS
 from redoubt.search.sharding import wire
 from redoubt.search.sharding.anti_entropy import AntiEntropy
 from redoubt.search.sharding.coverage import Coverage, Receipt, Share
@@ -96,6 +100,23 @@ class FanOut(Task):
         """Start with the current definition. Each shard must have that version, which the ACL check saw."""
         operation = self._operation
         self._index = self._member.service.open(self._ctx, operation.index_name, operation.is_write).record
+        if operation.scores_text(self._member.state.config):
+            from redoubt.search.pipeline.shared_statistics import Counting
+
+            self._begin_round(Counting(operation), [COUNT_TERMS, operation.index_name, *self._argv])
+        else:
+            self._begin_round(operation, self._argv)
+
+    def _begin_scoring(self) -> None:
+        from redoubt.search.pipeline.shared_statistics import Informed, summed
+
+        operation, counts = self._operation, summed(self._partials)
+        self._begin_round(
+            Informed(operation, counts), [WITH_COUNTS, operation.index_name, counts, *self._argv]
+        )
+
+    def _begin_round(self, operation: Operation, argv: list[bytes]) -> None:
+        self._round, self._round_argv = operation, argv
         self._coverage = Coverage()
         self._partials: list[Partial] = []
         self._asked: set[ClusterNode] = set()
@@ -113,18 +134,22 @@ class FanOut(Task):
         self._asked.add(node)
         on_done = partial(self._received, node, share)
         if node is member.topology.myself:
-            cancel = ShardRun(member, index, self._operation, member.state.config, share, on_done).cancel
+            cancel = ShardRun(member, index, self._round, member.state.config, share, on_done).cancel
         else:
             settings = wire.query_settings(member.state.config)
             query = wire.Query(
-                index.database, index.name, index.version, self._argv, settings, self._bytes_max
+                index.database, index.name, index.version, self._round_argv, settings, self._bytes_max
             )
             cancel = member.peers.call(node, [wire.QUERY, query, share.to_wire()], on_done).cancel
         self._running[share.slots] = (node, cancel)
 
     def _received(self, node: ClusterNode, share: Share, outcome: Outcome) -> None:
         del self._running[share.slots]
-        if isinstance(outcome, ErrorReply):
+        is_unknown = isinstance(outcome, ErrorReply) and UNKNOWN_OPERATION in outcome.text
+        if is_unknown and self._round is not self._operation:
+            self._cancel()
+            self._begin_round(self._operation, self._argv)
+        elif isinstance(outcome, ErrorReply):
             self._answer(outcome)
         elif isinstance(outcome, Done):
             self._accept(share, outcome)
@@ -148,6 +173,8 @@ class FanOut(Task):
             self._stalled_ms = NEVER_MS
         if member.partial_bytes > self._bytes_max:
             self._answer(wire.too_large(self._bytes_max))
+        elif self._coverage.is_complete and self._round.is_preliminary:
+            self._begin_scoring()
         elif self._coverage.is_complete:
             member.due_ms.pop(self, None)
             merge = service.limited(self._operation.merge(self._partials, self._ctx), self._timeout_ms)

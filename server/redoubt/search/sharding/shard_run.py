@@ -55,6 +55,7 @@ class ShardRun(Operation):
         self.timeout_ms = config.search_timeout if operation.timeout_ms is None else operation.timeout_ms
         self.needs_complete_index = operation.needs_complete_index
         self.is_write = operation.is_write
+        self.is_preliminary = operation.is_preliminary
         self._member = member
         self._database = index.database
         self._operation = operation

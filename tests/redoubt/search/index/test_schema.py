@@ -56,7 +56,9 @@ def test_an_altered_definition_survives_its_stored_form() -> None:
         ("SCHEMA v VECTOR FLAT 2 DIM 2", "without specifying TYPE"),
         (f"SCHEMA v VECTOR FLAT 8 {VECTOR} M 4", "M is not supported"),
         (f"SCHEMA v VECTOR HNSW 8 {VECTOR} M 1", "from 2 to 512"),
-        (f"SCHEMA v VECTOR SVS-VAMANA 8 {VECTOR} COMPRESSION LVQ8", "COMPRESSION is not supported"),
+        (f"SCHEMA v VECTOR SVS-VAMANA 8 {VECTOR} COMPRESSION ZIP", "`COMPRESSION`: expected one of"),
+        (f"SCHEMA v VECTOR SVS-VAMANA 8 {VECTOR} TRAINING_THRESHOLD 2000", "compression was not requested"),
+        (f"SCHEMA v VECTOR HNSW 8 {VECTOR} COMPRESSION LVQ8", "COMPRESSION is not supported"),
     ],
 )
 def test_an_error_names_its_cause(line: str, error: str) -> None:

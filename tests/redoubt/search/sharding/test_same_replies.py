@@ -8,6 +8,7 @@ from random import Random
 import pytest
 
 from redoubt.resp.replies import ErrorReply
+from redoubt.search.service import operations
 from tests.redoubt.search.server import SearchServer
 from tests.sim.search_model import COLORS, WORDS, Thing
 from tests.sim.searching import CREATE, Searching
@@ -40,6 +41,10 @@ def both():
         "FT.AGGREGATE things * GROUPBY 0 REDUCE QUANTILE 2 @rank 0.5 REDUCE COUNT_DISTINCT 1 @color",
         "FT.AGGREGATE things * GROUPBY 0 REDUCE FIRST_VALUE 4 @body BY @rank DESC",
         f"FT.HYBRID things SEARCH '@rank:[3 3]' VSIM @point $origin {ORIGIN}",
+        "FT.SEARCH things 'weight|ro*' WITHSCORES SORTBY rank LIMIT 0 40",
+        "FT.SEARCH things 'weight ~rocket' WITHSCORES SCORER TFIDF SORTBY rank",
+        "FT.AGGREGATE things 'rocket|anvil' ADDSCORES SORTBY 4 @__score DESC @rank ASC",
+        "FT.SEARCH things weight NOCONTENT LIMIT 0 0",
         "FT.TAGVALS things color",
         "FT.SPELLCHECK things anvol TERMS INCLUDE extra",
         "FT.SYNDUMP things",
@@ -52,3 +57,11 @@ def test_the_reply_does_not_depend_on_the_shards(both, line):
     expected = single.run(line)
     assert not isinstance(expected, ErrorReply)
     assert stage.client.ask(stage.replicas_of(0)[0], *shlex.split(line)) == expected
+
+
+def test_a_shard_of_an_older_release_scores_with_its_own_statistics(both, monkeypatch):
+    single, stage = both
+    monkeypatch.delitem(operations._BUILDERS, operations.COUNT_TERMS)
+    line = "FT.SEARCH things rocket WITHSCORES NOCONTENT SORTBY rank"
+    found, expected = stage.ask(0, *line.split()), single.run(line)
+    assert found[1::2] == expected[1::2] and found[2::2] != expected[2::2]
