@@ -108,6 +108,7 @@ nav:
           - reference/commands.md
           - reference/search-queries.md
           - reference/search-commands.md
+          - reference/search-differences.md
           - reference/configuration.md
           - reference/metrics.md
           - reference/diagnostics.md

@@ -124,8 +124,8 @@ class SourceCatalog:
                 # The stream can lag behind FT.INFO, and then has an earlier definition.
                 if _outline(supported_definition(created)) == _outline(definition):
                     return tuple(created)
-            except CommandError as error:
-                losses.append(f"an option of FT.CREATE ({text_of(error)})")
+            except CommandError as refusal:
+                losses.append(f"an option of FT.CREATE ({text_of(refusal)})")
         described = _supported(info, self._phonetic_fields(name, definition, losses))
         return _noting_losses(name, Described(described.words, losses + described.losses), uncopied)
 

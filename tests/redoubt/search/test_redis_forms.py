@@ -79,3 +79,12 @@ def test_a_json_path_can_omit_the_dot_after_its_root(client: SearchClient) -> No
         b"note",
         [b"text", b"<b>plain</b> words"],
     ]
+
+
+def test_an_integer_vector_with_a_fraction_is_not_indexed(client: SearchClient) -> None:
+    client.run(
+        "FT.CREATE bytes ON JSON PREFIX 1 v: SCHEMA $.v VECTOR FLAT 6 TYPE INT8 DIM 2 DISTANCE_METRIC L2"
+    )
+    client.ask("JSON.SET", "v:whole", "$", '{"v": [1, -2]}')
+    client.ask("JSON.SET", "v:fraction", "$", '{"v": [1, 2.5]}')
+    assert client.found("bytes") == [b"v:whole"]

@@ -48,7 +48,10 @@ def from_numbers(options: VectorOptions, numbers: Sequence[object]) -> Vector:
         raise InvalidVector(f"Invalid vector length. Expected {options.dimensions}, got {len(numbers)}")
     if not {*map(type, numbers)} <= {int, float}:
         raise InvalidVector("vector has an element that is not a number")
-    return _checked(options, np.array(numbers, np.float64))
+    vector = _checked(options, np.array(numbers, np.float64))
+    if options.element_type in (ElementType.INT8, ElementType.UINT8) and (vector % 1).any():
+        raise InvalidVector("vector has an element that is not an integer")
+    return vector
 
 
 def _checked(options: VectorOptions, elements: NDArray[Any]) -> Vector:

@@ -186,8 +186,12 @@ class Planner:
         has_synonyms = not self._options.verbatim and self._options.expander != b"SBSTEM"
         groups = self._index.synonyms_of(unescaped(text)) if has_synonyms else {}
         synonyms = [synonym for group in groups.values() for synonym in group]
-        phrases = [self._phrase(self._words(each, scope), scope) for each in dict.fromkeys([text, *synonyms])]
-        return _any_of(phrases, scope)
+        alternatives = []
+        for each in dict.fromkeys([text, *synonyms]):
+            alternatives.append(self._phrase(words := self._words(each, scope), scope))
+            if len(words) > 1:  # A document in another language has the term as one word.
+                alternatives.append(Word(scope, unescaped(each)))
+        return _any_of(alternatives, scope)
 
     def _chinese_affix(self, form: Form, text: bytes, scope: Scope) -> Clause | None:
         if len(characters(text)) < self._options.prefix_length_min:

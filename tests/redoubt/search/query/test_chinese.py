@@ -49,3 +49,10 @@ def test_synonyms_and_highlights_can_span_several_words() -> None:
         assert client.found("news", query) == [b"a", b"b", b"c"]
     reply = client.run("FT.SEARCH news 计算机 VERBATIM HIGHLIGHT")
     assert reply == [1, b"a", [b"t", "购买<b>计算机</b>".encode()]]
+
+
+def test_a_term_also_matches_in_a_document_of_another_language() -> None:
+    indexed = Indexed(
+        "LANGUAGE_FIELD l SCHEMA t TEXT", a={"t": "新计算机", "l": "chinese"}, b={"t": "my 计算机"}
+    )
+    assert indexed.find("计算机", language=b"chinese") == "a b"
