@@ -44,7 +44,9 @@ class Searching(Moving):
         return sorted(reply[1::2])
 
     def index_counts(self) -> list[int]:
-        return [len(self.client.ask(address, "FT._LIST")) for address in self.addresses()]
+        """Count the definitions of each node. FT._LIST would make a node fetch those that it lacks."""
+        reports = [self.client.ask(address, "INFO", "search") for address in self.addresses()]
+        return [int(report.split(b"search_number_of_indexes:")[1].split()[0]) for report in reports]
 
     def on_key(self, command: str, key: bytes, *words: Any) -> Any:
         """Repeat an idempotent command until a node acknowledges it."""
