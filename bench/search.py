@@ -1,125 +1,95 @@
-"""Measure how selective queries scale with the index, and the latency of GET during a backfill.
+"""Measure search at production size, beside RediSearch, tantivy and the vector sets of Redis.
 
-    python -m bench.search [--documents 1000000] [--write docs/reference/benchmarks.md]
+    python -m bench.search [--documents 1000000] [--parts text,shards] [--write docs/reference/benchmarks.md]
 
-One server holds all documents, and another holds a tenth of them. Each server indexes its existing hashes
-while a client sends GET in a loop. Both servers then answer tag and numeric queries in alternating rounds.
-Every query has random parameters, and returns 10 documents that are spread over the index.
+The parts are in `bench.support.search`. The goals are these ratios: 1 for GROUPBY and SORTBY, 1.5 for other
+queries beside RediSearch, 5 beside tantivy, 2 for restarts, 2.3 for the RSS of a vector, 4 for a vector in
+JSON, 3 for three shards, and at least 0.8 for the answers during an overload.
 """
 
 from __future__ import annotations
 
 import argparse
-import socket
-import statistics
-import time
-from collections.abc import Iterator
-from contextlib import ExitStack, closing
+from collections.abc import Iterable
 from pathlib import Path
-from random import Random
 from typing import Final
 
-from bench.support.report import BUILDS_HELP, WRITE_HELP, Report
-from bench.support.servers import Server, commands
-from bench.support.workloads import Words, batches, fill
-from testbed.processes import Connection
+from bench.support.report import (
+    BUILDS_HELP,
+    MEASURED_WITH,
+    WRITE_HELP,
+    Report,
+    describe_run,
+    processors,
+    publish,
+    table_of,
+)
+from bench.support.search import overload, selective, text, vectors
+from bench.support.search.node import running
+from bench.support.search.rows import HEAD, Row
+from bench.support.servers import commands
 
-TITLE: Final = "Search indexes"
-HITS: Final = 10
-ROUNDS: Final = 7
-QUERIES_PER_ROUND: Final = 300
-GETS_PER_PROGRESS_CHECK: Final = 200
-# Without a pause, most GETs would fall between two time slices, and the percentile would hide the slices.
-GET_PAUSE_S: Final = 0.0005
-SCHEMA: Final = ("SCHEMA", "group", "TAG", "price", "NUMERIC", "title", "TEXT")
-QUERIES: Final = {"Tag": "@group:{{g{0}}}", "Numeric": "@price:[{0} {0}.95]"}
-
-
-def documents(count: int) -> Iterator[Words]:
-    """Return the commands that write the hashes. Ten documents share a group and the price's integer part."""
-    for number in range(count):
-        member, group = divmod(number, count // HITS)
-        title = b"sturdy model%d in color%d" % (number % 5003, number % 31)
-        fields = [b"group", b"g%d" % group, b"price", b"%d.%d" % (group, member), b"title", title]
-        yield [b"HSET", b"item:%d" % number, *fields]
-
-
-def search_info(connection: Connection, name: str) -> int:
-    lines = connection.ask("INFO", "search").decode().splitlines()
-    return int(dict(line.split(":") for line in lines if ":" in line)[f"search_{name}"])
-
-
-def backfill(server: Server, count: int) -> dict[str, str]:
-    """Write and index the documents. Return the results by their description."""
-    fill(server.port, batches(documents(count)))
-    waits_ms = []
-    address = ("127.0.0.1", server.port)
-    with closing(Connection(server.port)) as connection, socket.create_connection(address) as reader:
-        connection.ask("SET", "key", "x")
-        connection.ask("FT.CREATE", "items", "PREFIX", 1, "item:", *SCHEMA)
-        began_s = time.perf_counter()
-        while search_info(connection, "number_of_active_indexes_indexing"):
-            for _ in range(GETS_PER_PROGRESS_CHECK):
-                sent_s = time.perf_counter()
-                reader.sendall(b"GET key\r\n")
-                assert reader.recv(64) == b"$1\r\nx\r\n"
-                waits_ms.append((time.perf_counter() - sent_s) * 1000)
-                time.sleep(GET_PAUSE_S)
-        rate = count / (time.perf_counter() - began_s)
-        assert search_info(connection, "total_num_docs_in_indexes") == count
-        size_bytes = search_info(connection, "used_memory_indexes")
-    percentiles = statistics.quantiles(waits_ms, n=100)
-    latencies = f"{percentiles[49]:.2f} / {percentiles[98]:.2f} / {max(waits_ms):.1f} ms"
-    return {
-        f"Backfill of {count:,} documents": f"{rate:,.0f} a second, {size_bytes / count:.0f} bytes each",
-        f"GET during the backfill of {count:,}: p50 / p99 / max": latencies,
-    }
-
-
-def query_us(server: Server, count: int, query: str, random: Random) -> float:
-    """Return the server's CPU time for one query, averaged over a round."""
-    with closing(Connection(server.port)) as connection:
-        before_us = server.cpu_us()
-        for _ in range(QUERIES_PER_ROUND):
-            group = random.randrange(count // HITS)
-            reply = connection.ask("FT.SEARCH", "items", query.format(group), "DIALECT", 2)
-            assert set(reply[1::2]) == {b"item:%d" % number for number in range(group, count, count // HITS)}
-        return (server.cpu_us() - before_us) / QUERIES_PER_ROUND
-
-
-def measure(name: str, start: list[str], count_max: int, report: Report) -> None:
-    random = Random(1)
-    servers: dict[int, Server] = {}
-    with ExitStack() as stack:
-        for count in (count_max // 10, count_max):
-            servers[count] = Server(name, start, is_cluster=False)
-            stack.callback(servers[count].stop)
-            for what, text in backfill(servers[count], count).items():
-                report.figure(what, text, column=name)
-        for kind, query in QUERIES.items():
-            rounds = [
-                [query_us(servers[count], count, query, random) for count in servers] for _ in range(ROUNDS)
-            ]
-            small_us, large_us = map(statistics.median, zip(*rounds, strict=True))
-            what = f"{kind} query, CPU time among {count_max // 10:,} / {count_max:,}"
-            report.figure(
-                what, f"{small_us:.0f} / {large_us:.0f} µs ({large_us / small_us:.2f}x)", column=name
-            )
+PARTS: Final = ("text", "shards", "overload", "vectors", "selective")
+TEXT_TITLE: Final = "Large search results"
+LOAD_TITLE: Final = "Search on shards and under load"
+VECTORS_TITLE: Final = "Vector restarts and memory"
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description="Measure selective queries, and GET during a backfill.")
-    parser.add_argument("--documents", type=int, default=1_000_000, help="Size of the larger index.")
+    parser = argparse.ArgumentParser(description="Measure search at production size.")
+    parser.add_argument(
+        "--documents",
+        type=int,
+        default=1_000_000,
+        help="Size of the larger index. The smaller index has a tenth.",
+    )
+    parser.add_argument("--vectors", type=int, default=100_000, help="The number of vectors.")
+    parser.add_argument("--parts", default=",".join(PARTS), help="Default: %(default)s.")
     parser.add_argument("--only", default="compiled", help=BUILDS_HELP)
     parser.add_argument("--write", type=Path, help=WRITE_HELP)
     options = parser.parse_args()
     if options.documents <= 0 or options.documents % 10_000:
         parser.error("--documents must be a positive multiple of 10000")
-    report = Report(TITLE, options.write)
+    if unknown := set(options.parts.split(",")) - set(PARTS):
+        parser.error(f"--parts has no part {min(unknown)}")
     for name, start in commands(options.only.split(",")).items():
         if name != "redis-server":  # the reference server has no search module
-            measure(name, start, options.documents, report)
-    report.close()
+            measure(name, start, options)
+
+
+def measure(name: str, start: list[str], options: argparse.Namespace) -> None:
+    parts, small = options.parts.split(","), options.documents // 10
+    tables: dict[str, list[str]] = {}
+
+    def record(title: str, prefix: str, rows: Iterable[Row]) -> None:
+        for row in rows:
+            tables.setdefault(title, []).append(row.line(prefix))
+            print(tables[title][-1], flush=True)
+
+    if {"text", "shards", "overload"} & {*parts}:
+        with running(start) as node:
+            text.fill(node, small)
+            if "text" in parts:
+                record(TEXT_TITLE, f"{small:,} documents: ", text.beside_peers(node, small))
+            if "shards" in parts:
+                record(LOAD_TITLE, "", text.on_shards(start, node, small))
+            if "overload" in parts:
+                record(LOAD_TITLE, "", overload.measure(node))
+    if "text" in parts:
+        with running(start) as node:
+            text.fill(node, options.documents)
+            record(
+                TEXT_TITLE, f"{options.documents:,} documents: ", text.beside_peers(node, options.documents)
+            )
+    if "vectors" in parts:
+        record(VECTORS_TITLE, "", vectors.measure(start, options.vectors))
+    for title, lines in tables.items():
+        source = f"{MEASURED_WITH} {describe_run(name, processors())}."
+        publish("\n".join([*table_of(HEAD, lines), "", source]), title, options.write)
+    if "selective" in parts:
+        report = Report(selective.TITLE, options.write)
+        selective.measure(name, start, options.documents, report)
+        report.close()
 
 
 if __name__ == "__main__":

@@ -1,0 +1,1 @@
+"""The parts of `bench.search`. Start with `corpus` and `node`."""
