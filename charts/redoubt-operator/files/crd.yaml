@@ -25,41 +25,32 @@ spec:
     - name: Ready
       type: string
       jsonPath: .status.conditions[?(@.type=="Ready")].status
-      description: Whether all slots are served and all replicas are in sync
     - name: Shards
       type: integer
       jsonPath: .status.currentShards
-      description: Current number of shards
     - name: Masters/Replicas
       type: string
       jsonPath: .status.members
-      description: Serving masters and replicas in sync
     - name: Slots
       type: integer
       jsonPath: .status.slots
-      description: Number of served slots, out of 16384
     - name: Memory
       type: string
       jsonPath: .status.memory
-      description: Highest maxmemory usage of any member
     - name: Evicting
       type: string
       jsonPath: .status.conditions[?(@.type=="Evicting")].status
-      description: Whether keys are being evicted
     - name: Status
       type: string
       jsonPath: .status.message
-      description: Summary of the current state
     - name: Phase
       type: string
       jsonPath: .status.phase
       priority: 1
-      description: Lifecycle phase
     - name: Image
       type: string
       jsonPath: .spec.image
       priority: 1
-      description: Server image
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
@@ -75,69 +66,60 @@ spec:
         required:
         - spec
         x-kubernetes-validations:
-        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
-            !dyn(self.spec).?resources.?requests[?n].hasValue())
+        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?resources.?requests[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.requests
-        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?resources.?requests[?n]
-            in [optional.none(), dyn(oldSelf.spec).?resources.?requests[?n]])'
+        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?resources.?requests[?n]
+            in [optional.none(),dyn(oldSelf.spec).?resources.?requests[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.requests
-        - rule: has(self.status) || type(dyn(self.spec).?resources.?requests.?memory.orValue(0)) != string
-            || !self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
+        - rule: has(self.status)||type(dyn(self.spec).?resources.?requests.?memory.orValue(0))!=string||!self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.requests
-        - rule: type(dyn(self.spec).?resources.?requests.?memory.orValue(0)) != string || !self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
-            || dyn(self.spec).?resources.?requests.?memory in [dyn(oldSelf.spec).?resources.?requests.?memory]
+        - rule: type(dyn(self.spec).?resources.?requests.?memory.orValue(0))!=string||!self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?resources.?requests.?memory
+            in [dyn(oldSelf.spec).?resources.?requests.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.requests
-        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
-            !dyn(self.spec).?resources.?limits[?n].hasValue())
+        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?resources.?limits[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.limits
-        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?resources.?limits[?n]
-            in [optional.none(), dyn(oldSelf.spec).?resources.?limits[?n]])'
+        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?resources.?limits[?n]
+            in [optional.none(),dyn(oldSelf.spec).?resources.?limits[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.limits
-        - rule: has(self.status) || type(dyn(self.spec).?resources.?limits.?memory.orValue(0)) != string
-            || !self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+        - rule: has(self.status)||type(dyn(self.spec).?resources.?limits.?memory.orValue(0))!=string||!self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.limits
-        - rule: type(dyn(self.spec).?resources.?limits.?memory.orValue(0)) != string || !self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
-            || dyn(self.spec).?resources.?limits.?memory in [dyn(oldSelf.spec).?resources.?limits.?memory]
+        - rule: type(dyn(self.spec).?resources.?limits.?memory.orValue(0))!=string||!self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?resources.?limits.?memory
+            in [dyn(oldSelf.spec).?resources.?limits.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.limits
-        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
-            !dyn(self.spec).?podTemplate.?resources.?requests[?n].hasValue())
+        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?podTemplate.?resources.?requests[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?podTemplate.?resources.?requests[?n]
-            in [optional.none(), dyn(oldSelf.spec).?podTemplate.?resources.?requests[?n]])'
+        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?podTemplate.?resources.?requests[?n]
+            in [optional.none(),dyn(oldSelf.spec).?podTemplate.?resources.?requests[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: has(self.status) || type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0))
-            != string || !self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$')
+        - rule: has(self.status)||type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0)) != string ||
-            !self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$') || dyn(self.spec).?podTemplate.?resources.?requests.?memory
+        - rule: type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?podTemplate.?resources.?requests.?memory
             in [dyn(oldSelf.spec).?podTemplate.?resources.?requests.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
-            !dyn(self.spec).?podTemplate.?resources.?limits[?n].hasValue())
+        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?podTemplate.?resources.?limits[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?podTemplate.?resources.?limits[?n]
-            in [optional.none(), dyn(oldSelf.spec).?podTemplate.?resources.?limits[?n]])'
+        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?podTemplate.?resources.?limits[?n]
+            in [optional.none(),dyn(oldSelf.spec).?podTemplate.?resources.?limits[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: has(self.status) || type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0))
-            != string || !self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+        - rule: has(self.status)||type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0)) != string || !self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
-            || dyn(self.spec).?podTemplate.?resources.?limits.?memory in [dyn(oldSelf.spec).?podTemplate.?resources.?limits.?memory]
+        - rule: type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?podTemplate.?resources.?limits.?memory
+            in [dyn(oldSelf.spec).?podTemplate.?resources.?limits.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.limits
         properties:
@@ -199,13 +181,13 @@ spec:
                       min:
                         type: string
                         x-kubernetes-validations:
-                        - rule: isQuantity(self) && self.matches('^[0-9.]')
+                        - rule: isQuantity(self)&&self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
                       max:
                         type: string
                         x-kubernetes-validations:
-                        - rule: isQuantity(self) && self.matches('^[0-9.]')
+                        - rule: isQuantity(self)&&self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
                     required:
@@ -250,7 +232,7 @@ spec:
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
                 x-kubernetes-validations:
-                - rule: '!has(self.scaleDownDelay) || !has(self.calmFor)'
+                - rule: '!has(self.scaleDownDelay)||!has(self.calmFor)'
                   message: calmFor is the deprecated name of scaleDownDelay, so set only scaleDownDelay
               replicasPerShard:
                 type: integer
@@ -279,7 +261,7 @@ spec:
               maxReplicaLag:
                 type: string
                 x-kubernetes-validations:
-                - rule: isQuantity(self) && self.matches('^[0-9.]')
+                - rule: isQuantity(self)&&self.matches('^[0-9.]')
                   message: must be a number. Write 1Gi or 1G instead of 1GB
                 maxLength: 32
               image:
@@ -304,12 +286,12 @@ spec:
                       memory:
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
-                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
-                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
@@ -340,12 +322,12 @@ spec:
                       memory:
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
-                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
-                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
@@ -388,7 +370,7 @@ spec:
                   size:
                     type: string
                     x-kubernetes-validations:
-                    - rule: isQuantity(self) && self.matches('^[0-9.]')
+                    - rule: isQuantity(self)&&self.matches('^[0-9.]')
                       message: must be a number. Write 1Gi or 1G instead of 1GB
                     maxLength: 32
                   className:
@@ -404,7 +386,7 @@ spec:
                 required:
                 - size
                 x-kubernetes-validations:
-                - rule: '!isQuantity(self.size) || !quantity(self.size).isLessThan(quantity(oldSelf.size))'
+                - rule: '!isQuantity(self.size)||!quantity(self.size).isLessThan(quantity(oldSelf.size))'
                   message: storage.size cannot be decreased
                   fieldPath: .size
               persistence:
@@ -464,10 +446,9 @@ spec:
                     - Enabled
                     - Disabled
                 x-kubernetes-validations:
-                - rule: '!has(self.secretKey) || self.secretKey == ''password'' || has(self.secretName)'
+                - rule: '!has(self.secretKey)||self.secretKey==''password''||has(self.secretName)'
                   message: secretKey requires secretName, because the generated Secret uses the key password
-                - rule: '!has(self.enabled) || self.enabled || !has(self.defaultUser) || self.defaultUser
-                    == ''Enabled'''
+                - rule: '!has(self.enabled)||self.enabled||!has(self.defaultUser)||self.defaultUser==''Enabled'''
                   message: 'enabled: false lets clients connect as default, so defaultUser must be Enabled'
               tls:
                 type: object
@@ -517,12 +498,11 @@ spec:
                     - Optional
                     - Required
                 x-kubernetes-validations:
-                - rule: has(self.mode) || (!has(self.certificateSecretName) && !has(self.issuerRef) &&
-                    !has(self.clientAuthentication))
+                - rule: has(self.mode)||(!has(self.certificateSecretName)&&!has(self.issuerRef)&&!has(self.clientAuthentication))
                   message: tls.mode is required when any other tls field is set
-                - rule: '!has(self.certificateSecretName) || !has(self.issuerRef)'
+                - rule: '!has(self.certificateSecretName)||!has(self.issuerRef)'
                   message: 'tls: certificateSecretName and issuerRef are mutually exclusive'
-                - rule: has(self.issuerRef) || (!has(self.commonName) && !has(self.keyType))
+                - rule: has(self.issuerRef)||(!has(self.commonName)&&!has(self.keyType))
                   message: 'tls: commonName and keyType require issuerRef'
               expose:
                 type: object
@@ -599,7 +579,7 @@ spec:
                       type: string
                       maxLength: 128
                       x-kubernetes-validations:
-                      - rule: self != 'default'
+                      - rule: self!='default'
                         message: the name default is reserved, so use spec.auth to configure the default
                           user
                       - rule: '!self.startsWith(''redoubtuser.'')'
@@ -617,9 +597,9 @@ spec:
                         type: string
                         maxLength: 256
                       x-kubernetes-validations:
-                      - rule: '!self.exists(rule, rule.matches(''^([<>#!]|(?i:nopass|resetpass)$)''))'
+                      - rule: '!self.exists(rule,rule.matches(''^([<>#!]|(?i:nopass|resetpass)$)''))'
                         message: password rules are not allowed, so use passwordSecretName
-                      - rule: '!self.exists(rule, rule.matches(''^(?i:on|off|reset)$''))'
+                      - rule: '!self.exists(rule,rule.matches(''^(?i:on|off|reset)$''))'
                         message: on, off and reset are not allowed, so remove a user from the list to
                           disable it
                   required:
@@ -723,9 +703,9 @@ spec:
                     minimum: 1
                     maximum: 100
                 x-kubernetes-validations:
-                - rule: '!has(self.maxConcurrentShards) || !has(self.shardsAtOnce)'
+                - rule: '!has(self.maxConcurrentShards)||!has(self.shardsAtOnce)'
                   message: shardsAtOnce is the deprecated name of maxConcurrentShards, so set only maxConcurrentShards
-                - rule: '!has(self.maxConcurrentMigrations) || !has(self.movesAtOnce)'
+                - rule: '!has(self.maxConcurrentMigrations)||!has(self.movesAtOnce)'
                   message: movesAtOnce is the deprecated name of maxConcurrentMigrations, so set only
                     maxConcurrentMigrations
               maintenanceWindow:
@@ -764,7 +744,6 @@ spec:
                           maxLength: 253
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
-                            message: the name is reserved for the main container, so choose another name
                             messageExpression: self + ' is reserved for the main container, so choose
                               another name'
                         ports:
@@ -777,7 +756,7 @@ spec:
                               containerPort:
                                 type: integer
                                 x-kubernetes-validations:
-                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
+                                - rule: '!(self in [6379,6380,9121,16379,26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
                   initContainers:
@@ -794,7 +773,6 @@ spec:
                           maxLength: 253
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
-                            message: the name is reserved for the main container, so choose another name
                             messageExpression: self + ' is reserved for the main container, so choose
                               another name'
                         ports:
@@ -807,7 +785,7 @@ spec:
                               containerPort:
                                 type: integer
                                 x-kubernetes-validations:
-                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
+                                - rule: '!(self in [6379,6380,9121,16379,26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
                   volumes:
@@ -824,8 +802,6 @@ spec:
                           maxLength: 253
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
-                            message: the name is reserved for a volume of the operator, so choose another
-                              name
                             messageExpression: self + ' is reserved for a volume of the operator, so choose
                               another name'
                   volumeMounts:
@@ -842,8 +818,6 @@ spec:
                           maxLength: 253
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
-                            message: the mountPath would hide files that Redoubt needs, so choose another
-                              path
                             messageExpression: self + ' would hide files that Redoubt needs, so choose
                               another path'
                   env:
@@ -860,7 +834,6 @@ spec:
                           maxLength: 253
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
-                            message: the name is set by the operator, so remove the variable
                             messageExpression: self + ' is set by the operator, so remove the variable'
                   securityContext:
                     type: object
@@ -875,7 +848,7 @@ spec:
                       type: string
                       maxLength: 1000
                     x-kubernetes-validations:
-                    - rule: self.all(name, !name.startsWith('redoubt.dev/'))
+                    - rule: self.all(name,!name.startsWith('redoubt.dev/'))
                       message: the prefix redoubt.dev/ is reserved
                   annotations:
                     type: object
@@ -884,7 +857,7 @@ spec:
                       type: string
                       maxLength: 1000
                     x-kubernetes-validations:
-                    - rule: self.all(name, !name.startsWith('redoubt.dev/'))
+                    - rule: self.all(name,!name.startsWith('redoubt.dev/'))
                       message: the prefix redoubt.dev/ is reserved
                   nodeSelector:
                     type: object
@@ -959,12 +932,12 @@ spec:
                           memory:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
@@ -995,12 +968,12 @@ spec:
                           memory:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
@@ -1033,7 +1006,6 @@ spec:
                           maxLength: 253
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
-                            message: the name is reserved for the main container, so choose another name
                             messageExpression: self + ' is reserved for the main container, so choose
                               another name'
                         ports:
@@ -1046,7 +1018,7 @@ spec:
                               containerPort:
                                 type: integer
                                 x-kubernetes-validations:
-                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
+                                - rule: '!(self in [6379,6380,9121,16379,26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
                   initContainers:
@@ -1063,7 +1035,6 @@ spec:
                           maxLength: 253
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
-                            message: the name is reserved for the main container, so choose another name
                             messageExpression: self + ' is reserved for the main container, so choose
                               another name'
                         ports:
@@ -1076,7 +1047,7 @@ spec:
                               containerPort:
                                 type: integer
                                 x-kubernetes-validations:
-                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
+                                - rule: '!(self in [6379,6380,9121,16379,26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
                   volumes:
@@ -1093,8 +1064,6 @@ spec:
                           maxLength: 253
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
-                            message: the name is reserved for a volume of the operator, so choose another
-                              name
                             messageExpression: self + ' is reserved for a volume of the operator, so choose
                               another name'
                   volumeMounts:
@@ -1111,8 +1080,6 @@ spec:
                           maxLength: 253
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
-                            message: the mountPath would hide files that Redoubt needs, so choose another
-                              path
                             messageExpression: self + ' would hide files that Redoubt needs, so choose
                               another path'
                   env:
@@ -1129,7 +1096,6 @@ spec:
                           maxLength: 253
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
-                            message: the name is set by the operator, so remove the variable
                             messageExpression: self + ' is set by the operator, so remove the variable'
                   securityContext:
                     type: object
@@ -1144,10 +1110,8 @@ spec:
                       type: string
                       maxLength: 1000
                     x-kubernetes-validations:
-                    - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                        'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                      message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance and
-                        managed-by are reserved
+                    - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                      message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are reserved
                   annotations:
                     type: object
                     maxProperties: 100
@@ -1155,10 +1119,8 @@ spec:
                       type: string
                       maxLength: 1000
                     x-kubernetes-validations:
-                    - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                        'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                      message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance and
-                        managed-by are reserved
+                    - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                      message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are reserved
                   nodeSelector:
                     type: object
                     maxProperties: 100
@@ -1232,12 +1194,12 @@ spec:
                           memory:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                       limits:
                         type: object
@@ -1254,12 +1216,12 @@ spec:
                           memory:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
               objectMetadata:
                 type: object
@@ -1274,10 +1236,9 @@ spec:
                           type: string
                           maxLength: 63
                         x-kubernetes-validations:
-                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
-                            and managed-by are reserved
+                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
+                            reserved
                       annotations:
                         type: object
                         maxProperties: 100
@@ -1285,10 +1246,9 @@ spec:
                           type: string
                           maxLength: 1000
                         x-kubernetes-validations:
-                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
-                            and managed-by are reserved
+                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
+                            reserved
                   persistentVolumeClaims:
                     type: object
                     properties:
@@ -1299,10 +1259,9 @@ spec:
                           type: string
                           maxLength: 63
                         x-kubernetes-validations:
-                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
-                            and managed-by are reserved
+                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
+                            reserved
                       annotations:
                         type: object
                         maxProperties: 100
@@ -1310,10 +1269,9 @@ spec:
                           type: string
                           maxLength: 1000
                         x-kubernetes-validations:
-                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
-                            and managed-by are reserved
+                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
+                            reserved
                   secrets:
                     type: object
                     properties:
@@ -1324,10 +1282,9 @@ spec:
                           type: string
                           maxLength: 63
                         x-kubernetes-validations:
-                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
-                            and managed-by are reserved
+                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
+                            reserved
                       annotations:
                         type: object
                         maxProperties: 100
@@ -1335,10 +1292,9 @@ spec:
                           type: string
                           maxLength: 1000
                         x-kubernetes-validations:
-                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
-                            and managed-by are reserved
+                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
+                            reserved
               network:
                 type: object
                 properties:
@@ -1459,7 +1415,7 @@ spec:
                             required:
                             - bucket
                             x-kubernetes-validations:
-                            - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                            - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
                           gcs:
@@ -1501,7 +1457,7 @@ spec:
                             required:
                             - bucket
                             x-kubernetes-validations:
-                            - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                            - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
                           azure:
@@ -1548,7 +1504,7 @@ spec:
                             required:
                             - container
                             x-kubernetes-validations:
-                            - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                            - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
                           claimName:
@@ -1556,17 +1512,13 @@ spec:
                             minLength: 1
                             maxLength: 253
                         x-kubernetes-validations:
-                        - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
-                            one).size() == 1'
+                        - rule: '[has(self.s3),has(self.gcs),has(self.azure),has(self.claimName)].filter(one,one).size()==1'
                           message: 'store: expected one of s3, gcs, azure and claimName'
-                        - rule: '!has(self.s3) || [has(self.s3.credentialsSecretName), has(self.s3.role),
-                            has(self.s3.workloadIdentity)].filter(one, one).size() == 1'
+                        - rule: '!has(self.s3)||[has(self.s3.credentialsSecretName),has(self.s3.role),has(self.s3.workloadIdentity)].filter(one,one).size()==1'
                           message: 'store.s3: expected one of credentialsSecretName, role and workloadIdentity'
-                        - rule: '!has(self.gcs) || [has(self.gcs.credentialsSecretName), has(self.gcs.workloadIdentity)].filter(one,
-                            one).size() == 1'
+                        - rule: '!has(self.gcs)||[has(self.gcs.credentialsSecretName),has(self.gcs.workloadIdentity)].filter(one,one).size()==1'
                           message: 'store.gcs: expected one of credentialsSecretName and workloadIdentity'
-                        - rule: '!has(self.azure) || [has(self.azure.credentialsSecretName), has(self.azure.workloadIdentity)].filter(one,
-                            one).size() == 1'
+                        - rule: '!has(self.azure)||[has(self.azure.credentialsSecretName),has(self.azure.workloadIdentity)].filter(one,one).size()==1'
                           message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
                       encryptionSecretName:
                         type: string
@@ -1575,7 +1527,7 @@ spec:
                     required:
                     - store
                     x-kubernetes-validations:
-                    - rule: has(self.name) || has(self.time)
+                    - rule: has(self.name)||has(self.time)
                       message: 'bootstrap.backup: expected a name, a time or both'
                   replicaOf:
                     type: object
@@ -1621,13 +1573,13 @@ spec:
                             minLength: 1
                             maxLength: 253
                         x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
                     required:
                     - addresses
                 x-kubernetes-validations:
-                - rule: '!has(self.backup) || !has(self.replicaOf)'
+                - rule: '!has(self.backup)||!has(self.replicaOf)'
                   message: 'bootstrap: expected one of backup and replicaOf'
               archive:
                 type: object
@@ -1698,7 +1650,7 @@ spec:
                         required:
                         - bucket
                         x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
                       gcs:
@@ -1740,7 +1692,7 @@ spec:
                         required:
                         - bucket
                         x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
                       azure:
@@ -1787,7 +1739,7 @@ spec:
                         required:
                         - container
                         x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
                       claimName:
@@ -1795,17 +1747,13 @@ spec:
                         minLength: 1
                         maxLength: 253
                     x-kubernetes-validations:
-                    - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
-                        one).size() == 1'
+                    - rule: '[has(self.s3),has(self.gcs),has(self.azure),has(self.claimName)].filter(one,one).size()==1'
                       message: 'store: expected one of s3, gcs, azure and claimName'
-                    - rule: '!has(self.s3) || [has(self.s3.credentialsSecretName), has(self.s3.role),
-                        has(self.s3.workloadIdentity)].filter(one, one).size() == 1'
+                    - rule: '!has(self.s3)||[has(self.s3.credentialsSecretName),has(self.s3.role),has(self.s3.workloadIdentity)].filter(one,one).size()==1'
                       message: 'store.s3: expected one of credentialsSecretName, role and workloadIdentity'
-                    - rule: '!has(self.gcs) || [has(self.gcs.credentialsSecretName), has(self.gcs.workloadIdentity)].filter(one,
-                        one).size() == 1'
+                    - rule: '!has(self.gcs)||[has(self.gcs.credentialsSecretName),has(self.gcs.workloadIdentity)].filter(one,one).size()==1'
                       message: 'store.gcs: expected one of credentialsSecretName and workloadIdentity'
-                    - rule: '!has(self.azure) || [has(self.azure.credentialsSecretName), has(self.azure.workloadIdentity)].filter(one,
-                        one).size() == 1'
+                    - rule: '!has(self.azure)||[has(self.azure.credentialsSecretName),has(self.azure.workloadIdentity)].filter(one,one).size()==1'
                       message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
                   encryptionSecretName:
                     type: string
@@ -1851,9 +1799,9 @@ spec:
                 required:
                 - store
                 x-kubernetes-validations:
-                - rule: '!has(self.uploadInterval) || !has(self.every)'
+                - rule: '!has(self.uploadInterval)||!has(self.every)'
                   message: every is the deprecated name of uploadInterval, so set only uploadInterval
-                - rule: '!has(self.baseBackupInterval) || !has(self.anew)'
+                - rule: '!has(self.baseBackupInterval)||!has(self.anew)'
                   message: anew is the deprecated name of baseBackupInterval, so set only baseBackupInterval
               sites:
                 type: object
@@ -1901,50 +1849,32 @@ spec:
                 - members
                 - passwordSecretName
                 x-kubernetes-validations:
-                - rule: '[self.self, self.primary].all(n, self.members.exists(m, m.name == n))'
+                - rule: '[self.self,self.primary].all(n,self.members.exists(m,m.name==n))'
                   message: self and primary must be names in members
-                - rule: self.self == oldSelf.self
+                - rule: self.self==oldSelf.self
                   message: sites.self cannot change
             x-kubernetes-validations:
-            - rule: has(self.storage) || !has(oldSelf.storage)
+            - rule: has(self.storage)||!has(oldSelf.storage)
               message: storage cannot be removed from an existing cluster
-            - rule: has(self.bootstrap) == has(oldSelf.bootstrap) && (!has(self.bootstrap) || self.bootstrap
-                == oldSelf.bootstrap)
+            - rule: has(self.bootstrap)==has(oldSelf.bootstrap)&&(!has(self.bootstrap)||self.bootstrap==oldSelf.bootstrap)
               message: bootstrap is immutable, so create a new cluster to use other initial data
-            - rule: '!has(self.memory) || !has(self.memory.percentOfLimit) || (has(self.resources) &&
-                has(self.resources.limits) && has(self.resources.limits.memory)) || (has(self.podTemplate)
-                && has(self.podTemplate.resources) && has(self.podTemplate.resources.limits) && has(self.podTemplate.resources.limits.memory))'
+            - rule: '!has(self.memory)||!has(self.memory.percentOfLimit)||(has(self.resources)&&has(self.resources.limits)&&has(self.resources.limits.memory))||(has(self.podTemplate)&&has(self.podTemplate.resources)&&has(self.podTemplate.resources.limits)&&has(self.podTemplate.resources.limits.memory))'
               message: memory.percentOfLimit requires resources.limits.memory
-            - rule: '!has(self.tls) || !has(self.tls.mode) || self.tls.mode == ''Off'' || ![''tls-auth-clients'',
-                ''tls-ca-cert-dir'', ''tls-ca-cert-file'', ''tls-cert-file'', ''tls-client-cert-file'',
-                ''tls-client-key-file'', ''tls-client-key-file-pass'', ''tls-key-file'', ''tls-key-file-pass''].exists(name,
-                dyn(self).?config[?name].hasValue())'
+            - rule: '!has(self.tls)||!has(self.tls.mode)||self.tls.mode==''Off''||![''tls-auth-clients'',''tls-ca-cert-dir'',''tls-ca-cert-file'',''tls-cert-file'',''tls-client-cert-file'',''tls-client-key-file'',''tls-client-key-file-pass'',''tls-key-file'',''tls-key-file-pass''].exists(name,dyn(self).?config[?name].hasValue())'
               message: while TLS is enabled, config must not set tls-auth-clients, tls-ca-cert-dir, tls-ca-cert-file,
                 tls-cert-file, tls-client-cert-file, tls-client-key-file, tls-client-key-file-pass, tls-key-file,
                 tls-key-file-pass
-            - rule: '!has(self.topology) || self.topology != ''Replicated'' || !has(self.shards) || self.shards
-                == 1'
+            - rule: '!has(self.topology)||self.topology!=''Replicated''||!has(self.shards)||self.shards==1'
               message: the Replicated topology has one shard, so remove shards or set topology to Cluster
-            - rule: '!has(self.expose) || (self.expose.type == ''HostPort'') == has(self.expose.hostPort)'
+            - rule: '!has(self.expose)||(self.expose.type==''HostPort'')==has(self.expose.hostPort)'
               message: expose.hostPort is required with type HostPort and not allowed with other types
-            - rule: '!has(self.expose) || (self.expose.type == ''Gateway'') == has(self.expose.gateway)'
+            - rule: '!has(self.expose)||(self.expose.type==''Gateway'')==has(self.expose.gateway)'
               message: expose.gateway is required with type Gateway and not allowed with other types
-            - rule: '!has(self.expose) || self.expose.type != ''Gateway'' || (has(self.tls) && has(self.tls.mode)
-                && self.tls.mode != ''Off'')'
+            - rule: '!has(self.expose)||self.expose.type!=''Gateway''||(has(self.tls)&&has(self.tls.mode)&&self.tls.mode!=''Off'')'
               message: type Gateway routes by TLS hostname and requires tls.mode Allowed or Required
-            - rule: '!has(self.expose) || self.expose.type != ''HostPort'' || !has(self.topology) || self.topology
-                != ''Replicated'''
+            - rule: '!has(self.expose)||self.expose.type!=''HostPort''||!has(self.topology)||self.topology!=''Replicated'''
               message: type HostPort is not supported in the Replicated topology
-            - rule: '[''aclfile'', ''appendfsync'', ''appendonly'', ''await-role'', ''bind'', ''bind-source-addr'',
-                ''cluster-allow-replica-migration'', ''cluster-announce-bus-port'', ''cluster-announce-hostname'',
-                ''cluster-announce-ip'', ''cluster-announce-port'', ''cluster-announce-tls-port'', ''cluster-config-file'',
-                ''cluster-enabled'', ''cluster-node-timeout'', ''cluster-port'', ''cluster-replica-no-failover'',
-                ''cluster-replica-validity-factor'', ''cluster-slave-no-failover'', ''cluster-slave-validity-factor'',
-                ''daemonize'', ''dir'', ''include'', ''masterauth'', ''masterauth-file'', ''masteruser'',
-                ''maxmemory'', ''maxmemory-policy'', ''metrics-port'', ''pidfile'', ''port'', ''protected-mode'',
-                ''repl-backlog-ttl'', ''repl-diskless-sync-delay'', ''replica-announce-ip'', ''replica-announce-port'',
-                ''replicaof'', ''requirepass'', ''requirepass-file'', ''slaveof'', ''unixsocket'', ''user''].filter(name,
-                dyn(self).?config[?name].hasValue()).size() == 0'
+            - rule: '[''aclfile'',''appendfsync'',''appendonly'',''await-role'',''bind'',''bind-source-addr'',''cluster-allow-replica-migration'',''cluster-announce-bus-port'',''cluster-announce-hostname'',''cluster-announce-ip'',''cluster-announce-port'',''cluster-announce-tls-port'',''cluster-config-file'',''cluster-enabled'',''cluster-node-timeout'',''cluster-port'',''cluster-replica-no-failover'',''cluster-replica-validity-factor'',''cluster-slave-no-failover'',''cluster-slave-validity-factor'',''daemonize'',''dir'',''include'',''masterauth'',''masterauth-file'',''masteruser'',''maxmemory'',''maxmemory-policy'',''metrics-port'',''pidfile'',''port'',''protected-mode'',''repl-backlog-ttl'',''repl-diskless-sync-delay'',''replica-announce-ip'',''replica-announce-port'',''replicaof'',''requirepass'',''requirepass-file'',''slaveof'',''unixsocket'',''user''].filter(name,dyn(self).?config[?name].hasValue()).size()==0'
               message: a directive is managed by the operator and cannot be set in config
               fieldPath: .config
               messageExpression: '[''aclfile'', ''appendfsync'', ''appendonly'', ''await-role'', ''bind'',
@@ -1958,18 +1888,14 @@ spec:
                 ''replica-announce-ip'', ''replica-announce-port'', ''replicaof'', ''requirepass'', ''requirepass-file'',
                 ''slaveof'', ''unixsocket'', ''user''].filter(name, dyn(self).?config[?name].hasValue())[0]
                 + '' is managed by the operator and cannot be set in config'''
-            - rule: '!has(self.durability) || has(self.durability.mode) || !(has(self.durability.replicas)
-                || has(self.durability.whenUnavailable) || has(self.durability.fsync))'
+            - rule: '!has(self.durability)||has(self.durability.mode)||!(has(self.durability.replicas)||has(self.durability.whenUnavailable)||has(self.durability.fsync))'
               message: durability.mode is required with other durability settings
-            - rule: self.?durability.?mode.orValue('') != 'Synchronous' || self.durability.?replicas.orValue(1)
+            - rule: self.?durability.?mode.orValue('')!='Synchronous'||self.durability.?replicas.orValue(1)
                 <= self.?replicasPerShard.orValue(1)
               message: durability.replicas must not exceed replicasPerShard
-            - rule: self.?durability.?mode.orValue('') != 'Synchronous' || !self.durability.?fsync.orValue(false)
-                || (has(self.storage) && self.?persistence.?mode.orValue('') == 'aof' && self.?persistence.?fsync.orValue('')
-                == 'always')
+            - rule: self.?durability.?mode.orValue('')!='Synchronous'||!self.durability.?fsync.orValue(false)||(has(self.storage)&&self.?persistence.?mode.orValue('')=='aof'&&self.?persistence.?fsync.orValue('')=='always')
               message: durability.fsync requires storage, persistence.mode aof and persistence.fsync always
-            - rule: self.?durability.?mode.orValue('') != 'Synchronous' || !['replica-read-only', 'slave-read-only'].exists(name,
-                dyn(self).?config[?name].hasValue())
+            - rule: self.?durability.?mode.orValue('')!='Synchronous'||!['replica-read-only','slave-read-only'].exists(name,dyn(self).?config[?name].hasValue())
               message: durability.mode Synchronous does not allow replica-read-only in config
           status:
             type: object
@@ -2455,69 +2381,60 @@ spec:
         required:
         - spec
         x-kubernetes-validations:
-        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
-            !dyn(self.spec).?resources.?requests[?n].hasValue())
+        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?resources.?requests[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.requests
-        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?resources.?requests[?n]
-            in [optional.none(), dyn(oldSelf.spec).?resources.?requests[?n]])'
+        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?resources.?requests[?n]
+            in [optional.none(),dyn(oldSelf.spec).?resources.?requests[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.requests
-        - rule: has(self.status) || type(dyn(self.spec).?resources.?requests.?memory.orValue(0)) != string
-            || !self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
+        - rule: has(self.status)||type(dyn(self.spec).?resources.?requests.?memory.orValue(0))!=string||!self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.requests
-        - rule: type(dyn(self.spec).?resources.?requests.?memory.orValue(0)) != string || !self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
-            || dyn(self.spec).?resources.?requests.?memory in [dyn(oldSelf.spec).?resources.?requests.?memory]
+        - rule: type(dyn(self.spec).?resources.?requests.?memory.orValue(0))!=string||!self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?resources.?requests.?memory
+            in [dyn(oldSelf.spec).?resources.?requests.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.requests
-        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
-            !dyn(self.spec).?resources.?limits[?n].hasValue())
+        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?resources.?limits[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.limits
-        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?resources.?limits[?n]
-            in [optional.none(), dyn(oldSelf.spec).?resources.?limits[?n]])'
+        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?resources.?limits[?n]
+            in [optional.none(),dyn(oldSelf.spec).?resources.?limits[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.limits
-        - rule: has(self.status) || type(dyn(self.spec).?resources.?limits.?memory.orValue(0)) != string
-            || !self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+        - rule: has(self.status)||type(dyn(self.spec).?resources.?limits.?memory.orValue(0))!=string||!self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.limits
-        - rule: type(dyn(self.spec).?resources.?limits.?memory.orValue(0)) != string || !self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
-            || dyn(self.spec).?resources.?limits.?memory in [dyn(oldSelf.spec).?resources.?limits.?memory]
+        - rule: type(dyn(self.spec).?resources.?limits.?memory.orValue(0))!=string||!self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?resources.?limits.?memory
+            in [dyn(oldSelf.spec).?resources.?limits.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.limits
-        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
-            !dyn(self.spec).?podTemplate.?resources.?requests[?n].hasValue())
+        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?podTemplate.?resources.?requests[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?podTemplate.?resources.?requests[?n]
-            in [optional.none(), dyn(oldSelf.spec).?podTemplate.?resources.?requests[?n]])'
+        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?podTemplate.?resources.?requests[?n]
+            in [optional.none(),dyn(oldSelf.spec).?podTemplate.?resources.?requests[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: has(self.status) || type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0))
-            != string || !self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$')
+        - rule: has(self.status)||type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0)) != string ||
-            !self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$') || dyn(self.spec).?podTemplate.?resources.?requests.?memory
+        - rule: type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?podTemplate.?resources.?requests.?memory
             in [dyn(oldSelf.spec).?podTemplate.?resources.?requests.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
-            !dyn(self.spec).?podTemplate.?resources.?limits[?n].hasValue())
+        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?podTemplate.?resources.?limits[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?podTemplate.?resources.?limits[?n]
-            in [optional.none(), dyn(oldSelf.spec).?podTemplate.?resources.?limits[?n]])'
+        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?podTemplate.?resources.?limits[?n]
+            in [optional.none(),dyn(oldSelf.spec).?podTemplate.?resources.?limits[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: has(self.status) || type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0))
-            != string || !self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+        - rule: has(self.status)||type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0)) != string || !self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
-            || dyn(self.spec).?podTemplate.?resources.?limits.?memory in [dyn(oldSelf.spec).?podTemplate.?resources.?limits.?memory]
+        - rule: type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?podTemplate.?resources.?limits.?memory
+            in [dyn(oldSelf.spec).?podTemplate.?resources.?limits.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.limits
         properties:
@@ -2596,14 +2513,14 @@ spec:
                       min:
                         type: string
                         x-kubernetes-validations:
-                        - rule: isQuantity(self) && self.matches('^[0-9.]')
+                        - rule: isQuantity(self)&&self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
                         description: Lower bound of the memory limit.
                       max:
                         type: string
                         x-kubernetes-validations:
-                        - rule: isQuantity(self) && self.matches('^[0-9.]')
+                        - rule: isQuantity(self)&&self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
                         description: Upper bound of the memory limit.
@@ -2666,7 +2583,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     description: 'Deprecated: use `scaleDownDelay`.'
                 x-kubernetes-validations:
-                - rule: '!has(self.scaleDownDelay) || !has(self.calmFor)'
+                - rule: '!has(self.scaleDownDelay)||!has(self.calmFor)'
                   message: calmFor is the deprecated name of scaleDownDelay, so set only scaleDownDelay
                 description: Autoscaling of the memory limit and the shard count. Set `memory`, `shards`
                   or both.
@@ -2710,7 +2627,7 @@ spec:
               maxReplicaLag:
                 type: string
                 x-kubernetes-validations:
-                - rule: isQuantity(self) && self.matches('^[0-9.]')
+                - rule: isQuantity(self)&&self.matches('^[0-9.]')
                   message: must be a number. Write 1Gi or 1G instead of 1GB
                 maxLength: 32
                 description: Maximum replication lag in bytes, such as `16Mi`, for a replica to receive
@@ -2742,35 +2659,35 @@ spec:
                         x-kubernetes-int-or-string: true
                         description: Memory, such as `512Mi`.
                         x-kubernetes-validations:
-                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
                         description: Local ephemeral storage, such as `1Gi`.
                         x-kubernetes-validations:
-                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
+                        description: A typo.
                       memeory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
+                        description: A typo.
                       memoy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
+                        description: A typo.
                       mem:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
+                        description: A typo.
                       Memory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
+                        description: A typo.
                       cpus:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
+                        description: A typo.
                       CPU:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
+                        description: A typo.
                     description: CPU and memory requests.
                   limits:
                     type: object
@@ -2789,35 +2706,35 @@ spec:
                         x-kubernetes-int-or-string: true
                         description: Memory, such as `512Mi`.
                         x-kubernetes-validations:
-                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
                         description: Local ephemeral storage, such as `1Gi`.
                         x-kubernetes-validations:
-                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
+                        description: A typo.
                       memeory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
+                        description: A typo.
                       memoy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
+                        description: A typo.
                       mem:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
+                        description: A typo.
                       Memory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
+                        description: A typo.
                       cpus:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
+                        description: A typo.
                       CPU:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
+                        description: A typo.
                     description: CPU and memory limits. A server's `maxmemory` derives from its memory
                       limit.
                 description: Compute resources of the `server` container. CPU changes and memory increases
@@ -2856,7 +2773,7 @@ spec:
                   size:
                     type: string
                     x-kubernetes-validations:
-                    - rule: isQuantity(self) && self.matches('^[0-9.]')
+                    - rule: isQuantity(self)&&self.matches('^[0-9.]')
                       message: must be a number. Write 1Gi or 1G instead of 1GB
                     maxLength: 32
                     description: Size of each PersistentVolumeClaim. You can increase the size but not
@@ -2884,7 +2801,7 @@ spec:
                   a member's data is lost with its Pod. Adding storage replaces the members in a rolling
                   update. Storage cannot be removed.
                 x-kubernetes-validations:
-                - rule: '!isQuantity(self.size) || !quantity(self.size).isLessThan(quantity(oldSelf.size))'
+                - rule: '!isQuantity(self.size)||!quantity(self.size).isLessThan(quantity(oldSelf.size))'
                   message: storage.size cannot be decreased
                   fieldPath: .size
               persistence:
@@ -2969,10 +2886,9 @@ spec:
                       use dedicated ACL users with the `spec.auth` password. Defaults to `Enabled`.
                 description: Password authentication and password rotation for the `default` user.
                 x-kubernetes-validations:
-                - rule: '!has(self.secretKey) || self.secretKey == ''password'' || has(self.secretName)'
+                - rule: '!has(self.secretKey)||self.secretKey==''password''||has(self.secretName)'
                   message: secretKey requires secretName, because the generated Secret uses the key password
-                - rule: '!has(self.enabled) || self.enabled || !has(self.defaultUser) || self.defaultUser
-                    == ''Enabled'''
+                - rule: '!has(self.enabled)||self.enabled||!has(self.defaultUser)||self.defaultUser==''Enabled'''
                   message: 'enabled: false lets clients connect as default, so defaultUser must be Enabled'
               tls:
                 type: object
@@ -3043,12 +2959,11 @@ spec:
                       if the client presents one. Clients still need a password. Defaults to `None`.
                 description: TLS and mTLS for client, replication, cluster bus and metrics traffic.
                 x-kubernetes-validations:
-                - rule: has(self.mode) || (!has(self.certificateSecretName) && !has(self.issuerRef) &&
-                    !has(self.clientAuthentication))
+                - rule: has(self.mode)||(!has(self.certificateSecretName)&&!has(self.issuerRef)&&!has(self.clientAuthentication))
                   message: tls.mode is required when any other tls field is set
-                - rule: '!has(self.certificateSecretName) || !has(self.issuerRef)'
+                - rule: '!has(self.certificateSecretName)||!has(self.issuerRef)'
                   message: 'tls: certificateSecretName and issuerRef are mutually exclusive'
-                - rule: has(self.issuerRef) || (!has(self.commonName) && !has(self.keyType))
+                - rule: has(self.issuerRef)||(!has(self.commonName)&&!has(self.keyType))
                   message: 'tls: commonName and keyType require issuerRef'
               expose:
                 type: object
@@ -3148,7 +3063,7 @@ spec:
                       description: Name of the ACL user. The name must not contain whitespace, and `default`
                         is reserved.
                       x-kubernetes-validations:
-                      - rule: self != 'default'
+                      - rule: self!='default'
                         message: the name default is reserved, so use spec.auth to configure the default
                           user
                       - rule: '!self.startsWith(''redoubtuser.'')'
@@ -3170,9 +3085,9 @@ spec:
                       description: ACL rules in `ACL SETUSER` syntax, such as `~app:*` and `+@read`. Password
                         rules, `on`, `off` and `reset` are not allowed. A user without rules has no permissions.
                       x-kubernetes-validations:
-                      - rule: '!self.exists(rule, rule.matches(''^([<>#!]|(?i:nopass|resetpass)$)''))'
+                      - rule: '!self.exists(rule,rule.matches(''^([<>#!]|(?i:nopass|resetpass)$)''))'
                         message: password rules are not allowed, so use passwordSecretName
-                      - rule: '!self.exists(rule, rule.matches(''^(?i:on|off|reset)$''))'
+                      - rule: '!self.exists(rule,rule.matches(''^(?i:on|off|reset)$''))'
                         message: on, off and reset are not allowed, so remove a user from the list to
                           disable it
                   required:
@@ -3314,9 +3229,9 @@ spec:
                     maximum: 100
                     description: 'Deprecated: use `maxConcurrentMigrations`.'
                 x-kubernetes-validations:
-                - rule: '!has(self.maxConcurrentShards) || !has(self.shardsAtOnce)'
+                - rule: '!has(self.maxConcurrentShards)||!has(self.shardsAtOnce)'
                   message: shardsAtOnce is the deprecated name of maxConcurrentShards, so set only maxConcurrentShards
-                - rule: '!has(self.maxConcurrentMigrations) || !has(self.movesAtOnce)'
+                - rule: '!has(self.maxConcurrentMigrations)||!has(self.movesAtOnce)'
                   message: movesAtOnce is the deprecated name of maxConcurrentMigrations, so set only
                     maxConcurrentMigrations
                 description: Concurrency limits for rolling updates and resharding.
@@ -3360,10 +3275,9 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must not be a reserved value.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
-                            message: the name is reserved for the main container, so choose another name
                             messageExpression: self + ' is reserved for the main container, so choose
                               another name'
                         ports:
@@ -3378,7 +3292,7 @@ spec:
                                 type: integer
                                 description: Port number.
                                 x-kubernetes-validations:
-                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
+                                - rule: '!(self in [6379,6380,9121,16379,26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
                     description: Containers to run as native sidecars, which start before and stop after
@@ -3395,10 +3309,9 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must not be a reserved value.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
-                            message: the name is reserved for the main container, so choose another name
                             messageExpression: self + ' is reserved for the main container, so choose
                               another name'
                         ports:
@@ -3413,7 +3326,7 @@ spec:
                                 type: integer
                                 description: Port number.
                                 x-kubernetes-validations:
-                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
+                                - rule: '!(self in [6379,6380,9121,16379,26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
                     description: Init containers, which run in order before the sidecars.
@@ -3429,11 +3342,9 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must not be a reserved value.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
-                            message: the name is reserved for a volume of the operator, so choose another
-                              name
                             messageExpression: self + ' is reserved for a volume of the operator, so choose
                               another name'
                     description: Additional Pod volumes.
@@ -3449,11 +3360,9 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must not be a reserved value.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
-                            message: the mountPath would hide files that Redoubt needs, so choose another
-                              path
                             messageExpression: self + ' would hide files that Redoubt needs, so choose
                               another path'
                     description: Additional volume mounts of the main container.
@@ -3469,10 +3378,9 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must not be a reserved value.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
-                            message: the name is set by the operator, so remove the variable
                             messageExpression: self + ' is set by the operator, so remove the variable'
                     description: Additional environment variables of the main container.
                   securityContext:
@@ -3491,7 +3399,7 @@ spec:
                       maxLength: 1000
                     description: Additional Pod labels. The prefix `redoubt.dev/` is reserved.
                     x-kubernetes-validations:
-                    - rule: self.all(name, !name.startsWith('redoubt.dev/'))
+                    - rule: self.all(name,!name.startsWith('redoubt.dev/'))
                       message: the prefix redoubt.dev/ is reserved
                   annotations:
                     type: object
@@ -3501,7 +3409,7 @@ spec:
                       maxLength: 1000
                     description: Additional Pod annotations. The prefix `redoubt.dev/` is reserved.
                     x-kubernetes-validations:
-                    - rule: self.all(name, !name.startsWith('redoubt.dev/'))
+                    - rule: self.all(name,!name.startsWith('redoubt.dev/'))
                       message: the prefix redoubt.dev/ is reserved
                   nodeSelector:
                     type: object
@@ -3595,35 +3503,35 @@ spec:
                             x-kubernetes-int-or-string: true
                             description: Memory, such as `512Mi`.
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             description: Local ephemeral storage, such as `1Gi`.
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
+                            description: A typo.
                           memeory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
+                            description: A typo.
                           memoy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
+                            description: A typo.
                           mem:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
+                            description: A typo.
                           Memory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
+                            description: A typo.
                           cpus:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
+                            description: A typo.
                           CPU:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
+                            description: A typo.
                         description: CPU and memory requests.
                       limits:
                         type: object
@@ -3642,35 +3550,35 @@ spec:
                             x-kubernetes-int-or-string: true
                             description: Memory, such as `512Mi`.
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             description: Local ephemeral storage, such as `1Gi`.
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
+                            description: A typo.
                           memeory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
+                            description: A typo.
                           memoy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
+                            description: A typo.
                           mem:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
+                            description: A typo.
                           Memory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
+                            description: A typo.
                           cpus:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
+                            description: A typo.
                           CPU:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
+                            description: A typo.
                         description: CPU and memory limits. A server's `maxmemory` derives from its memory
                           limit.
                     description: Requests and limits that override `spec.resources` or the defaults of
@@ -3695,7 +3603,6 @@ spec:
                           description: See podTemplate.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
-                            message: the name is reserved for the main container, so choose another name
                             messageExpression: self + ' is reserved for the main container, so choose
                               another name'
                         ports:
@@ -3710,7 +3617,7 @@ spec:
                                 type: integer
                                 description: See podTemplate.
                                 x-kubernetes-validations:
-                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
+                                - rule: '!(self in [6379,6380,9121,16379,26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
                     description: See podTemplate.
@@ -3729,7 +3636,6 @@ spec:
                           description: See podTemplate.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
-                            message: the name is reserved for the main container, so choose another name
                             messageExpression: self + ' is reserved for the main container, so choose
                               another name'
                         ports:
@@ -3744,7 +3650,7 @@ spec:
                                 type: integer
                                 description: See podTemplate.
                                 x-kubernetes-validations:
-                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
+                                - rule: '!(self in [6379,6380,9121,16379,26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
                     description: See podTemplate.
@@ -3763,8 +3669,6 @@ spec:
                           description: See podTemplate.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
-                            message: the name is reserved for a volume of the operator, so choose another
-                              name
                             messageExpression: self + ' is reserved for a volume of the operator, so choose
                               another name'
                     description: See podTemplate.
@@ -3783,8 +3687,6 @@ spec:
                           description: See podTemplate.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
-                            message: the mountPath would hide files that Redoubt needs, so choose another
-                              path
                             messageExpression: self + ' would hide files that Redoubt needs, so choose
                               another path'
                     description: See podTemplate.
@@ -3803,7 +3705,6 @@ spec:
                           description: See podTemplate.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
-                            message: the name is set by the operator, so remove the variable
                             messageExpression: self + ' is set by the operator, so remove the variable'
                     description: See podTemplate.
                   securityContext:
@@ -3822,10 +3723,8 @@ spec:
                       maxLength: 1000
                     description: See podTemplate.
                     x-kubernetes-validations:
-                    - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                        'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                      message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance and
-                        managed-by are reserved
+                    - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                      message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are reserved
                   annotations:
                     type: object
                     maxProperties: 100
@@ -3834,10 +3733,8 @@ spec:
                       maxLength: 1000
                     description: See podTemplate.
                     x-kubernetes-validations:
-                    - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                        'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                      message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance and
-                        managed-by are reserved
+                    - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                      message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are reserved
                   nodeSelector:
                     type: object
                     maxProperties: 100
@@ -3925,13 +3822,13 @@ spec:
                             x-kubernetes-int-or-string: true
                             description: See podTemplate.
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             description: See podTemplate.
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                         description: See podTemplate.
                       limits:
@@ -3951,13 +3848,13 @@ spec:
                             x-kubernetes-int-or-string: true
                             description: See podTemplate.
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             description: See podTemplate.
                             x-kubernetes-validations:
-                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                         description: See podTemplate.
                     description: See podTemplate.
@@ -3978,10 +3875,9 @@ spec:
                           maxLength: 63
                         description: Additional labels.
                         x-kubernetes-validations:
-                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
-                            and managed-by are reserved
+                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
+                            reserved
                       annotations:
                         type: object
                         maxProperties: 100
@@ -3990,10 +3886,9 @@ spec:
                           maxLength: 1000
                         description: Additional annotations.
                         x-kubernetes-validations:
-                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
-                            and managed-by are reserved
+                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
+                            reserved
                     description: Metadata of every Service. `expose.annotations` takes precedence.
                   persistentVolumeClaims:
                     type: object
@@ -4006,10 +3901,9 @@ spec:
                           maxLength: 63
                         description: Additional labels.
                         x-kubernetes-validations:
-                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
-                            and managed-by are reserved
+                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
+                            reserved
                       annotations:
                         type: object
                         maxProperties: 100
@@ -4018,10 +3912,9 @@ spec:
                           maxLength: 1000
                         description: Additional annotations.
                         x-kubernetes-validations:
-                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
-                            and managed-by are reserved
+                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
+                            reserved
                     description: Metadata of every PersistentVolumeClaim.
                   secrets:
                     type: object
@@ -4034,10 +3927,9 @@ spec:
                           maxLength: 63
                         description: Additional labels.
                         x-kubernetes-validations:
-                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
-                            and managed-by are reserved
+                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
+                            reserved
                       annotations:
                         type: object
                         maxProperties: 100
@@ -4046,10 +3938,9 @@ spec:
                           maxLength: 1000
                         description: Additional annotations.
                         x-kubernetes-validations:
-                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
-                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
-                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
-                            and managed-by are reserved
+                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
+                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
+                            reserved
                     description: Metadata of every generated Secret. Secrets that you provide are not
                       changed.
                 description: Labels and annotations for Services, PersistentVolumeClaims and Secrets.
@@ -4135,12 +4026,12 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: See archive.store.
+                                description: See archive.
                               credentialsSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.store.
+                                description: See archive.
                               role:
                                 type: object
                                 properties:
@@ -4148,21 +4039,21 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 500
-                                    description: See archive.store.
+                                    description: See archive.
                                   serviceAccountName:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: See archive.store.
+                                    description: See archive.
                                   tokenEndpoint:
                                     type: string
                                     minLength: 1
                                     maxLength: 500
-                                    description: See archive.store.
+                                    description: See archive.
                                 required:
                                 - arn
                                 - serviceAccountName
-                                description: See archive.store.
+                                description: See archive.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -4170,45 +4061,45 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: See archive.store.
+                                    description: See archive.
                                 required:
                                 - serviceAccountName
-                                description: See archive.store.
+                                description: See archive.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See archive.store.
+                                description: See archive.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See archive.store.
+                                description: See archive.
                               region:
                                 type: string
                                 minLength: 1
                                 maxLength: 100
-                                description: See archive.store.
+                                description: See archive.
                               virtualHosted:
                                 type: boolean
-                                description: See archive.store.
+                                description: See archive.
                               caSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.store.
+                                description: See archive.
                               authoritiesSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.store.
+                                description: See archive.
                             required:
                             - bucket
                             x-kubernetes-validations:
-                            - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                            - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: See archive.store.
+                            description: See archive.
                           gcs:
                             type: object
                             properties:
@@ -4216,12 +4107,12 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: See archive.store.
+                                description: See archive.
                               credentialsSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.store.
+                                description: See archive.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -4229,37 +4120,37 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: See archive.store.
+                                    description: See archive.
                                 required:
                                 - serviceAccountName
-                                description: See archive.store.
+                                description: See archive.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See archive.store.
+                                description: See archive.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See archive.store.
+                                description: See archive.
                               caSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.store.
+                                description: See archive.
                               authoritiesSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.store.
+                                description: See archive.
                             required:
                             - bucket
                             x-kubernetes-validations:
-                            - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                            - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: See archive.store.
+                            description: See archive.
                           azure:
                             type: object
                             properties:
@@ -4267,12 +4158,12 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: See archive.store.
+                                description: See archive.
                               credentialsSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.store.
+                                description: See archive.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -4280,61 +4171,57 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: See archive.store.
+                                    description: See archive.
                                   storageAccount:
                                     type: string
                                     minLength: 1
                                     maxLength: 63
-                                    description: See archive.store.
+                                    description: See archive.
                                 required:
                                 - serviceAccountName
                                 - storageAccount
-                                description: See archive.store.
+                                description: See archive.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See archive.store.
+                                description: See archive.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See archive.store.
+                                description: See archive.
                               caSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.store.
+                                description: See archive.
                               authoritiesSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.store.
+                                description: See archive.
                             required:
                             - container
                             x-kubernetes-validations:
-                            - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                            - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: See archive.store.
+                            description: See archive.
                           claimName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: See archive.store.
+                            description: See archive.
                         description: Object store or volume to restore from.
                         x-kubernetes-validations:
-                        - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
-                            one).size() == 1'
+                        - rule: '[has(self.s3),has(self.gcs),has(self.azure),has(self.claimName)].filter(one,one).size()==1'
                           message: 'store: expected one of s3, gcs, azure and claimName'
-                        - rule: '!has(self.s3) || [has(self.s3.credentialsSecretName), has(self.s3.role),
-                            has(self.s3.workloadIdentity)].filter(one, one).size() == 1'
+                        - rule: '!has(self.s3)||[has(self.s3.credentialsSecretName),has(self.s3.role),has(self.s3.workloadIdentity)].filter(one,one).size()==1'
                           message: 'store.s3: expected one of credentialsSecretName, role and workloadIdentity'
-                        - rule: '!has(self.gcs) || [has(self.gcs.credentialsSecretName), has(self.gcs.workloadIdentity)].filter(one,
-                            one).size() == 1'
+                        - rule: '!has(self.gcs)||[has(self.gcs.credentialsSecretName),has(self.gcs.workloadIdentity)].filter(one,one).size()==1'
                           message: 'store.gcs: expected one of credentialsSecretName and workloadIdentity'
-                        - rule: '!has(self.azure) || [has(self.azure.credentialsSecretName), has(self.azure.workloadIdentity)].filter(one,
-                            one).size() == 1'
+                        - rule: '!has(self.azure)||[has(self.azure.credentialsSecretName),has(self.azure.workloadIdentity)].filter(one,one).size()==1'
                           message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
                       encryptionSecretName:
                         type: string
@@ -4347,7 +4234,7 @@ spec:
                     description: Restores a backup or a point in time. The shard count can differ from
                       that of the backup. The cluster becomes Ready when the restore is complete.
                     x-kubernetes-validations:
-                    - rule: has(self.name) || has(self.time)
+                    - rule: has(self.name)||has(self.time)
                       message: 'bootstrap.backup: expected a name, a time or both'
                   replicaOf:
                     type: object
@@ -4406,7 +4293,7 @@ spec:
                             description: Name of a `kubernetes.io/tls` Secret with the client certificate,
                               if the source requires mTLS.
                         x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
                         description: Enables TLS for connections to the source. Set `{}` to use the system
@@ -4419,7 +4306,7 @@ spec:
                 description: Initial data of a new cluster, from a backup or a running server. If unset,
                   the cluster starts empty. This field is immutable.
                 x-kubernetes-validations:
-                - rule: '!has(self.backup) || !has(self.replicaOf)'
+                - rule: '!has(self.backup)||!has(self.replicaOf)'
                   message: 'bootstrap: expected one of backup and replicaOf'
               archive:
                 type: object
@@ -4511,7 +4398,7 @@ spec:
                         required:
                         - bucket
                         x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
                         description: Amazon S3 or S3-compatible bucket.
@@ -4567,7 +4454,7 @@ spec:
                         required:
                         - bucket
                         x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
                         description: Google Cloud Storage bucket.
@@ -4628,7 +4515,7 @@ spec:
                         required:
                         - container
                         x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
                         description: Azure Blob Storage container.
@@ -4641,17 +4528,13 @@ spec:
                     description: Object store or volume that holds the archive. Several clusters can share
                       a prefix.
                     x-kubernetes-validations:
-                    - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
-                        one).size() == 1'
+                    - rule: '[has(self.s3),has(self.gcs),has(self.azure),has(self.claimName)].filter(one,one).size()==1'
                       message: 'store: expected one of s3, gcs, azure and claimName'
-                    - rule: '!has(self.s3) || [has(self.s3.credentialsSecretName), has(self.s3.role),
-                        has(self.s3.workloadIdentity)].filter(one, one).size() == 1'
+                    - rule: '!has(self.s3)||[has(self.s3.credentialsSecretName),has(self.s3.role),has(self.s3.workloadIdentity)].filter(one,one).size()==1'
                       message: 'store.s3: expected one of credentialsSecretName, role and workloadIdentity'
-                    - rule: '!has(self.gcs) || [has(self.gcs.credentialsSecretName), has(self.gcs.workloadIdentity)].filter(one,
-                        one).size() == 1'
+                    - rule: '!has(self.gcs)||[has(self.gcs.credentialsSecretName),has(self.gcs.workloadIdentity)].filter(one,one).size()==1'
                       message: 'store.gcs: expected one of credentialsSecretName and workloadIdentity'
-                    - rule: '!has(self.azure) || [has(self.azure.credentialsSecretName), has(self.azure.workloadIdentity)].filter(one,
-                        one).size() == 1'
+                    - rule: '!has(self.azure)||[has(self.azure.credentialsSecretName),has(self.azure.workloadIdentity)].filter(one,one).size()==1'
                       message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
                   encryptionSecretName:
                     type: string
@@ -4714,9 +4597,9 @@ spec:
                 required:
                 - store
                 x-kubernetes-validations:
-                - rule: '!has(self.uploadInterval) || !has(self.every)'
+                - rule: '!has(self.uploadInterval)||!has(self.every)'
                   message: every is the deprecated name of uploadInterval, so set only uploadInterval
-                - rule: '!has(self.baseBackupInterval) || !has(self.anew)'
+                - rule: '!has(self.baseBackupInterval)||!has(self.anew)'
                   message: anew is the deprecated name of baseBackupInterval, so set only baseBackupInterval
                 description: Continuous archiving of all writes, for point-in-time recovery (PITR).
               sites:
@@ -4775,51 +4658,33 @@ spec:
                 - passwordSecretName
                 description: Standby clusters in other regions.
                 x-kubernetes-validations:
-                - rule: '[self.self, self.primary].all(n, self.members.exists(m, m.name == n))'
+                - rule: '[self.self,self.primary].all(n,self.members.exists(m,m.name==n))'
                   message: self and primary must be names in members
-                - rule: self.self == oldSelf.self
+                - rule: self.self==oldSelf.self
                   message: sites.self cannot change
             description: Desired state of the cluster.
             x-kubernetes-validations:
-            - rule: has(self.storage) || !has(oldSelf.storage)
+            - rule: has(self.storage)||!has(oldSelf.storage)
               message: storage cannot be removed from an existing cluster
-            - rule: has(self.bootstrap) == has(oldSelf.bootstrap) && (!has(self.bootstrap) || self.bootstrap
-                == oldSelf.bootstrap)
+            - rule: has(self.bootstrap)==has(oldSelf.bootstrap)&&(!has(self.bootstrap)||self.bootstrap==oldSelf.bootstrap)
               message: bootstrap is immutable, so create a new cluster to use other initial data
-            - rule: '!has(self.memory) || !has(self.memory.percentOfLimit) || (has(self.resources) &&
-                has(self.resources.limits) && has(self.resources.limits.memory)) || (has(self.podTemplate)
-                && has(self.podTemplate.resources) && has(self.podTemplate.resources.limits) && has(self.podTemplate.resources.limits.memory))'
+            - rule: '!has(self.memory)||!has(self.memory.percentOfLimit)||(has(self.resources)&&has(self.resources.limits)&&has(self.resources.limits.memory))||(has(self.podTemplate)&&has(self.podTemplate.resources)&&has(self.podTemplate.resources.limits)&&has(self.podTemplate.resources.limits.memory))'
               message: memory.percentOfLimit requires resources.limits.memory
-            - rule: '!has(self.tls) || !has(self.tls.mode) || self.tls.mode == ''Off'' || ![''tls-auth-clients'',
-                ''tls-ca-cert-dir'', ''tls-ca-cert-file'', ''tls-cert-file'', ''tls-client-cert-file'',
-                ''tls-client-key-file'', ''tls-client-key-file-pass'', ''tls-key-file'', ''tls-key-file-pass''].exists(name,
-                dyn(self).?config[?name].hasValue())'
+            - rule: '!has(self.tls)||!has(self.tls.mode)||self.tls.mode==''Off''||![''tls-auth-clients'',''tls-ca-cert-dir'',''tls-ca-cert-file'',''tls-cert-file'',''tls-client-cert-file'',''tls-client-key-file'',''tls-client-key-file-pass'',''tls-key-file'',''tls-key-file-pass''].exists(name,dyn(self).?config[?name].hasValue())'
               message: while TLS is enabled, config must not set tls-auth-clients, tls-ca-cert-dir, tls-ca-cert-file,
                 tls-cert-file, tls-client-cert-file, tls-client-key-file, tls-client-key-file-pass, tls-key-file,
                 tls-key-file-pass
-            - rule: '!has(self.topology) || self.topology != ''Replicated'' || !has(self.shards) || self.shards
-                == 1'
+            - rule: '!has(self.topology)||self.topology!=''Replicated''||!has(self.shards)||self.shards==1'
               message: the Replicated topology has one shard, so remove shards or set topology to Cluster
-            - rule: '!has(self.expose) || (self.expose.type == ''HostPort'') == has(self.expose.hostPort)'
+            - rule: '!has(self.expose)||(self.expose.type==''HostPort'')==has(self.expose.hostPort)'
               message: expose.hostPort is required with type HostPort and not allowed with other types
-            - rule: '!has(self.expose) || (self.expose.type == ''Gateway'') == has(self.expose.gateway)'
+            - rule: '!has(self.expose)||(self.expose.type==''Gateway'')==has(self.expose.gateway)'
               message: expose.gateway is required with type Gateway and not allowed with other types
-            - rule: '!has(self.expose) || self.expose.type != ''Gateway'' || (has(self.tls) && has(self.tls.mode)
-                && self.tls.mode != ''Off'')'
+            - rule: '!has(self.expose)||self.expose.type!=''Gateway''||(has(self.tls)&&has(self.tls.mode)&&self.tls.mode!=''Off'')'
               message: type Gateway routes by TLS hostname and requires tls.mode Allowed or Required
-            - rule: '!has(self.expose) || self.expose.type != ''HostPort'' || !has(self.topology) || self.topology
-                != ''Replicated'''
+            - rule: '!has(self.expose)||self.expose.type!=''HostPort''||!has(self.topology)||self.topology!=''Replicated'''
               message: type HostPort is not supported in the Replicated topology
-            - rule: '[''aclfile'', ''appendfsync'', ''appendonly'', ''await-role'', ''bind'', ''bind-source-addr'',
-                ''cluster-allow-replica-migration'', ''cluster-announce-bus-port'', ''cluster-announce-hostname'',
-                ''cluster-announce-ip'', ''cluster-announce-port'', ''cluster-announce-tls-port'', ''cluster-config-file'',
-                ''cluster-enabled'', ''cluster-node-timeout'', ''cluster-port'', ''cluster-replica-no-failover'',
-                ''cluster-replica-validity-factor'', ''cluster-slave-no-failover'', ''cluster-slave-validity-factor'',
-                ''daemonize'', ''dir'', ''include'', ''masterauth'', ''masterauth-file'', ''masteruser'',
-                ''maxmemory'', ''maxmemory-policy'', ''metrics-port'', ''pidfile'', ''port'', ''protected-mode'',
-                ''repl-backlog-ttl'', ''repl-diskless-sync-delay'', ''replica-announce-ip'', ''replica-announce-port'',
-                ''replicaof'', ''requirepass'', ''requirepass-file'', ''slaveof'', ''unixsocket'', ''user''].filter(name,
-                dyn(self).?config[?name].hasValue()).size() == 0'
+            - rule: '[''aclfile'',''appendfsync'',''appendonly'',''await-role'',''bind'',''bind-source-addr'',''cluster-allow-replica-migration'',''cluster-announce-bus-port'',''cluster-announce-hostname'',''cluster-announce-ip'',''cluster-announce-port'',''cluster-announce-tls-port'',''cluster-config-file'',''cluster-enabled'',''cluster-node-timeout'',''cluster-port'',''cluster-replica-no-failover'',''cluster-replica-validity-factor'',''cluster-slave-no-failover'',''cluster-slave-validity-factor'',''daemonize'',''dir'',''include'',''masterauth'',''masterauth-file'',''masteruser'',''maxmemory'',''maxmemory-policy'',''metrics-port'',''pidfile'',''port'',''protected-mode'',''repl-backlog-ttl'',''repl-diskless-sync-delay'',''replica-announce-ip'',''replica-announce-port'',''replicaof'',''requirepass'',''requirepass-file'',''slaveof'',''unixsocket'',''user''].filter(name,dyn(self).?config[?name].hasValue()).size()==0'
               message: a directive is managed by the operator and cannot be set in config
               fieldPath: .config
               messageExpression: '[''aclfile'', ''appendfsync'', ''appendonly'', ''await-role'', ''bind'',
@@ -4833,18 +4698,14 @@ spec:
                 ''replica-announce-ip'', ''replica-announce-port'', ''replicaof'', ''requirepass'', ''requirepass-file'',
                 ''slaveof'', ''unixsocket'', ''user''].filter(name, dyn(self).?config[?name].hasValue())[0]
                 + '' is managed by the operator and cannot be set in config'''
-            - rule: '!has(self.durability) || has(self.durability.mode) || !(has(self.durability.replicas)
-                || has(self.durability.whenUnavailable) || has(self.durability.fsync))'
+            - rule: '!has(self.durability)||has(self.durability.mode)||!(has(self.durability.replicas)||has(self.durability.whenUnavailable)||has(self.durability.fsync))'
               message: durability.mode is required with other durability settings
-            - rule: self.?durability.?mode.orValue('') != 'Synchronous' || self.durability.?replicas.orValue(1)
+            - rule: self.?durability.?mode.orValue('')!='Synchronous'||self.durability.?replicas.orValue(1)
                 <= self.?replicasPerShard.orValue(1)
               message: durability.replicas must not exceed replicasPerShard
-            - rule: self.?durability.?mode.orValue('') != 'Synchronous' || !self.durability.?fsync.orValue(false)
-                || (has(self.storage) && self.?persistence.?mode.orValue('') == 'aof' && self.?persistence.?fsync.orValue('')
-                == 'always')
+            - rule: self.?durability.?mode.orValue('')!='Synchronous'||!self.durability.?fsync.orValue(false)||(has(self.storage)&&self.?persistence.?mode.orValue('')=='aof'&&self.?persistence.?fsync.orValue('')=='always')
               message: durability.fsync requires storage, persistence.mode aof and persistence.fsync always
-            - rule: self.?durability.?mode.orValue('') != 'Synchronous' || !['replica-read-only', 'slave-read-only'].exists(name,
-                dyn(self).?config[?name].hasValue())
+            - rule: self.?durability.?mode.orValue('')!='Synchronous'||!['replica-read-only','slave-read-only'].exists(name,dyn(self).?config[?name].hasValue())
               message: durability.mode Synchronous does not allow replica-read-only in config
           status:
             type: object
@@ -4962,10 +4823,10 @@ spec:
                     description: Problem that does not stop archiving, such as a denied delete request.
               archivedUntil:
                 type: string
-                description: Newest recoverable time in the archive. Updated once a minute.
+                description: Newest recoverable time in the archive.
               recoverable:
                 type: object
-                description: Recovery window of the archive. Updated once a minute.
+                description: Recovery window of the archive.
                 properties:
                   source:
                     type: string
@@ -4975,7 +4836,7 @@ spec:
                     description: Store that holds the archive.
                   ranges:
                     type: array
-                    description: The newest 20 recoverable ranges, oldest first. Both ends are recoverable.
+                    description: The newest 20 recoverable ranges, oldest first.
                     items:
                       type: object
                       properties:
@@ -5053,8 +4914,7 @@ spec:
                     description: Start of the current `scaleDownDelay` window.
                   askedFor:
                     type: string
-                    description: Size that the spec requests. When the requested size changes, autoscaling
-                      restarts from the new size.
+                    description: Size that the spec requests.
               sites:
                 type: object
                 description: State of `spec.sites`.
@@ -5126,7 +4986,7 @@ spec:
                         description: Time of the result.
               externalAddress:
                 type: string
-                description: '`HOST:PORT` seed address for external clients. Present only with `spec.expose`.'
+                description: '`HOST:PORT` seed address for external clients.'
               selector:
                 type: string
                 description: Label selector of the master Pods, for the scale subresource.
@@ -5144,8 +5004,7 @@ spec:
                 description: Time when the member metrics in `shards` were last updated.
               conditions:
                 type: array
-                description: Conditions of the cluster. Ready, Reconciling and Stalled follow the kstatus
-                  conventions.
+                description: Conditions of the cluster.
                 items:
                   type: object
                   required:
@@ -5183,8 +5042,7 @@ spec:
                 - type
               shards:
                 type: array
-                description: State of each shard. Member metrics are updated only after a significant
-                  change, and at most every 30 seconds.
+                description: State of each shard.
                 items:
                   type: object
                   properties:
@@ -5204,11 +5062,10 @@ spec:
                     durability:
                       type: string
                       description: 'Current guarantee: Synchronous, Pending, Asynchronous, Degraded or
-                        Blocked. Present only with `spec.durability.mode: Synchronous`.'
+                        Blocked.'
                     dataLost:
                       type: boolean
-                      description: Whether all copies of the shard's data are lost. The operator then
-                        recreates the shard empty.
+                      description: Whether all copies of the shard's data are lost.
                     members:
                       type: array
                       description: State of each member of the shard.
@@ -5220,10 +5077,7 @@ spec:
                             description: Name of the Pod.
                           state:
                             type: string
-                            description: State of the member. A healthy master is Serving and a healthy
-                              replica is InSync. Other states include Syncing, Loading, LinkDown, Astray
-                              (not replicating from the shard's master), Awaiting (no role yet), Yielding
-                              (restarted master that waits for a failover) and Terminating.
+                            description: State of the member.
                           role:
                             type: string
                             description: 'Role: `master` or `replica`.'
@@ -5253,7 +5107,7 @@ spec:
                             description: Number of keys.
                           indexedPercent:
                             type: integer
-                            description: Progress of the search indexes. Present only during a build.
+                            description: Progress of the search indexes.
                           resumedEmpty:
                             type: boolean
                             description: Whether the member restarted with missing data.
@@ -5294,7 +5148,7 @@ spec:
                     description: Time when the previous password expires.
                   nextChangeAt:
                     type: string
-                    description: Time of the next automatic rotation. Present only with `spec.auth.rotateEvery`.
+                    description: Time of the next automatic rotation.
               users:
                 type: array
                 description: ACL users from `spec.users` that the operator has applied.
@@ -5323,8 +5177,7 @@ spec:
                   type: string
               refusedDirectives:
                 type: array
-                description: Directives in `spec.config` whose value a server rejected. The operator omits
-                  these directives from `redis.conf`.
+                description: Directives in `spec.config` whose value a server rejected.
                 items:
                   type: object
                   properties:
@@ -5352,8 +5205,7 @@ spec:
                 description: The last valid spec as JSON, which stays in effect while `spec` is invalid.
               lastWorkingSpec:
                 type: string
-                description: The spec before a rolling update as JSON. New Pods use its template if the
-                  update halts.
+                description: The spec before a rolling update as JSON.
               pausedUpdate:
                 type: object
                 description: Rolling update that waits for a retry.
@@ -5394,7 +5246,7 @@ spec:
                 properties:
                   nextWindowAt:
                     type: string
-                    description: Time when the next window opens. Absent while a window is open.
+                    description: Time when the next window opens.
                   message:
                     type: string
                     description: The work that waits for the next window.

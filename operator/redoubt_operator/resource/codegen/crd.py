@@ -12,6 +12,7 @@ Each description therefore appears once, and similar rules share one expression.
 Source: Kubernetes documentation, "Extend the Kubernetes API with CustomResourceDefinitions".
 """
 
+import re
 import sys
 from collections.abc import Iterator
 from copy import deepcopy
@@ -143,7 +144,7 @@ def _version(name: str, *, is_stored: bool) -> Schema:
         "name": name,
         "served": True,
         "storage": is_stored,
-        "additionalPrinterColumns": _columns(),
+        "additionalPrinterColumns": _columns(is_described=name == names.VERSION_NEWER),
         "subresources": {
             "status": {},
             "scale": {
@@ -172,16 +173,30 @@ def _root_schema(*, is_described: bool) -> Schema:
             "status": status_schema(),
         },
     }
-    fields = spec["properties"]
-    restored_from = fields["bootstrap"]["properties"]["backup"]["properties"]["store"]
-    for repeated, original in ((fields["jobPodTemplate"], "podTemplate"), (restored_from, "archive.store")):
-        for one in _descendants(repeated):
-            if "description" in one:
-                one["description"] = f"See {original}."
+    _shorten(schema)
     if not is_described:
         for one in (schema, *_descendants(schema)):
             one.pop("description", None)
     return schema
+
+
+def _shorten(schema: Schema) -> None:
+    """Remove repeated text from the root schema. The API reference has the complete text."""
+    fields = schema["properties"]["spec"]["properties"]
+    restored_from = fields["bootstrap"]["properties"]["backup"]["properties"]["store"]
+    for repeated, original in ((fields["jobPodTemplate"], "podTemplate"), (restored_from, "archive")):
+        for one in _descendants(repeated):
+            if "description" in one:
+                one["description"] = f"See {original}."
+    for one in _descendants(schema["properties"]["status"]):
+        if "description" in one:
+            one["description"] = re.split(r"(?<=\.) (?=[A-Z`])", one["description"])[0]
+    for one in (schema, *_descendants(schema)):
+        for rule in one.get("x-kubernetes-validations", ()):
+            # The pattern matches string literals first, which therefore keep their spaces.
+            rule["rule"] = re.sub(r"('[^']*')| (\|\||&&|==|!=) |(,) ", r"\1\2\3", rule["rule"])
+            if rule.get("messageExpression", "").startswith("self + "):
+                del rule["message"]  # Only a failed expression needs it, and this one cannot fail.
 
 
 def _descendants(schema: Schema) -> Iterator[Schema]:
@@ -196,7 +211,7 @@ def _name() -> Schema:
     return {"type": "string", "maxLength": NAME_MAX, "pattern": "^[a-z]([-a-z0-9]*[a-z0-9])?$"}
 
 
-def _columns() -> list[Schema]:
+def _columns(*, is_described: bool) -> list[Schema]:
     def condition(type_: str) -> str:
         return f'.status.conditions[?(@.type=="{type_}")].status'
 
@@ -223,7 +238,7 @@ def _columns() -> list[Schema]:
         column: Schema = {"name": name, "type": kind, "jsonPath": path}
         if priority:
             column["priority"] = priority
-        if description:
+        if description and is_described:
             column["description"] = description
         rendered.append(column)
     return rendered
