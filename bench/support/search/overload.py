@@ -6,10 +6,10 @@ import selectors
 import statistics
 import time
 from collections.abc import Iterator
-from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures import Future, ProcessPoolExecutor
 from contextlib import closing
 from itertools import cycle
-from typing import Final
+from typing import Any, Final
 
 from bench.support.search import corpus
 from bench.support.search.node import PIPELINE, Command, Node
@@ -39,7 +39,10 @@ def measure(node: Node) -> Iterator[Row]:
         )
     batches = _batches()
     with ProcessPoolExecutor(2) as pool, closing(Connection(port)) as reader:
-        others = [pool.submit(answered_rate, port, GROUPING, None), pool.submit(ingest, port, batches)]
+        others: list[Future[Any]] = [
+            pool.submit(answered_rate, port, GROUPING, None),
+            pool.submit(ingest, port, batches),
+        ]
         waits_ms = []
         while not any(other.done() for other in others):
             sent_s = time.perf_counter()

@@ -27,7 +27,8 @@ from testbed.client_libraries import python_with
 from testbed.processes import until
 
 TANTIVY: Final = "0.27.0"
-GROUPING: Final = ["FT.AGGREGATE", "docs", "*", "GROUPBY", "1", "@category", "REDUCE", "COUNT", "0", "REDUCE", "AVG", "1", "@price"]
+_REDUCERS: Final = ("REDUCE", "COUNT", 0, "REDUCE", "AVG", 1, "@price")
+GROUPING: Final = ("FT.AGGREGATE", "docs", "*", "GROUPBY", 1, "@category", *_REDUCERS)
 SHARDS: Final = 3
 SHARDED_QUERIES: Final = 100
 

@@ -1,4 +1,7 @@
-"""Learns the ranges for 8-bit vectors from a store, and copies a store into its compressed form."""
+"""Learns the ranges for 8-bit vectors from a store, and copies a store into its compressed form.
+
+A VECTOR field with COMPRESSION does both once, at its training threshold. `RangeCodec` uses the ranges.
+"""
 
 from __future__ import annotations
 

@@ -17,8 +17,8 @@ from numpy.typing import NDArray
 from redoubt.data.work import Work
 
 V = TypeVar("V")
-_PAGE_ROWS: Final = 512
-_EMPTY_PAGE: Final = (None,) * _PAGE_ROWS
+PAGE_ROWS: Final = 512
+_EMPTY_PAGE: Final = (None,) * PAGE_ROWS
 
 
 def allocated_bytes(value: object) -> int:
@@ -33,38 +33,38 @@ class Column(Generic[V]):
         self.size_bytes = 0
         self._size_of = size_of
         self._length = 0
-        self._pages: dict[int, list[V | None]] = {}
+        self.by_page: dict[int, list[V | None]] = {}
 
     def __len__(self) -> int:
         return self._length
 
     def get(self, row: int) -> V | None:
-        page = self._pages.get(row // _PAGE_ROWS)
-        return None if page is None else page[row % _PAGE_ROWS]
+        page = self.by_page.get(row // PAGE_ROWS)
+        return None if page is None else page[row % PAGE_ROWS]
 
     def many(self, rows: NDArray[np.uint32]) -> list[V | None]:
         """Return the values of ascending rows, without a Python frame for each row."""
         first, last = int(rows[0]), int(rows[-1])
         if last - first >= 2 * len(rows):
-            pages = map(self._pages.get, (rows // _PAGE_ROWS).tolist(), repeat(_EMPTY_PAGE))
-            return list(map(getitem, pages, (rows % _PAGE_ROWS).tolist()))
+            pages = map(self.by_page.get, (rows // PAGE_ROWS).tolist(), repeat(_EMPTY_PAGE))
+            return list(map(getitem, pages, (rows % PAGE_ROWS).tolist()))
         values: list[V | None] = []
-        for page in range(first // _PAGE_ROWS, last // _PAGE_ROWS + 1):
-            values += self._pages.get(page, _EMPTY_PAGE)
+        for page in range(first // PAGE_ROWS, last // PAGE_ROWS + 1):
+            values += self.by_page.get(page, _EMPTY_PAGE)
         if last - first + 1 == len(rows):
-            return values[first % _PAGE_ROWS :][: len(rows)]
-        return list(map(values.__getitem__, (rows - (first - first % _PAGE_ROWS)).tolist()))
+            return values[first % PAGE_ROWS :][: len(rows)]
+        return list(map(values.__getitem__, (rows - (first - first % PAGE_ROWS)).tolist()))
 
     def put(self, row: int, value: V | None) -> None:
-        page = self._pages.get(row // _PAGE_ROWS)
+        page = self.by_page.get(row // PAGE_ROWS)
         if page is None:
             if value is None:
                 return
-            page = self._pages[row // _PAGE_ROWS] = [None] * _PAGE_ROWS
+            page = self.by_page[row // PAGE_ROWS] = [None] * PAGE_ROWS
             self.size_bytes += allocated_bytes(page)
-        if (old := page[row % _PAGE_ROWS]) is not None:
+        if (old := page[row % PAGE_ROWS]) is not None:
             self.size_bytes -= self._size_of(old)
-        page[row % _PAGE_ROWS] = value
+        page[row % PAGE_ROWS] = value
         if value is not None:
             self.size_bytes += self._size_of(value)
             if row >= self._length:
@@ -72,10 +72,10 @@ class Column(Generic[V]):
 
     def pages(self) -> list[list[V | None]]:
         """Return the pages, whose objects a compaction of the heap may replace with copies."""
-        return list(self._pages.values())
+        return list(self.by_page.values())
 
     def free(self) -> Work[None]:
         """Release the memory in steps."""
-        while self._pages:
-            self._pages.popitem()
+        while self.by_page:
+            self.by_page.popitem()
             yield

@@ -53,6 +53,9 @@ class FieldIndex(ABC):
         return 0
 
     def size_bytes(self) -> int:
+        return self.sort_bytes()
+
+    def sort_bytes(self) -> int:
         return self.sort_texts.size_bytes
 
     def columns(self) -> list[Column[Any]]:
@@ -63,10 +66,9 @@ class FieldIndex(ABC):
         """Release the memory in steps."""
         yield from self.sort_texts.free()
 
-    def _store_sort_text(self, document_id: int, texts: list[bytes]) -> None:
-        if self.field.is_sortable:
-            first = texts[0] if texts else None
-            self.sort_texts.put(document_id, lowered(first) if first and not self.field.is_unf else first)
+    def _sort_text(self, texts: list[bytes]) -> bytes | None:
+        first = texts[0] if texts else None
+        return lowered(first) if first and not self.field.is_unf else first
 
     def _scalars(self, values: list[Any], *types: type) -> list[Any]:
         """Unpack a single JSON array, drop nulls, and check the types."""

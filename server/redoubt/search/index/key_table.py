@@ -35,6 +35,9 @@ class KeyTable:
 
     def id_of(self, key: bytes) -> int | None:
         position = _position(key)
+        first = self._order.first_id(position)
+        if first is None or self.keys.get(first) == key:
+            return first
         for _, ids in self._order.between(position, position):
             for document_id in ids:
                 if self.keys.get(document_id) == key:

@@ -54,6 +54,9 @@ class NumericIndex(FieldIndex):
         self.first_values[document_id] = new[0] if new else nan
         if new == old or not self.field.is_indexed:
             return
+        if len(new) == 1 and not old:
+            self.order.add(new[0], document_id)
+            return
         self._multiple_values.put(document_id, array("d", new) if len(new) > 1 else None)
         yield from _for_each(old, self.order.remove, document_id)
         yield from _for_each(new, self.order.add, document_id)

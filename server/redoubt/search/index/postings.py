@@ -70,9 +70,25 @@ def as_array(ids: BitMap) -> NDArray[np.uint32]:
 def blocks(ids: BitMap, size: int) -> Iterator[BitMap]:
     """Split a copy of the ids into ascending parts, so that the original can change in between."""
     ids = ids.copy()
+    for first in range(0, len(ids), size):
+        yield part_of(ids, first, size)
+
+
+def part_of(ids: BitMap, first: int, size: int) -> BitMap:
+    """Return the ids from a rank on, for reading. A slice of a bitmap takes time for each id."""
     count = len(ids)
-    for first in range(0, count, size):
-        yield ids if count <= size else ids[first : first + size]
+    if not first and count <= size:
+        return ids
+    span = BitMap()
+    span.add_range(ids[first], ids[min(first + size, count) - 1] + 1)
+    return ids & span
+
+
+def as_ids(postings: int | array[int] | BitMap, within: BitMap) -> array[int]:
+    """Return at least the ids that are also in a bitmap, for reading."""
+    if isinstance(postings, BitMap):
+        return (postings & within).to_array()
+    return array("I", [postings]) if isinstance(postings, int) else postings
 
 
 def pad(column: array[Any], length: int, value: float = 0) -> None:

@@ -64,6 +64,14 @@ class SortedNumbers:
             if is_last:
                 return
 
+    def first_id(self, number: float) -> int | None:
+        """Return the lowest id that has a number."""
+        block = bisect_right(self._bounds, (number, -inf))
+        for numbers, ids in self._blocks[block : block + 2]:
+            if (at := bisect_left(numbers, number)) < len(ids):
+                return ids[at] if numbers[at] == number else None
+        return None
+
     def blocks_between(self, low: float, high: float) -> int:
         """Return how many block boundaries a range crosses, as an estimate of its size."""
         return bisect_right(self._bounds, (high, inf)) - bisect_right(self._bounds, (low, -inf))

@@ -22,7 +22,7 @@ def statistics_of(
     records = corpus.lexicon.record_count + sum(field.record_count() for field in fields)
     vector_bytes = sum(each.size_bytes() for each in fields if each.field.type is FieldType.VECTOR)
     position_bytes = sum(column.size_bytes for column in corpus.sequences)
-    sort_bytes = sum(field.sort_texts.size_bytes for field in fields)
+    sort_bytes = sum(field.sort_bytes() for field in fields)
     inverted_bytes = total_bytes - table.size_bytes() - vector_bytes - position_bytes - sort_bytes
     return {
         "num_docs": len(table.ids),

@@ -29,6 +29,10 @@ class TagIndex(FieldIndex):
         self.tags: SortedTerms[Postings] = SortedTerms()
         self._by_document: Column[bytes | tuple[bytes, ...]] = Column(_own_bytes)
         self._record_count = 0
+        # A document with one tag usually sorts by that tag. Sharing the object saves memory, and lets SORTBY
+        # and GROUPBY compare a few cached objects. Only the other sort texts count.
+        self.sort_texts = Column(lambda _: 0)
+        self._sort_bytes = 0
 
     def normalized(self, tag: bytes) -> bytes:
         """Return the form in which a tag is stored and searched."""
@@ -39,9 +43,24 @@ class TagIndex(FieldIndex):
         return [b"true" if value is True else b"false" if value is False else value for value in scalars]
 
     def store(self, document_id: int, values: list[bytes]) -> Work[None]:
-        self._store_sort_text(document_id, values)
-        if not self.field.is_indexed:
-            return
+        is_sortable = self.field.is_sortable
+        if is_sortable:
+            self._sort_bytes -= self._own_sort_bytes(document_id)
+        if self.field.is_indexed:
+            yield from self._store_tags(document_id, values)
+        if is_sortable:
+            text, tag = self._sort_text(values), self._by_document.get(document_id)
+            self.sort_texts.put(document_id, tag if isinstance(tag, bytes) and tag == text else text)
+            self._sort_bytes += self._own_sort_bytes(document_id)
+
+    def sort_bytes(self) -> int:
+        return super().sort_bytes() + self._sort_bytes
+
+    def _own_sort_bytes(self, document_id: int) -> int:
+        text = self.sort_texts.get(document_id)
+        return 0 if text is None or text is self._by_document.get(document_id) else allocated_bytes(text)
+
+    def _store_tags(self, document_id: int, values: list[bytes]) -> Work[None]:
         new: list[bytes] = []
         for count, tag in enumerate(self._split(values), 1):
             if tag or b"INDEXEMPTY" in self.field.flags:

@@ -10,15 +10,14 @@ from __future__ import annotations
 from array import array
 from collections import Counter
 from hashlib import blake2b
-from itertools import chain
-from operator import length_hint
 from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
 
+from redoubt.data.native import text_ops
 from redoubt.data.work import Work
-from redoubt.search.index.columns import Column
+from redoubt.search.index.columns import PAGE_ROWS, Column
 from redoubt.search.index.field_index import VALUES_PER_STEP, FieldIndex, batches
 from redoubt.search.index.lexicon import Lexicon, key_suffix
 from redoubt.search.index.postings import pad
@@ -47,13 +46,9 @@ class Corpus:
         # The language of the document that is being stored.
         self.language = definition.language
 
-    def sequences_of(self, ids: NDArray[np.uint32]) -> tuple[NDArray[np.uint32], NDArray[np.int64]]:
-        """Return the entry numbers of all fields of ascending documents, and where each document starts."""
-        columns = [column.many(ids) for column in self.sequences]
-        parts = columns[0] if len(columns) == 1 else list(chain.from_iterable(zip(*columns, strict=True)))
-        sizes = np.fromiter(map(length_hint, parts), np.int64, len(parts))  # 0 for None
-        starts = (sizes.cumsum() - sizes)[:: len(columns)] // 4
-        return np.frombuffer(b"".join(filter(None, parts)), np.uint32), starts
+    def sequences_of(self, ids: NDArray[np.uint32]) -> tuple[bytes, bytes]:
+        """Return the entry numbers of all fields of some documents, and where each document starts."""
+        return text_ops.joined([column.by_page for column in self.sequences], PAGE_ROWS, ids)
 
     def measure_peak(self, document_id: int) -> Work[None]:
         """Find the frequency of the most frequent word of a document whose texts have changed."""
@@ -109,7 +104,8 @@ class TextIndex(FieldIndex):
     def store(self, document_id: int, values: list[bytes]) -> Work[None]:
         if document_id == len(self._fingerprints):
             self.reserve(document_id + 1)
-        self._store_sort_text(document_id, values)
+        if self.field.is_sortable:
+            self.sort_texts.put(document_id, self._sort_text(values))
         fingerprint = _fingerprint(self._corpus.language, values)
         if fingerprint == self._fingerprints[document_id]:
             return

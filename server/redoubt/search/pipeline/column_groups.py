@@ -27,7 +27,7 @@ from redoubt.search.schema import Field, FieldType
 
 Codes: TypeAlias = NDArray[np.intp]  # the number of each row's group
 
-ROWS_PER_STEP: Final = 2048
+ROWS_PER_STEP: Final = 4096
 # Every step reads the totals of all groups, so more groups than this move on to the collector.
 GROUPS_MAX: Final = 4096
 _GROUPS_PER_STEP: Final = 16

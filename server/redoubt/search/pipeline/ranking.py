@@ -17,7 +17,7 @@ from pyroaring import BitMap
 
 from redoubt.data.work import Work
 from redoubt.search.index.columns import Column
-from redoubt.search.index.postings import as_array
+from redoubt.search.index.postings import as_array, part_of
 from redoubt.search.operation import ShardView
 from redoubt.search.pipeline.meter import Meter
 from redoubt.search.pipeline.ordering import ENTRIES_PER_STEP, Best, SortKey, sort_key
@@ -29,7 +29,7 @@ Ranking: TypeAlias = list[tuple[SortKey, int]]
 # numpy sorts the first number of values in about 0.1 ms, and selects a short page from the second.
 SORTED_PER_STEP: Final = 2048
 SELECTED_PER_STEP: Final = 16384
-TEXTS_PER_STEP: Final = 2048
+TEXTS_PER_STEP: Final = 4096
 
 
 class Scores:
@@ -122,7 +122,8 @@ def _by_text(ids: BitMap, column: Column[bytes], is_descending: bool, count: int
     best, sign = Best[int](count), -1 if is_descending else 1
     beats = gt if is_descending else lt
     last: bytes | None = None
-    for _, chunk in _chunks(ids, TEXTS_PER_STEP, sign):
+    step = TEXTS_PER_STEP if count <= ENTRIES_PER_STEP else TEXTS_PER_STEP // 4
+    for _, chunk in _chunks(ids, step, sign):
         rows = as_array(chunk)
         values: list[Any] = column.many(rows)[::sign]
         places = range(len(values))
@@ -139,7 +140,7 @@ def _by_text(ids: BitMap, column: Column[bytes], is_descending: bool, count: int
             last = values[chosen[-1]]
         keys = (sort_key(values[place], is_descending) for place in chosen)
         yield from _offer(best, keys, rows[::sign][chosen].tolist(), sign)
-        if len(ids) > TEXTS_PER_STEP:
+        if len(ids) > step:
             yield
     yield from best.prune()
     return best.entries
@@ -148,7 +149,7 @@ def _by_text(ids: BitMap, column: Column[bytes], is_descending: bool, count: int
 def _chunks(ids: BitMap, size: int, tie_sign: int) -> Iterator[tuple[int, BitMap]]:
     """Split the IDs, each part with its start. A later part loses every tie against an earlier part."""
     for start in range(0, len(ids), size)[::tie_sign]:
-        yield start, ids if len(ids) <= size else ids[start : start + size]
+        yield start, part_of(ids, start, size)
 
 
 def _offer(best: Best[int], keys: Iterator[SortKey], ids: list[int], tie_sign: int) -> Work[None]:

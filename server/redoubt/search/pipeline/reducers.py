@@ -103,6 +103,8 @@ class Accumulator(ABC):
 
 
 class Count(Accumulator):
+    """The number of rows."""
+
     def start(self) -> None:
         self.count = 0
 
@@ -120,6 +122,8 @@ class Count(Accumulator):
 
 
 class Sum(Accumulator):
+    """The exact sum of the numbers."""
+
     powers: tuple[int, ...] = (1,)
 
     def start(self) -> None:
@@ -146,6 +150,8 @@ class Sum(Accumulator):
 
 
 class Average(Sum):
+    """The mean of the numbers."""
+
     def result(self) -> Value:
         return rounded(self.sums[0].value() / self.count) if self.count else math.nan
 
@@ -161,6 +167,8 @@ class _StandardDeviation(Sum):
 
 
 class Minimum(Accumulator):
+    """The lowest number."""
+
     def start(self) -> None:
         self.extreme = math.inf
 
@@ -175,6 +183,8 @@ class Minimum(Accumulator):
 
 
 class Maximum(Minimum):
+    """The highest number."""
+
     def start(self) -> None:
         self.extreme = -math.inf
 

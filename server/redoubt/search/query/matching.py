@@ -27,7 +27,7 @@ from redoubt.search.query.text_clauses import Words
 # A key that changes all the time must not keep a query running. The run after these does not pause.
 PAUSING_RERUNS_MAX: Final = 3
 # A scorer numbers its rows with 16 bits.
-SCORES_PER_BLOCK: Final = 16384
+SCORES_PER_BLOCK: Final = 32768
 
 
 class Matches:
@@ -169,7 +169,7 @@ def _shares(scorer: Scorer, clause: Clause) -> Any:
     if isinstance(clause, Words):
         for each in clause.expansions.values():
             if each.matched & scorer.ids:
-                frequency, holders = np.max(scorer.frequencies(each, scorer.ids)), scorer.holder_count(each)
+                frequency, holders = scorer.frequencies(each)[0], scorer.holder_count(each)
                 details.append(b"%b: frequency %d, in %d documents" % (each.text, frequency, holders))
     elif not isinstance(clause, Negation):
         details = [_shares(scorer, child) for child in clause.children if child.matched & scorer.ids]

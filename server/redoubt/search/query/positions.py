@@ -9,6 +9,7 @@ A term that a document lacks, such as an optional one, does not take part for th
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Iterator, Sequence
 from typing import Final, TypeAlias
 
@@ -16,9 +17,10 @@ import numpy as np
 from numpy.typing import NDArray
 from pyroaring import BitMap
 
+from redoubt.data.native import text_ops
 from redoubt.data.work import Work
 from redoubt.search.index.postings import Floats, as_array, blocks, gathered
-from redoubt.search.index.text_index import VALUE_BOUNDARY, Corpus
+from redoubt.search.index.text_index import Corpus
 from redoubt.search.query.clauses import Clause
 from redoubt.search.query.text_clauses import Words
 
@@ -27,16 +29,16 @@ Flags: TypeAlias = NDArray[np.bool_]
 
 # The distance between two strings of a JSON array. This is Redis's default for MULTI_TEXT_SLOP.
 VALUE_DISTANCE: Final = 100
-WORDS_PER_STEP: Final = 65536
+WORDS_PER_STEP: Final = 131072
 # Fetching a document takes as long as reading this many words.
 _DOCUMENT_WORDS: Final = 48
 _DOCUMENTS_PER_BLOCK: Final = 8192
-_ROW_SHIFT: Final = 40
+_ROW_SHIFT: Final = text_ops.ROW_SHIFT
 # Every distance within a document is shorter, and every distance between two documents is longer.
 _APART: Final = 1 << _ROW_SHIFT - 1
 _LAST: Final = np.array([1 << 62])
-# Beyond this many entries, a table is faster than a comparison for each entry.
-_COMPARISONS_MAX: Final = 12
+# A query with more terms takes shorter blocks, because it keeps the positions of all terms.
+_TERMS_PER_BLOCK: Final = 8
 
 
 class Locator:
@@ -44,7 +46,7 @@ class Locator:
 
     def __init__(self, corpus: Corpus, clauses: Sequence[Clause]) -> None:
         self._corpus = corpus
-        self._terms = [list(numbers) for clause in clauses if (numbers := _numbers_of(clause))]
+        self._terms = [array("I", sorted(numbers)) for clause in clauses if (numbers := _numbers_of(clause))]
 
     def close_ids(self, ids: BitMap, slop: int, is_ordered: bool) -> Work[BitMap]:
         """Return the documents with at most `slop` other words between the terms. -1 allows any number."""
@@ -58,7 +60,7 @@ class Locator:
             rows = first >> _ROW_SHIFT
             is_close = counts < 2
             is_close[rows[last - first < (_APART if slop < 0 else min(slop, _APART // 2) + counts[rows])]] = 1
-            found.update(block[is_close].tolist())
+            found.update(array("I", block[is_close].tobytes()))
             yield
         return found
 
@@ -79,30 +81,22 @@ class Locator:
 
     def _blocks(self, ids: BitMap) -> Iterator[NDArray[np.uint32]]:
         """Split the documents by their length, so that a block of long documents is also one step."""
+        words_max = WORDS_PER_STEP // (1 + len(self._terms) // _TERMS_PER_BLOCK)
         for part in blocks(ids, _DOCUMENTS_PER_BLOCK):
             rows = as_array(part)
             ends = (gathered(self._corpus.lengths, rows) + _DOCUMENT_WORDS).cumsum()
-            if ends[-1] <= WORDS_PER_STEP:
+            if ends[-1] <= words_max:
                 yield rows
             else:
-                yield from np.split(rows, np.flatnonzero(np.diff(ends // WORDS_PER_STEP)) + 1)
+                yield from np.split(rows, np.flatnonzero(np.diff(ends // words_max)) + 1)
 
     def _positions(self, block: NDArray[np.uint32]) -> Work[list[Positions]]:
-        numbers, starts = self._corpus.sequences_of(block)
-        boundaries = np.flatnonzero(numbers == VALUE_BOUNDARY)
+        words, starts = self._corpus.sequences_of(block)
         terms = []
         for count, entries in enumerate(self._terms, 1):
-            if len(entries) > _COMPARISONS_MAX:
-                is_term = np.isin(numbers, entries)
-            else:
-                is_term = numbers == entries[0]
-                for entry in entries[1:]:
-                    is_term |= numbers == entry
-            places = np.flatnonzero(is_term)
-            rows = starts.searchsorted(places, "right") - 1
-            if len(boundaries):
-                places += (VALUE_DISTANCE - 2) * boundaries.searchsorted(places)
-            terms.append(places + (rows << _ROW_SHIFT))
+            terms.append(
+                np.frombuffer(text_ops.positions(words, starts, entries, VALUE_DISTANCE - 2), np.int64)
+            )
             if not count % 2:
                 yield
         return terms

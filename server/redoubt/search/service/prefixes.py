@@ -1,4 +1,7 @@
-"""Finds the indexes that cover a key, at a cost that does not depend on the number of indexes."""
+"""Finds the indexes that cover a key, at a cost that does not depend on the number of indexes.
+
+Every write to a database with an index asks this table, and applications can have an index for each tenant.
+"""
 
 from __future__ import annotations
 
