@@ -6,6 +6,7 @@ import struct
 from pathlib import Path
 from random import Random
 from typing import Any
+from zlib import crc32
 
 import pytest
 
@@ -15,7 +16,7 @@ from redoubt.persist.rdb.reader import RdbReader, RdbSink
 from redoubt.persist.rdb.writer import RdbWriter
 from redoubt.persist.replay.markers import INDEX_IMAGE_FIELD
 from redoubt.persist.snapshot.forkless import begin_snapshot
-from redoubt.search.index import image, text_index
+from redoubt.search.index import image, text_index, tokenizer
 from redoubt.search.service import stored_indexes
 from testbed.preloaded import server_process
 from testbed.process_cluster import ask
@@ -236,3 +237,10 @@ def test_redis_loads_a_file_with_images() -> None:
         Path(redis.directory, "dump.rdb").write_bytes(data)
         ask(redis, "DEBUG", "RELOAD", "NOSAVE")
         assert INDEX_IMAGE_FIELD in data and ask(redis, "HGETALL", "a") == [b"t", b"running"]
+
+
+def test_other_words_need_another_version_of_the_rules() -> None:
+    """If this fails, raise RULES_VERSION, or a restarted server would keep the previous words."""
+    text = b" ".join(b"A%cb\\%cc" % (byte, byte) for byte in range(256)) + "Straße İZMİR e\u0301".encode()
+    words = [word for batch in tokenizer.word_batches(text, b"english") for word in batch]
+    assert (tokenizer.RULES_VERSION, crc32(b"\0".join(words))) == (1, 334920694)
