@@ -113,6 +113,7 @@ nav:
           - reference/metrics.md
           - reference/diagnostics.md
           - reference/acl.md
+          - reference/isolation.md
           - reference/tls.md
           - reference/cli.md
       - reference/backup-cli.md

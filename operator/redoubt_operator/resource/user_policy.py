@@ -15,6 +15,10 @@ from redoubt_operator.resource.field_metadata import about
 
 NAMESPACE_VARIABLE: Final = "$(NAMESPACE)"
 ADMIN: Final = "@admin"  # Always denied. ACL SETUSER, CONFIG and PSYNC each defeat any other limit.
+DANGEROUS: Final = "@dangerous"
+# These commands affect all users, but Redis keeps them out of @dangerous. Every released server must know
+# each name, because a server rejects a user with an unknown command.
+DENIED_WITH_DANGEROUS: Final = ("-script|flush", "-memory|purge")
 NO_CHANNELS: Final = "resetchannels"  # Overrides `acl-pubsub-default allchannels`.
 
 # These expressions are valid in Python and in the CRDs.
@@ -107,6 +111,7 @@ def limited_rules(policy: UserPolicy, rules: Sequence[str]) -> tuple[str, ...]:
     ordered = [
         *commands,
         *(f"-{one}" for one in policy.denied_commands if one.startswith("@")),
+        *(DENIED_WITH_DANGEROUS if DANGEROUS in policy.denied_commands else ()),
         *_exempt_grants(policy, commands),
         *(f"-{one}" for one in policy.denied_commands if not one.startswith("@")),
         f"-{ADMIN}",

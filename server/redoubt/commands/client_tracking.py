@@ -9,7 +9,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from redoubt.access.check import DENIED_COMMAND
+from redoubt.access.selector import READ
 from redoubt.clients import tracking
+from redoubt.clients.permissions import log_denial
 from redoubt.command_table.declare import CONNECTION, command
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments
 from redoubt.commands.client import CLIENT_FLAGS
@@ -57,6 +60,7 @@ def _parse_option(ctx: Session, arguments: Arguments, mode: TrackingMode, prefix
         mode.redirect_id = arguments.integer()
         if mode.redirect_id not in ctx.state.sessions:
             raise CommandError(b"ERR The client ID you want redirect to does not exist")
+        _check_redirect(ctx, ctx.state.sessions[mode.redirect_id])
     elif arguments.skip(b"BCAST"):
         mode.is_broadcast = True
     elif arguments.skip(b"OPTIN"):
@@ -69,6 +73,13 @@ def _parse_option(ctx: Session, arguments: Arguments, mode: TrackingMode, prefix
         prefixes.append(arguments.word())
     else:
         raise arguments.syntax_error()
+
+
+def _check_redirect(ctx: Session, target: Session) -> None:
+    """Keep a user with key patterns from filling the connection of another user with messages."""
+    if target.user is not ctx.user and not any(one.may_use_every_key(READ) for one in ctx.user.selectors()):
+        log_denial(ctx, DENIED_COMMAND, b"client|tracking")
+        raise CommandError(b"NOPERM The client ID you want redirect to belongs to another user")
 
 
 def _check_option_conflicts(ctx: Session, mode: TrackingMode, prefixes: list[bytes]) -> None:

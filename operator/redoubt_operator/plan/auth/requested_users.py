@@ -15,7 +15,7 @@ from redoubt_operator.model.user_requests import UserDecision, UserReason, UserR
 from redoubt_operator.plan.auth.users import all_members_accept, has_rules, rule_error
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.resource.spec import ClusterSpec
-from redoubt_operator.resource.user_policy import limited_rules, violation
+from redoubt_operator.resource.user_policy import DENIED_WITH_DANGEROUS, limited_rules, violation
 from redoubt_operator.resource.users import User
 
 # The password record holds every user's rules twice, and a Secret is limited to 1 MiB.
@@ -107,7 +107,7 @@ def _check_rules(
     if message := violation(spec.user_policy, request.namespace, acl):
         return UserDecision(request, UserReason.RULES_NOT_ALLOWED, message)
     rules = limited_rules(spec.user_policy, acl)
-    if len(" ".join(rules)) > RULES_LENGTH_MAX:
+    if len(" ".join(one for one in rules if one not in DENIED_WITH_DANGEROUS)) > RULES_LENGTH_MAX:
         message = f"The rules are longer than {RULES_LENGTH_MAX} characters in total. Shorten spec.acl."
         return UserDecision(request, UserReason.RULES_NOT_ALLOWED, message)
     for server in view.servers:

@@ -90,7 +90,6 @@ def ft_alter(ctx: Session, argv: list[bytes]) -> Reply:
     since="8.0.0",
     complexity="O(1), or O(N) for N documents with DD",
     summary="Drop an index. With DD, also delete its documents.",
-    categories=(SEARCH, "dangerous"),
 )
 @needs_catalog
 def ft_dropindex(ctx: Session, argv: list[bytes]) -> Reply:

@@ -15,6 +15,7 @@ from redoubt.search.languages import lowered
 from redoubt.search.loader import service_of
 from redoubt.search.service import operations
 from redoubt.search.service.catalog import DICTIONARY, SYNONYMS
+from redoubt.search.service.permissions import require_dictionary
 
 if TYPE_CHECKING:
     from redoubt.search.operation import Operation
@@ -59,6 +60,7 @@ def ft_spellcheck(ctx: Session, argv: list[bytes]) -> Reply:
 )
 @needs_catalog
 def ft_dictadd(ctx: Session, argv: list[bytes]) -> Reply:
+    require_dictionary(ctx, argv[1], is_write=True)
     service = service_of(ctx.state)
     known = service.catalog.members(ctx.database, DICTIONARY, argv[1])
     terms = [term for term in dict.fromkeys(argv[2:]) if term and term not in known]
@@ -78,6 +80,7 @@ def ft_dictadd(ctx: Session, argv: list[bytes]) -> Reply:
 )
 @needs_catalog
 def ft_dictdel(ctx: Session, argv: list[bytes]) -> Reply:
+    require_dictionary(ctx, argv[1], is_write=True)
     service = service_of(ctx.state)
     known = service.catalog.members(ctx.database, DICTIONARY, argv[1])
     tombstones = [known[term].tombstone() for term in dict.fromkeys(argv[2:]) if term in known]
@@ -95,6 +98,7 @@ def ft_dictdel(ctx: Session, argv: list[bytes]) -> Reply:
 )
 @needs_catalog
 def ft_dictdump(ctx: Session, argv: list[bytes]) -> Reply:
+    require_dictionary(ctx, argv[1])
     service = service_of(ctx.state)
     return SetReply(sorted(service.catalog.members(ctx.database, DICTIONARY, argv[1])))
 

@@ -1,6 +1,6 @@
 """Validates a client's changes of indexes and aliases, and turns the changes into catalog records.
 
-A user needs read access to the keys of every index that a change concerns. Dropping an index needs no search
+A user needs write access to the keys of every index that a change concerns. Dropping an index needs no search
 library, so a server without the libraries can still get rid of its definitions.
 """
 
@@ -43,7 +43,7 @@ class Editor:
                 return self._not_needed(b"Index already exists")
             if len(self.index_names()) >= INDEXES_MAX:
                 raise CommandError(b"ERR a database can have at most %d indexes" % INDEXES_MAX)
-            require_access(self.ctx, name, self._validated(arguments).prefixes)
+            require_access(self.ctx, name, self._validated(arguments).prefixes, is_write=True)
         return self._set(INDEX, name, arguments)
 
     def alter(self, name: bytes, fields: list[bytes]) -> Reply:
@@ -109,7 +109,7 @@ class Editor:
         return definition
 
     def _index(self, name: bytes) -> Record:
-        """Return the definition of an index that the user may access."""
+        """Return the definition of an index that the user may change."""
         record = self.catalog.resolve(self.ctx.database, name)
         if record is None:
             raise CommandError(NO_SUCH_INDEX % shown(name))
@@ -117,7 +117,7 @@ class Editor:
             prefixes = parse_definition(record.words or ()).prefixes
         except CommandError:  # Redis or a newer release has created the index
             prefixes = (b"",)
-        require_access(self.ctx, name, prefixes)
+        require_access(self.ctx, name, prefixes, is_write=True)
         return record
 
     def _set(self, kind: bytes, name: bytes, words: list[bytes] | None) -> Reply:

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from redoubt.state.server import Session
 
 DENIED: Final = b"NOPERM User does not have the required permissions to query the index"
+DICTIONARY_DENIED: Final = b"NOPERM The name of the dictionary must match the key patterns of the user"
 
 
 def require_access(ctx: Session, name: bytes, prefixes: Sequence[bytes], is_write: bool = False) -> None:
@@ -33,6 +34,16 @@ def require_access(ctx: Session, name: bytes, prefixes: Sequence[bytes], is_writ
     subject = b" ".join([prefix + b"*" for prefix in prefixes])
     log_denial(ctx, DENIED_KEY, subject, context=IN_SCRIPT if ctx.is_script_session else b"")
     raise CommandError(DENIED)
+
+
+def require_dictionary(ctx: Session, name: bytes, is_write: bool = False) -> None:
+    """Raise CommandError unless the user may use a key with the name of this spelling dictionary."""
+    if not (ctx.gates & GATE_ACL or ctx.is_script_session) or ctx.row is None:
+        return
+    selectors = permitting_selectors(ctx.user, ctx.row, [ctx.row.name.encode(), name], ctx.database)
+    if not any(one.may_use_key(name, READ | WRITE if is_write else READ) for one in selectors):
+        log_denial(ctx, DENIED_KEY, name, context=IN_SCRIPT if ctx.is_script_session else b"")
+        raise CommandError(DICTIONARY_DENIED)
 
 
 def _covers(selector: Selector, prefix: bytes, permission: int) -> bool:

@@ -23,6 +23,7 @@ from redoubt.search.query import MatchOptions, parse
 from redoubt.search.query.planner import Planner
 from redoubt.search.query.text_clauses import Word
 from redoubt.search.service.catalog import DICTIONARY, Catalog
+from redoubt.search.service.permissions import require_dictionary
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
@@ -74,6 +75,8 @@ class SpellCheck(Operation):
         return [len(ids), terms]
 
     def merge(self, partials: list[Partial], ctx: Session) -> Work[Reply]:
+        for name in self._dictionaries[b"INCLUDE"] + self._dictionaries[b"EXCLUDE"]:
+            require_dictionary(ctx, name)
         included = yield from self._words_of(b"INCLUDE", ctx.database)
         excluded = yield from self._words_of(b"EXCLUDE", ctx.database)
         total = max(sum(count for count, _ in partials), 1)

@@ -33,7 +33,7 @@ def world() -> World:
 
 def test_a_user_is_created_with_the_denials_and_deleted_with_its_resource(world: World) -> None:
     [shown] = rules(world, NAME)
-    assert shown.endswith("~shop:* +@read -@dangerous -function -@admin")
+    assert shown.endswith("~shop:* +@read -@dangerous -script|flush -memory|purge -function -@admin")
     assert request(world, replace(SHOP, digest="two")) == ["Applied"]
     assert accepted(world, NAME) == {("two",)}
     request(world)
