@@ -87,7 +87,7 @@ class Member:
             case [b"AUTH", *_, password]:
                 self._password, self._digest = password, hashlib.sha256(password).hexdigest()
                 return OK
-            case [b"REDOUBT", b"NOWAIT"]:
+            case [b"REDOUBT", b"NOWAIT" | b"RESERVE"]:
                 return OK
             case [b"REDOUBT", b"STATUS"]:
                 return _status_reply(status_of(self.server))

@@ -247,17 +247,12 @@ class Node(LifecycleHook):
         if kind == LISTEN_BUS:
             assert state.cluster is not None
             return state.cluster.accepted(peer, local, now_ms)
-        refusal = self.clients.refusal(peer)
         session = self.connections.accept(peer, local)
         session.is_external = kind == LISTEN_EXTERNAL
         self.clients.memory.measure(session)
+        self.clients.admit(session, kind != LISTEN_SENTINEL)
         if kind == LISTEN_SENTINEL and state.cluster is not None:
             state.cluster.serve_as_sentinel(session)
-        if refusal:
-            state.statistics.connections_rejected += 1
-            session.out.append(refusal)
-            session.closes_after_flush = True
-            state.mark_dirty(session)
         return session
 
     def certificate_verified(self, link: Link, names: list[bytes]) -> None:
@@ -302,6 +297,8 @@ class Node(LifecycleHook):
     def closed(self, link: Link, now_ms: int) -> None:
         self.state.now_ms = now_ms
         link.is_closed = True
+        if isinstance(link, Session):
+            self.clients.reserve.forget(link)
         link.owner.closed(link, now_ms)
 
     def tick(self, now_ms: int) -> None:

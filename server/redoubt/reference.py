@@ -171,7 +171,7 @@ METRIC_SECTIONS: Final = {
     "Search": "_search_",
     "Standby sites": "_site_",
     "Keyspace": "_db_|_expired_|_evicted_keys|_keyspace_",
-    "Clients": "_clients|_connections_|_net_|_pubsub|_tracking_|_script_busy",
+    "Clients": "_clients|_connections_|_reserved_connections|_net_|_pubsub|_tracking_|_script_busy",
     "Throughput and latency": "^redis_commands_|_command_latency|_ops_|_errors_",
     "Persistence": "_aof_|_rdb_|_loading_",
     "Cluster and slot migration": "_cluster_|_slot_|_epoch",

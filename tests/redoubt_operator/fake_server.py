@@ -84,9 +84,10 @@ class FakeServer:
                 while not isinstance(command := decoder.next(), NeedMore):
                     assert isinstance(command, list)
                     argv = [word.decode() for word in command]
-                    self.commands.append(argv)
-                    if self.silent_from is not None and argv[0] == self.silent_from:
-                        await asyncio.sleep(3600)
+                    if argv != ["REDOUBT", "RESERVE"]:  # begins every connection, and gets an error here
+                        self.commands.append(argv)
+                        if argv[0] == self.silent_from:
+                            await asyncio.sleep(3600)
                     writer.write(encoded(self._reply(argv)))
         except (ConnectionError, asyncio.CancelledError):
             pass

@@ -84,6 +84,7 @@ nav:
       - concepts/persistence.md
       - concepts/memory.md
       - concepts/memory-limit.md
+      - concepts/overload.md
       - concepts/transactions.md
       - concepts/pubsub.md
       - concepts/streams.md

@@ -33,6 +33,7 @@ PIPELINES_CACHED_MAX: Final = 64
 # wrong password. A server that started with an empty password needs none.
 RETRY_AUTH_ERRORS: Final = (b"WRONGPASS", b"LOADING")
 NO_PASSWORD_ERROR: Final = b"ERR AUTH <password> called without any password"
+FULL_ERROR: Final = b"ERR max number of clients"
 
 
 class ConnectionFailed(Exception):
@@ -204,6 +205,11 @@ async def connect(
 
 
 async def _log_in(connection: ServerConnection, passwords: Iterable[str]) -> None:
+    # At maxclients, a server accepts only a connection that begins with this command. Older servers answer
+    # with another error.
+    reply = await connection.send("REDOUBT", "RESERVE")
+    if isinstance(reply, ErrorReply) and reply.text.startswith(FULL_ERROR):
+        raise _refusal(reply, ())
     refusal = None
     credentials = list(product(passwords, connection.address.users))
     if len(credentials) > 1:

@@ -127,6 +127,7 @@ OPTIONS: Final = (
     Option("-D", "reply_delimiter", "<delimiter>", "Raw reply delimiter (default: \\n).", os.fsencode),
     Option("-c", "cluster", "", "Enable cluster mode: follow MOVED and ASK redirections."),
     Option("-e", "fails_on_error", "", "Exit with code 1 if the command returns an error."),
+    Option("--reserved", "reserved", "", "Use a reserved connection if the server is at maxclients."),
     Option("--tls", "tls", "", "Connect with TLS."),
     Option("--sni", "tls_name", "<host>", "Server name indication for TLS.", str),
     Option("--cacert", "ca_file", "<file>", "CA certificate file to verify with.", str),

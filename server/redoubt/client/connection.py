@@ -68,6 +68,8 @@ class Client:
             reason = error.strerror or str(error)
             raise LinkError(f"Could not connect to Redis at {self.address}: {reason}") from None
         handshake: list[tuple[str, list[bytes]]] = []
+        if self.options.reserved:
+            self.exchange([b"REDOUBT", b"RESERVE"])  # Other servers reply with a harmless error.
         if self.credentials:
             handshake.append(("AUTH", self.credentials))
         if self.database:

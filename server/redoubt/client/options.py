@@ -24,6 +24,7 @@ class ConnectionOptions:
     database: int = 0
     protocol: int = 0  # 2 or 3 if the user chose a RESP version.
     cluster: bool = False  # Follow MOVED and ASK redirections.
+    reserved: bool = False  # Ask for a reserved connection, which a server at maxclients still accepts.
     tls: bool = False
     tls_name: str = ""
     ca_file: str = ""

@@ -1,4 +1,4 @@
-"""Enforces maxclients, protected-mode, timeout and client-output-buffer-limit.
+"""Enforces protected-mode, timeout and client-output-buffer-limit. `reserve` enforces maxclients.
 
 Output limits are checked after a partial write and in each round. A round visits every client once per
 second, spread over the ticks, so that 10,000 idle clients cause no noticeable pause.
@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.memory import ClientMemory
+from redoubt.clients.reserve import Reserve
 from redoubt.state.server import CLASS_NORMAL, CLASS_PUBSUB, CLASS_REPLICA, Session
 
 if TYPE_CHECKING:
@@ -19,7 +20,6 @@ ROUND_MS: Final = 1000
 TICK_SHARE_MS_MAX: Final = 100
 VISITS_MIN: Final = 50  # up to this many clients are all visited at every tick
 CLASS_NAMES: Final = {CLASS_NORMAL: "normal", CLASS_REPLICA: "replica", CLASS_PUBSUB: "pubsub"}
-TOO_MANY: Final = b"-ERR max number of clients reached\r\n"
 PROTECTED: Final = (
     b"-DENIED Redis is running in protected mode because protected mode is enabled and no password is set "
     b"for the default user. In this mode connections are only accepted from the loopback interface. Set a "
@@ -35,21 +35,24 @@ class ClientLimits:
         self.round: list[Session] = []
         self.ticked_ms = state.now_ms
         self.memory = ClientMemory(state)
+        self.reserve = Reserve(state)
 
-    def refusal(self, peer: str) -> bytes:
-        """Return the error for a new connection that must be refused, or b""."""
-        config = self.state.config
-        if len(self.state.sessions) >= config.maxclients:
-            return TOO_MANY
-        if config.protected_mode and self.state.users.default.is_nopass and not is_local(peer):
-            return PROTECTED
-        return b""
+    def admit(self, session: Session, may_use_reserve: bool) -> None:
+        """Apply maxclients and then protected-mode to a new session."""
+        state = self.state
+        is_denied = (
+            state.config.protected_mode and state.users.default.is_nopass and not is_local(session.peer)
+        )
+        self.reserve.admit(session, may_use_reserve and not is_denied)
+        if is_denied and not session.closes_after_flush:
+            self.reserve.refuse(session, PROTECTED)
 
     def tick(self, now_ms: int) -> None:
         """Visit the next clients of the current round, in proportion to the time since the last tick."""
         elapsed_ms = min(now_ms - self.ticked_ms, TICK_SHARE_MS_MAX)
         self.ticked_ms = now_ms
         self.state.buffer_peaks.tick(now_ms)
+        self.reserve.tick(now_ms)
         if not self.round:
             self.round = list(self.state.sessions.values())
         visits = max(len(self.state.sessions) * elapsed_ms // ROUND_MS + 1, VISITS_MIN)

@@ -84,6 +84,8 @@ class Config:
     unixsocket: str = ""
     unixsocketperm: int = 0
     maxclients: int = 10000
+    maxclients_reserved: int = 0
+    priority_subnets: tuple[str, ...] = ()
     metrics_port: int = 0
     availability_zone: str = ""
     unixsocketgroup: str = ""

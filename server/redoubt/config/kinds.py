@@ -7,6 +7,7 @@ the documentation of CONFIG SET.
 
 from __future__ import annotations
 
+from ipaddress import ip_network
 from typing import Any, Final
 
 _UNITS: Final = {
@@ -324,6 +325,27 @@ class Words(Kind):
         if len(words) > self.count_max:
             raise ValueError("Too many bind addresses specified.")
         return [] if words == [""] else words
+
+    def render(self, value: Any) -> str:
+        return " ".join(value)
+
+    def split(self, text: str) -> list[str]:
+        return text.split() or [""]
+
+
+class Subnets(Kind):
+    """IP addresses and CIDR ranges, separated by spaces or commas."""
+
+    form = "list"
+
+    def parse(self, words: list[str]) -> tuple[str, ...]:
+        subnets = tuple(" ".join(words).replace(",", " ").split())
+        for text in subnets:
+            try:
+                ip_network(text, strict=False)
+            except ValueError:
+                raise ValueError(f"Invalid IP address or CIDR subnet: {text}") from None
+        return subnets
 
     def render(self, value: Any) -> str:
         return " ".join(value)

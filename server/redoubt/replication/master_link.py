@@ -19,6 +19,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients.reserve_request import FULL, RESERVE_REQUEST
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.interfaces import LANE_REPLICA, Dial, Link, LinkOwner
 from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue
@@ -80,6 +81,9 @@ class MasterLink(LinkOwner):
         # The handshake requests that await a reply, in order.
         self._unanswered: list[str] = []
         self._version_reply = ""
+        # Only a master that has refused a connection is asked for a reserved one. It may be a Redis server.
+        self._needs_reserve = False
+        self._awaits_reserve = False
         # Why no further full sync is requested. Empty unless the master has a value that cannot be loaded.
         self.stop_reason = ""
         self._backoff = ResyncBackoff()
@@ -160,6 +164,9 @@ class MasterLink(LinkOwner):
         if link is self.session:
             self.received_ms = now_ms
             self.stage = SENT_PING
+            self._awaits_reserve = self._needs_reserve
+            if self._needs_reserve:
+                self._send(RESERVE_REQUEST)
             self._request(b"PING")
 
     def failed(self, link: Link, is_refused: bool, now_ms: int) -> None:
@@ -228,7 +235,12 @@ class MasterLink(LinkOwner):
         state.effects.append(Dial(session, self.host, self.port, state.config.repl_timeout * 1000))
 
     def _on_handshake_reply(self, line: str, now_ms: int) -> None:
-        if self.stage == SENT_PING:
+        if line.startswith("-" + FULL.decode()):
+            self._needs_reserve = True
+            self._fail(f"the master refused the connection with {line!r}")
+        elif self._awaits_reserve:
+            self._awaits_reserve = False
+        elif self.stage == SENT_PING:
             # A master that requires a password rejects PING, but accepts AUTH.
             if line.startswith("-") and not line.startswith(("-NOAUTH", "-NOPERM", "-ERR operation not")):
                 self._fail(f"the master answered PING with {line!r}")

@@ -92,6 +92,10 @@ CLIENTS: Final = gauge(
 )
 CLIENTS_BLOCKED: Final = gauge("redis_blocked_clients", "Number of clients that are blocked in a command.")
 CLIENTS_MAX: Final = gauge("redis_max_clients", "Value of maxclients.")
+CLIENTS_RESERVED: Final = gauge(
+    "redoubt_reserved_connections",
+    "Number of open control-plane connections beyond maxclients.",
+)
 SCRIPT_BUSY: Final = gauge("redoubt_script_busy", "1 while a long script makes commands fail with BUSY.")
 ACCEPTED: Final = counter("redis_connections_received_total", "Number of connections accepted.")
 REJECTED: Final = counter(
@@ -239,6 +243,7 @@ def traffic(state: ServerState) -> list[Sample]:
         CLIENTS.sample(len(state.sessions) - len(state.replica_sessions)),
         CLIENTS_BLOCKED.sample(len(state.blocking.waiting) + len(state.blocking.postponed)),
         CLIENTS_MAX.sample(state.config.maxclients),
+        CLIENTS_RESERVED.sample(len(state.reserved_ids)),
         SCRIPT_BUSY.sample(int(state.gates & GATE_BUSY != 0)),
         ACCEPTED.sample(counters.connections_received),
         REJECTED.sample(counters.connections_rejected),

@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from redoubt.clients.reserve_request import RESERVE_REQUEST, ReservedReplies
 from redoubt.interfaces import LANE_REPLICA, Dial, Link, LinkOwner
 from redoubt.persist.codec.formats import BOTH_FORMS_CAPABILITY, CAPABILITY
-from redoubt.resp.decoder import NeedMore, ReplyDecoder
+from redoubt.resp.decoder import NeedMore
 from redoubt.resp.replies import ErrorReply, ProtocolError, Reply, encode_command
 from redoubt.sites.messages import Answer, BadMessage, Hello, decode, encode
 from redoubt.sites.site import Problem, Reason, Site
@@ -36,7 +37,7 @@ class Call(LinkOwner):
         self._is_over = False
         self._redirects = 0
         self._dialed_ms = 0
-        self._decoder = ReplyDecoder()
+        self._decoder = ReservedReplies()
         self._replies_left = 0
 
     def begin(self, attempt: int) -> None:
@@ -71,7 +72,7 @@ class Call(LinkOwner):
             user = [config.site_user.encode()] if config.site_user else []
             requests.insert(0, [b"AUTH", *user, config.site_password.encode()])
         self._replies_left = len(requests)
-        self.site.state.send(link, b"".join(map(encode_command, requests)))
+        self.site.state.send(link, RESERVE_REQUEST + b"".join(map(encode_command, requests)))
 
     def failed(self, link: Link, is_refused: bool, now_ms: int) -> None:
         has_tls = self.site.config.has_site_tls()
@@ -112,7 +113,7 @@ class Call(LinkOwner):
         self.link = Link(self, LANE_REPLICA)
         self.address = f"{host}:{port}"
         self._dialed_ms = self.site.state.now_ms
-        self._decoder = ReplyDecoder()
+        self._decoder = ReservedReplies()
         self.site.state.request(Dial(self.link, host, port, DIAL_TIMEOUT_MS, is_to_site=True))
 
     def _fail(self, reason: Reason, what: str) -> None:

@@ -93,6 +93,7 @@ class ServerState:
 
         self.sessions: dict[int, Session] = {}
         self.replica_sessions: dict[int, Session] = {}  # the replicas among `sessions`
+        self.reserved_ids: set[int] = set()  # the sessions beyond maxclients (see redoubt.clients.reserve)
         self.session_id_next = 1
         self.current: Session | None = None  # the client whose input is being executed
         # Sessions whose postponed command and buffered input run at the end of this iteration.
@@ -206,6 +207,7 @@ class Session(Link):
         self.user: User = state.users.default
         self.is_authenticated = False
         self.waits_at_login = True  # False after REDOUBT NOWAIT (see redoubt.clients.early_logins)
+        self.claims_reserve = False  # has sent REDOUBT RESERVE (see redoubt.clients.reserve)
         self.own_gates = 0
         self.gates = 0 if is_master_link else state.gates
         self.is_master_link = is_master_link  # commands are applied without checks or replies

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from redoubt.clients.limits import PROTECTED, TOO_MANY
+from redoubt.clients.limits import PROTECTED
+from redoubt.clients.reserve import TOO_MANY
 from tests.redoubt.harness import Harness
 
 
@@ -11,6 +12,7 @@ def test_one_client_too_many_is_told_and_closed() -> None:
     harness.connect()
     harness.connect()
     third = harness.connect()
+    third.send(b"PING\r\n")
     assert third.received == TOO_MANY
     assert third.is_closed
     assert harness.node.state.statistics.connections_rejected == 1

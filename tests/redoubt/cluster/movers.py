@@ -143,4 +143,6 @@ def connect(stage: Stage, dial: Dial) -> Target:
     dial.link.handle = target
     stage.node.opened(dial.link, stage.now_ms)
     stage.turn()
+    assert target.got.pop(0) == [b"REDOUBT", b"RESERVE"]
+    target.say(b"-ERR unknown subcommand 'RESERVE'\r\n")  # as an older release answers
     return target

@@ -7,10 +7,14 @@ import resource
 import socket
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from redoubt.client.connection import Client
+from redoubt.client.options import ConnectionOptions
+from redoubt.client.transfer.connections import TransferClient
 from redoubt.config.config import Config
 from redoubt.resp.replies import OK, PONG, ErrorReply
 from redoubt.runtime.system.limits import kernel_warnings
@@ -26,6 +30,9 @@ def in_child(script: str, *, soft: int, hard: int) -> str:
     lines = f"""
 import os, resource, logging, sys
 resource.setrlimit(resource.RLIMIT_NOFILE, ({soft}, {hard}))
+from redoubt.client.connection import Client
+from redoubt.client.options import ConnectionOptions
+from redoubt.client.transfer.connections import TransferClient
 from redoubt.config.config import Config
 from redoubt.runtime.system import limits
 from redoubt.runtime.system.workers import NoThreads, start_workers
@@ -54,15 +61,15 @@ def test_the_soft_limit_is_raised_to_what_maxclients_needs() -> None:
         hard=12000,
     )
     assert said == (
-        "Increased maximum number of open files to 10032 (it was originally set to 256).\n"
-        " 10000 (10032, 12000)\n"
+        "Increased maximum number of open files to 12000 (it was originally set to 256).\n"
+        " 10000 (12000, 12000)\n"
     )
 
 
 def test_what_cannot_be_raised_lowers_maxclients() -> None:
     said = in_child("limits.fit_open_files(config); print(config.maxclients)", soft=256, hard=1024)
-    assert "maxclients 10000 requires at least 10032 open files" in said
-    assert said.endswith("\n992\n")
+    assert "maxclients 10000 requires at least 10288 open files" in said
+    assert said.endswith("\n822\n")
 
 
 def test_a_limit_that_leaves_no_client_ends_the_start() -> None:
@@ -73,6 +80,9 @@ def test_a_limit_that_leaves_no_client_ends_the_start() -> None:
 def test_config_set_maxclients_is_refused_above_what_the_system_allows() -> None:
     said = in_child(
         """
+from redoubt.client.connection import Client
+from redoubt.client.options import ConnectionOptions
+from redoubt.client.transfer.connections import TransferClient
 from redoubt.config.config import ConfigError
 limits.fit_open_files(config)
 limits.follow_maxclients(config)
@@ -86,7 +96,7 @@ except ConfigError as error:
         hard=1024,
     )
     assert said.endswith(
-        "The operating system is not able to handle the specified number of clients, try with 992 500\n"
+        "The operating system is not able to handle the specified number of clients, try with 822 500\n"
     )
 
 
@@ -153,3 +163,15 @@ def test_more_clients_than_descriptors_are_told_so_and_the_dataset_can_still_be_
             client.close()
         assert served[0].ask("PING") == PONG
         served[0].close()
+
+
+@pytest.mark.process
+def test_the_tools_reach_a_full_server_with_a_reserved_connection() -> None:
+    with server_process() as running:
+        leak = running.connect()
+        assert leak.ask("CONFIG", "SET", "maxclients", 1, "requirepass", "secret") == OK
+        options = ConnectionOptions(port=running.port, password="secret")
+        for client in (TransferClient(options), Client(replace(options, reserved=True))):
+            assert client.exchange([b"PING"]) == PONG
+            client.close()
+        assert running.connect().ask("AUTH", "secret") == ErrorReply(b"ERR max number of clients reached")

@@ -17,6 +17,16 @@ def address(ip: str, uid: str = "uid-1") -> Address:
     return Address(uid, ip, PORT_CLIENT)
 
 
+def test_a_full_server_of_an_older_release_is_reported_with_its_error() -> None:
+    async def scenario() -> None:
+        async with server() as fake:
+            fake.replies["REDOUBT RESERVE"] = ErrorReply(b"ERR max number of clients reached")
+            with pytest.raises(CommandRefused, match="max number of clients"):
+                await ConnectionPool(lambda _: None).get(address(fake.ip), [PASSWORD])
+
+    run(scenario())
+
+
 def test_link_authenticates_once_and_is_kept() -> None:
     async def scenario() -> None:
         async with server() as fake:

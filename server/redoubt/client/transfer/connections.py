@@ -23,8 +23,13 @@ from redoubt.resp.replies import ErrorReply
 
 READ_TIMEOUT_S: Final = 60.0
 NO_PASSWORD_SET: Final = b"ERR AUTH <password> called without any password"
+FULL: Final = b"ERR max number of clients"
 # By path, because each connection has its own copy of the options.
 _last_passwords: dict[str, str] = {}
+
+
+class ServerFull(LinkError):
+    """The server refused the connection because of its connection limit."""
 
 
 class TransferClient(Client):
@@ -51,12 +56,25 @@ class TransferClient(Client):
             self.options = options
 
     def connect(self) -> None:
-        """Connect and authenticate. Raises LinkError, also if the server refuses the password."""
+        """Connect and authenticate. Raises LinkError, also if the server refuses the password.
+
+        A server at maxclients is asked again, for a reserved connection.
+        """
+        try:
+            self._connect()
+        except ServerFull:
+            self._connect(claims_reserve=True)
+
+    def _connect(self, claims_reserve: bool = False) -> None:
         super().connect()
         assert self.socket is not None
         self.socket.settimeout(self.timeout_s)
         try:
+            if claims_reserve:
+                self._greet([b"REDOUBT", b"RESERVE"])
             refusal = self._log_in()
+        except ServerFull:
+            raise
         except LinkError as error:
             if isinstance(error.__context__, TimeoutError) or (self.options.tls and self.options.certificate):
                 raise
@@ -76,15 +94,23 @@ class TransferClient(Client):
         if len(credentials) > 1:
             # A managed server that has just started delays its reply to a rejected login. NOWAIT turns that
             # delay off. Other servers reply with a harmless error.
-            self.exchange([b"REDOUBT", b"NOWAIT"])
+            self._greet([b"REDOUBT", b"NOWAIT"])
         for password, user in credentials:
-            reply = self.exchange(auth_command(replace(options, user=user, password=password)))
+            reply = self._greet(auth_command(replace(options, user=user, password=password)))
             if not isinstance(reply, ErrorReply) or reply.text.startswith(NO_PASSWORD_SET):
                 return ""
-        reply = reply or self.exchange([b"PING"])
+        reply = reply or self._greet([b"PING"])
         if isinstance(reply, ErrorReply) and reply.text.startswith((b"NOAUTH", b"WRONGPASS", b"NOPERM")):
             return reply.text.decode(errors="replace")
         return ""
+
+    def _greet(self, words: list[bytes]) -> Any:
+        """Send a command of the login and return the reply. Raises LinkError or ServerFull."""
+        reply = self.exchange(words)
+        if isinstance(reply, ErrorReply) and reply.text.startswith(FULL):
+            self.close()
+            raise ServerFull(f"{self.address}: {text_of(reply)}")
+        return reply
 
     def interrupt(self) -> None:
         """Make another thread's read on this connection fail."""

@@ -11,8 +11,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from redoubt.clients.reserve_request import RESERVE_REQUEST, ReservedReplies
 from redoubt.interfaces import LANE_BUS, Dial, Link, LinkOwner
-from redoubt.resp.decoder import NeedMore, ReplyDecoder
+from redoubt.resp.decoder import NeedMore
 from redoubt.resp.replies import ErrorReply, ProtocolError, Reply, encode_command
 from redoubt.state.server import ServerState
 
@@ -44,7 +45,7 @@ class PeerQuery(LinkOwner):
         self.asked_ms = now_ms
         self.is_over = False
         self.is_refused = False
-        self._decoder = ReplyDecoder()
+        self._decoder = ReservedReplies()
         self._link = Link(self, LANE_BUS)
         # The number of replies to skip. The reply to AUTH comes first.
         self._skipped = 0
@@ -63,6 +64,7 @@ class PeerQuery(LinkOwner):
     def opened(self, link: Link, now_ms: int) -> None:
         """Send the command, after AUTH if a password is configured."""
         config = self.state.config
+        self.state.send(link, RESERVE_REQUEST)
         if config.masterauth:
             user = [config.masteruser.encode()] if config.masteruser else []
             self.state.send(link, encode_command([b"AUTH", *user, config.masterauth.encode()]))

@@ -145,6 +145,20 @@ def nowait(ctx: Session, argv: list[bytes]) -> Reply:
 
 
 @command(
+    "REDOUBT RESERVE",
+    "",
+    group=CLUSTER,
+    flags=NO_AUTH | NOSCRIPT | LOADING | STALE | FAST | ALLOW_BUSY,
+    since="7.2.0",
+    complexity="O(1)",
+    summary="Ask for a reserved connection if the server is at maxclients. Must be the first command.",
+)
+def reserve(ctx: Session, argv: list[bytes]) -> Reply:
+    ctx.claims_reserve = True
+    return OK
+
+
+@command(
     "REDOUBT ROLE",
     "<MASTER | REPLICA> config-epoch lease-transitions [node-id] [FORCE-NEWEST]",
     group=CLUSTER,

@@ -19,6 +19,7 @@ from __future__ import annotations
 import logging
 from typing import Final
 
+from redoubt.clients.reserve_request import RESERVE_REQUEST, ReservedReplies
 from redoubt.cluster.migration import job as job_state
 from redoubt.cluster.migration.context import Coordinator, MigrationContext
 from redoubt.cluster.migration.definitions import UnsentDefinitions
@@ -31,7 +32,7 @@ from redoubt.cluster.model.slot_grants import SlotGrant
 from redoubt.cluster.routing import HELD, HELD_WRITES
 from redoubt.command_table.gates import GATE_LOADING, GATE_PAUSED
 from redoubt.interfaces import LANE_BUS, Dial, Link, LinkOwner
-from redoubt.resp.decoder import NeedMore, ReplyDecoder
+from redoubt.resp.decoder import NeedMore
 from redoubt.resp.replies import ErrorReply, ProtocolError, Reply, encode_command
 
 log = logging.getLogger("redoubt")
@@ -81,7 +82,7 @@ class Export(LinkOwner):
         self.paused_ms = 0
         self.pauses = 0
         self._link: Link | None = None
-        self._decoder = ReplyDecoder()
+        self._decoder = ReservedReplies()
         self._definitions = UnsentDefinitions(self.state)
         self._throttle = MigrationThrottle()
         self._is_throttled = False
@@ -129,6 +130,7 @@ class Export(LinkOwner):
         config = self.state.config
         self._sent_ms = now_ms
         self.context.bus.bound_links.append(link)
+        self.state.send(link, RESERVE_REQUEST)
         if config.masterauth:
             user = [config.masteruser.encode()] if config.masteruser else []
             self.state.send(link, encode_command([b"AUTH", *user, config.masterauth.encode()]))

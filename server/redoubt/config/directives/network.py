@@ -8,7 +8,18 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.config.directives.directive import Directive
-from redoubt.config.kinds import INT_MAX, Integer, Memory, Octal, OutputLimits, Restricted, Text, Words, YesNo
+from redoubt.config.kinds import (
+    INT_MAX,
+    Integer,
+    Memory,
+    Octal,
+    OutputLimits,
+    Restricted,
+    Subnets,
+    Text,
+    Words,
+    YesNo,
+)
 
 ROWS: Final[list[Directive]] = [
     Directive("port", Integer(0, 65535), "TCP port for clients. 0 disables the port."),
@@ -47,6 +58,17 @@ ROWS: Final[list[Directive]] = [
         is_mutable=False,
     ),
     Directive("maxclients", Integer(1, 4294967295), "Maximum number of connected clients."),
+    Directive(
+        "maxclients-reserved",
+        Integer(0, 4294967295),
+        "Part of `maxclients` that only clients from `priority-subnets` can use. Has no effect without "
+        "`priority-subnets`. Replicas and the operator have reserved connections regardless.",
+    ),
+    Directive(
+        "priority-subnets",
+        Subnets(),
+        "IP addresses and CIDR ranges whose clients can use the connections of `maxclients-reserved`.",
+    ),
     Directive(
         "metrics-port",
         Integer(0, 65535),

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from termios import FIONREAD
 from typing import Any, Final
 
-from redoubt.clients.limits import TOO_MANY
+from redoubt.clients.reserve import TOO_MANY
 from redoubt.interfaces import LANE_CLIENT, LANE_REPLICA, Link
 from redoubt.resp.bulks import take_joined
 from redoubt.runtime.net.sending import queued_bytes, send, send_large

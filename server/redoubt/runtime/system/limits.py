@@ -1,8 +1,8 @@
 """Checks resource limits and kernel settings at startup. Raises limits where possible, and otherwise warns.
 
 Each client needs a descriptor. If the open file limit cannot be raised enough, `maxclients` is lowered, so
-that excess clients get an error and saves still work. The other settings only slow the server or can make a
-save fail. Each gets one warning with the consequence and the remedy.
+that excess clients get an error while saves and the control plane still work. The other settings only slow
+the server or can make a save fail. Each gets one warning with the consequence and the remedy.
 
 Sources: getrlimit(2), proc(5), and Redis's adjustOpenFilesLimit and syscheck.c.
 """
@@ -21,8 +21,14 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("redoubt")
 
-# Redis: CONFIG_MIN_RESERVED_FDS. Covers listeners, files, the bus, probes and `SPARE_DESCRIPTORS`.
+# Redis: CONFIG_MIN_RESERVED_FDS. Covers listeners, files and `SPARE_DESCRIPTORS`.
 RESERVED_DESCRIPTORS: Final = 32
+# For the control plane of a full server: the connections of `redoubt.clients.reserve`, the cluster bus, the
+# health port and outgoing links. The server asks for enough for a hundred nodes that all serve searches.
+CONTROL_DESCRIPTORS: Final = 4096
+# If the system refuses that, clients leave this many descriptors, but at most the fraction 1/N of the limit.
+CONTROL_DESCRIPTORS_MIN: Final = 256
+CONTROL_SHARE: Final = 6
 INFINITE: Final = resource.RLIM_INFINITY
 # Enough for deep recursion in a script or in nested JSON, with a margin.
 STACK_BYTES_MIN: Final = 1 << 20
@@ -37,29 +43,34 @@ def fit_open_files(config: Config) -> str:
     """Raise the open file limit for `maxclients`, or lower `maxclients`. Return an error if no client
     fits.
     """
-    wanted = config.maxclients + RESERVED_DESCRIPTORS
+    needed = config.maxclients + RESERVED_DESCRIPTORS + CONTROL_DESCRIPTORS_MIN
+    wanted = config.maxclients + RESERVED_DESCRIPTORS + CONTROL_DESCRIPTORS
     before = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     if before == INFINITE or before >= wanted:
         return ""
     now, reason = raise_limit(resource.RLIMIT_NOFILE, wanted)
-    if now >= wanted:
-        log.info("Increased maximum number of open files to %d (it was originally set to %d).", now, before)
+    fitting = now - RESERVED_DESCRIPTORS - min(CONTROL_DESCRIPTORS_MIN, now // CONTROL_SHARE)
+    if fitting >= config.maxclients:
+        if now > before:
+            log.info(
+                "Increased maximum number of open files to %d (it was originally set to %d).", now, before
+            )
         return ""
-    if now <= RESERVED_DESCRIPTORS:
+    if fitting <= 0:
         return (
-            f"The open file limit ('ulimit -n') of {now} is too low to start. Raise it to at least {wanted} "
+            f"The open file limit ('ulimit -n') of {now} is too low to start. Raise it to at least {needed} "
             f"for {config.maxclients} clients."
         )
     log.warning(
         "maxclients %d requires at least %d open files, but the limit cannot be raised that far: %s. The "
         "limit is %d, so maxclients has been reduced to %d. If you need more clients, increase 'ulimit -n'.",
         config.maxclients,
-        wanted,
+        needed,
         reason,
         now,
-        now - RESERVED_DESCRIPTORS,
+        fitting,
     )
-    config.maxclients = now - RESERVED_DESCRIPTORS
+    config.maxclients = fitting
     return ""
 
 

@@ -9,10 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
+from redoubt.clients.reserve_request import RESERVE_REQUEST, ReservedReplies
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.ports import dials_tls
 from redoubt.interfaces import LANE_BUS, Dial, Link, LinkOwner
-from redoubt.resp.decoder import NeedMore, ReplyDecoder
+from redoubt.resp.decoder import NeedMore
 from redoubt.resp.replies import CommandError, ErrorReply, ProtocolError, Reply, encode_command
 from redoubt.search.sharding import wire
 from redoubt.search.sharding.wire import Outcome, Unavailable
@@ -119,7 +120,7 @@ class Connection(LinkOwner):
         self.call: Call | None = None
         self.used_ms = state.now_ms
         self._is_logged_in = False
-        self._decoder = ReplyDecoder()
+        self._replies = ReservedReplies()
         self._link = Link(self, LANE_BUS)
         state.effects.append(Dial(self._link, pool.host, pool.port, DIAL_TIMEOUT_MS, dials_tls(state.config)))
 
@@ -140,6 +141,7 @@ class Connection(LinkOwner):
 
     def opened(self, link: Link, now_ms: int) -> None:
         config = self.state.config
+        self.state.send(link, RESERVE_REQUEST)
         password = config.masterauth or config.requirepass
         if password:
             user = (config.masterauth and config.masteruser) or "default"
@@ -155,10 +157,10 @@ class Connection(LinkOwner):
 
     def received(self, link: Link, data: bytes, now_ms: int) -> None:
         try:
-            self._decoder.feed(data)
+            self._replies.feed(data)
             # A complete message is copied out of the buffer.
-            self.state.memory.require(len(self._decoder.buffer), wire.SHARD_RESULT)
-            reply = self._decoder.next()
+            self.state.memory.require(len(self._replies.decoder.buffer), wire.SHARD_RESULT)
+            reply = self._replies.next()
             outcome = wire.decode_outcome(reply, self.state.memory) if isinstance(reply, bytes) else None
         except CommandError as error:
             self.close(ErrorReply(error.text))
@@ -166,7 +168,7 @@ class Connection(LinkOwner):
         except (ProtocolError, ValueError):
             reply = outcome = None
         if outcome is not None:
-            self._decoder.take_rest()  # frees the buffer
+            self._replies.decoder.take_rest()  # frees the buffer
             self._finish(outcome)
         elif not isinstance(reply, NeedMore):
             self._handle_status(reply)

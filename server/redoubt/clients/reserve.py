@@ -1,0 +1,188 @@
+"""Enforces `maxclients`, and keeps connections beyond that limit for the control plane.
+
+Neither the address nor the user identifies the control plane, because applications often share both with the
+operator. A control connection therefore sends REDOUBT RESERVE as its first command (see `reserve_request`).
+
+A connection that arrives at a full server is a candidate. A candidate that begins with any other command gets
+Redis's error. A candidate takes a reserved connection only after it has logged in as a user that may
+replicate or manage the server. Candidates have a limit of their own, and a new one displaces the oldest, so
+connections that never log in cannot keep the control plane out.
+
+`priority-subnets` and `maxclients-reserved` divide `maxclients` itself, as in Valkey 9.2.
+"""
+
+from __future__ import annotations
+
+from ipaddress import ip_address, ip_network
+from typing import TYPE_CHECKING, Final
+
+from redoubt.access.check import denial
+from redoubt.clients.replies import send_reply
+from redoubt.command_table.declare import CONTAINERS, ORIGINALS, Row, find
+from redoubt.interfaces import Link, LinkOwner
+from redoubt.resp.replies import ProtocolError
+from redoubt.state.server import Session
+
+if TYPE_CHECKING:
+    from redoubt.access.user import User
+    from redoubt.state.server import ServerState
+
+TOO_MANY: Final = b"-ERR max number of clients reached\r\n"
+# Search needs the most: up to 8 connections from each other node. `redoubt.runtime.system.limits` provides
+# the descriptors for this limit and the next two.
+RESERVED_MAX: Final = 1024
+CANDIDATES_MAX: Final = 64
+# Refused connections that are still open. A TLS client can receive the error only after its handshake.
+REFUSED_MAX: Final = 32
+# Enough for a TLS handshake and a login from another continent.
+CANDIDATE_MS_MAX: Final = 2_000
+# Enough to try every password and user that the operator knows.
+CANDIDATE_COMMANDS_MAX: Final = 64
+CANDIDATE_INPUT_BYTES_MAX: Final = 64 * 1024
+LOGIN_COMMANDS: Final = ("auth", "hello", "ping", "redoubt|nowait")
+
+
+def may_use_reserve(user: User) -> bool:
+    """Return whether a user may replicate or manage this server."""
+    if denial(user, ORIGINALS[b"psync"], [b"PSYNC", b"?", b"-1"], 0) is None:
+        return True
+    return denial(user, CONTAINERS[b"redoubt"].subcommands[b"status"], [b"REDOUBT", b"STATUS"], 0) is None
+
+
+def is_control(ctx: Session) -> bool:
+    """Return whether a session has sent REDOUBT RESERVE and is logged in as a user that may use it."""
+    return ctx.claims_reserve and ctx.is_authenticated and may_use_reserve(ctx.user)
+
+
+class Reserve(LinkOwner):
+    """Admits or refuses new clients, and owns the links of the candidates."""
+
+    def __init__(self, state: ServerState) -> None:
+        self.state = state
+        # By session ID, oldest first. These sessions and `state.reserved_ids` do not count as clients.
+        self.candidates: dict[int, Session] = {}
+        self.refused: dict[int, Session] = {}
+        self.priority_ids: set[int] = set()  # the clients from `priority-subnets`
+        self.subnets = [ip_network(text, strict=False) for text in state.config.priority_subnets]
+        state.config.on_change("priority-subnets", self.follow_subnets)
+
+    def admit(self, ctx: Session, may_wait: bool) -> None:
+        """Count a new session as a client if it fits. Otherwise make it a candidate, or refuse it."""
+        self.candidates[ctx.session_id] = ctx
+        if self._take_free_place(ctx):
+            return
+        if not may_wait:
+            self.refuse(ctx, TOO_MANY)
+            return
+        ctx.owner = self
+        if len(self.candidates) > CANDIDATES_MAX:
+            earlier = list(self.candidates.values())[:-1]
+            silent = [one for one in earlier if not one.claims_reserve]
+            self.refuse((silent or earlier)[0], TOO_MANY)
+
+    def refuse(self, ctx: Session, error: bytes) -> None:
+        """Send an error to a new session, and close its connection."""
+        self.forget(ctx)
+        self.state.statistics.connections_rejected += 1
+        self.state.send(ctx, error)
+        ctx.closes_after_flush = True
+        self.refused[ctx.session_id] = ctx
+        if len(self.refused) > REFUSED_MAX:
+            still_open = [one for one in self.refused.values() if not one.is_closed and not one.is_dirty]
+            if len(still_open) > REFUSED_MAX:
+                self.state.close(still_open[0])
+
+    def forget(self, ctx: Session) -> None:
+        """Remove a session from all tables."""
+        self.candidates.pop(ctx.session_id, None)
+        self.refused.pop(ctx.session_id, None)
+        self.priority_ids.discard(ctx.session_id)
+        self.state.reserved_ids.discard(ctx.session_id)
+
+    def tick(self, now_ms: int) -> None:
+        """Refuse the candidates that have not logged in within the time limit."""
+        for ctx in list(self.candidates.values()):
+            if now_ms - ctx.created_ms >= CANDIDATE_MS_MAX and not self._take_free_place(ctx):
+                self.refuse(ctx, TOO_MANY)
+
+    def follow_subnets(self) -> str:
+        """Apply `priority-subnets`, also to the connected clients."""
+        state = self.state
+        self.subnets = [ip_network(text, strict=False) for text in state.config.priority_subnets]
+        others = {*self.candidates, *self.refused, *state.reserved_ids}
+        self.priority_ids = {
+            key for key, ctx in state.sessions.items() if key not in others and self._has_priority(ctx)
+        }
+        return ""
+
+    # LinkOwner.
+
+    def received(self, link: Link, data: bytes, now_ms: int) -> None:
+        """Run a candidate's login. After the admission, the usual owner runs the rest of the input."""
+        assert isinstance(link, Session)
+        if self._take_free_place(link):
+            link.owner.received(link, data, now_ms)
+            return
+        self.state.statistics.net_input_bytes += len(data)
+        link.net_input_bytes += len(data)
+        link.parser.feed(data)
+        link.parser.inline_bytes_left = CANDIDATE_INPUT_BYTES_MAX
+        try:
+            is_refused = not self._log_in(link)
+        except ProtocolError:
+            is_refused = True
+        if is_refused:
+            self.refuse(link, TOO_MANY)
+        elif link.owner is not self:
+            link.owner.received(link, b"", now_ms)
+
+    def closed(self, link: Link, now_ms: int) -> None:
+        self.state.client_owner.closed(link, now_ms)
+
+    def _log_in(self, ctx: Session) -> bool:
+        """Run commands until the candidate is admitted or needs more input. Return False to refuse it."""
+        state = self.state
+        while not is_control(ctx):
+            argv = ctx.parser.next()
+            if argv is None:
+                return ctx.net_input_bytes < CANDIDATE_INPUT_BYTES_MAX
+            row = find(argv)
+            name = row.name if isinstance(row, Row) else ""
+            is_login = name in LOGIN_COMMANDS if ctx.claims_reserve else name == "redoubt|reserve"
+            if not is_login or ctx.commands_processed >= CANDIDATE_COMMANDS_MAX:
+                return False
+            send_reply(ctx, ctx.execute(argv))
+            ctx.commands_processed += 1
+            state.statistics.commands_processed += 1
+        if len(state.reserved_ids) >= RESERVED_MAX:
+            return False
+        del self.candidates[ctx.session_id]
+        state.reserved_ids.add(ctx.session_id)
+        ctx.owner = state.client_owner
+        return True
+
+    def _take_free_place(self, ctx: Session) -> bool:
+        """Turn a candidate into a client if `maxclients` allows that. Return whether it did."""
+        state, config = self.state, self.state.config
+        clients = len(state.sessions) - len(self.candidates) - len(self.refused) - len(state.reserved_ids)
+        if clients >= config.maxclients:
+            return False
+        if self._has_priority(ctx):
+            self.priority_ids.add(ctx.session_id)
+        elif (
+            self.subnets
+            and clients - len(self.priority_ids) >= config.maxclients - config.maxclients_reserved
+        ):
+            return False
+        del self.candidates[ctx.session_id]
+        ctx.owner = state.client_owner
+        return True
+
+    def _has_priority(self, ctx: Session) -> bool:
+        if not self.subnets:
+            return False
+        try:
+            address = ip_address(ctx.peer.rpartition(":")[0].strip("[]"))
+        except ValueError:
+            return False  # a Unix socket
+        return any(address in subnet for subnet in self.subnets)
