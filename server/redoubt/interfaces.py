@@ -71,8 +71,14 @@ class Link:
         # Totals for CLIENT LIST. The owner counts the input, and the runtime counts the output.
         self.net_input_bytes = 0
         self.net_output_bytes = 0
+        # The parts of these totals that a user's account has received.
+        self.charged_input_bytes = 0
+        self.charged_output_bytes = 0
         # The owner sets this to stop the runtime from reading, for a blocked or throttled client.
         self.is_paused = False
+        # For the fair queue: the client's last batch was expensive, and the client waits for its turn.
+        self.is_heavy = False
+        self.is_queued = False
         # The peer connected with TLS, so redirects and topology replies give it TLS ports.
         self.is_encrypted = False
         # The client connected to `external-port`, so it receives the nodes' external addresses.

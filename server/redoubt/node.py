@@ -14,7 +14,7 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import authentication, blocking, pauses, tracking
+from redoubt.clients import authentication, blocking, pauses, tracking, user_limits
 from redoubt.clients.key_waits import KeyWaitListener
 from redoubt.clients.keyspace_events import KeyspaceEvents
 from redoubt.clients.limits import ClientLimits
@@ -137,7 +137,13 @@ from redoubt.replication import commands as replication_commands  # noqa: F401
 from redoubt.replication import report as replication_report  # noqa: F401
 from redoubt.replication import synchronous_report  # noqa: F401
 from redoubt.replication.coordinator import Replication
-from redoubt.reports import key_sizes, loop_info, server_info, server_metrics  # noqa: F401 - register fields
+from redoubt.reports import (  # noqa: F401 - register fields
+    key_sizes,
+    loop_info,
+    server_info,
+    server_metrics,
+    user_metrics,
+)
 from redoubt.scripting.service import Scripting
 from redoubt.search import metrics  # noqa: F401 - registers metrics
 from redoubt.search.commands import (  # noqa: F401
@@ -211,6 +217,7 @@ class Node(LifecycleHook):
         self.governor.on_limit = self.maintenance.apply_limit
         state.search = DormantSearch(state)
         load_configured_users(state)
+        user_limits.follow_config(state)
         state.limits.compression.clock_us = clock_us
         state.limits.bind(config)
         self.clients = ClientLimits(state)
@@ -307,7 +314,10 @@ class Node(LifecycleHook):
         state.now_ms = now_ms
         self.caught_up_ms = now_ms
         self.governor.run_slice()
-        if self.is_between_ticks(now_ms):
+        is_between_ticks = self.is_between_ticks(now_ms)
+        if self.connections.queue.due_ms:
+            self.connections.queue.wake(now_ms)
+        if is_between_ticks:
             blocking.time_out(state, now_ms)
             if self.maintenance.is_behind():
                 self.maintenance.catch_up(now_ms)
@@ -353,14 +363,16 @@ class Node(LifecycleHook):
             return self.caught_up_ms
         if self.is_behind():
             return self.caught_up_ms + CATCH_UP_MS
-        return sooner(self._due_ms(), self.state.blocking.deadlines.earliest_ms)
+        wanted_ms = sooner(self._due_ms(), self.state.blocking.deadlines.earliest_ms)
+        return sooner(wanted_ms, self.connections.queue.due_ms)
 
     def is_between_ticks(self, now_ms: int) -> bool:
         """Return whether only timeouts or maintenance need this tick. Frequent full ticks cost too much."""
         if 0 < self.state.blocking.deadlines.earliest_ms <= now_ms < self._due_ms():
             return True
         # A busy component always asks for the next millisecond, so it counts as due once in each millisecond.
-        if self.state.search.is_behind and (now_ms == self.ticked_ms or now_ms + 1 < self._due_ms()):
+        is_frequent = self.state.search.is_behind or self.connections.queue.due_ms != 0
+        if is_frequent and (now_ms == self.ticked_ms or now_ms + 1 < self._due_ms()):
             return True
         is_catching_up = self.was_behind and self.is_behind()
         return is_catching_up and now_ms < self._due_ms() == self.ticked_ms + TICK_MS
@@ -402,7 +414,7 @@ class Node(LifecycleHook):
 
     def wants_turn(self) -> bool:
         """Return whether another event-loop iteration is needed after the flush."""
-        return bool(self.state.resumable) or bool(self.state.effects)
+        return bool(self.state.resumable) or bool(self.state.effects) or len(self.connections.queue.ready) > 0
 
     # LifecycleHook.
 

@@ -166,7 +166,8 @@ With `/readyz?wait=0.9`, a newly started server waits up to 0.9 seconds to becom
 """
 # A metric goes into the first section whose pattern matches its name.
 METRIC_SECTIONS: Final = {
-    "Process": "^redis_up|_instance_|_start_time|_cpu_",
+    "Process": "^redis_up|_instance_|_start_time|(?<!_user)_cpu_",
+    "Users": "^redoubt_user_",
     "Memory and compression": "_mem|compress",
     "Search": "_search_",
     "Standby sites": "_site_",

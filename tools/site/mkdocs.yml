@@ -51,6 +51,7 @@ nav:
           - how-to/passwords.md
           - how-to/users.md
           - how-to/credentials.md
+          - how-to/share-a-cluster.md
           - how-to/tls.md
       - Back up and restore:
           - how-to/backup.md

@@ -10,8 +10,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from redoubt.access.check import DENIED_AUTH
+from redoubt.clients import user_limits
 from redoubt.clients.permissions import log_denial
 from redoubt.command_table.gates import GATE_ACL, GATE_AUTH
+from redoubt.resp.replies import CommandError
 
 if TYPE_CHECKING:
     from redoubt.access.user import User
@@ -26,11 +28,16 @@ def reset_login(ctx: Session) -> None:
 
 
 def log_in(ctx: Session, name: bytes, password: bytes, command: bytes) -> bool:
-    """Log in with a password. On failure, record `command` in the ACL log and return False."""
+    """Log in with a password. On failure, record `command` in the ACL log and return False.
+
+    Raise CommandError if the user has reached its connection limit.
+    """
     user = ctx.state.users.by_name.get(name)
     if user is None or not user.accepts(password):
         log_denial(ctx, DENIED_AUTH, command, name)
         return False
+    if user_limits.refuses_login(ctx, name):
+        raise CommandError(user_limits.TOO_MANY)
     _log_in_as(ctx, user)
     return True
 
@@ -43,6 +50,8 @@ def log_in_by_certificate(ctx: Session, names: list[bytes]) -> None:
     for name in names:
         user = ctx.state.users.by_name.get(name)
         if user is not None and user.is_enabled:
+            if user_limits.refuses_connection(ctx, name):
+                return
             _log_in_as(ctx, user)
             return
     if names:
@@ -57,6 +66,7 @@ def update_gates(ctx: Session) -> None:
     ctx.set_own_gate(GATE_AUTH, needs_login)
     ctx.set_own_gate(GATE_ACL, ctx.user.is_restricted())
     ctx.parser.is_unauthenticated = needs_login
+    user_limits.follow_login(ctx)
 
 
 def _log_in_as(ctx: Session, user: User) -> None:

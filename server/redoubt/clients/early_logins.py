@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.access.user import digest
 from redoubt.clients import blocking
-from redoubt.resp.replies import NO_REPLY, ErrorReply, Reply
+from redoubt.resp.replies import NO_REPLY, CommandError, ErrorReply, Reply
 from redoubt.state.server import Waiter
 
 if TYPE_CHECKING:
@@ -61,7 +61,10 @@ def retry(state: ServerState) -> None:
         if isinstance(login, DelayedLogin):
             user = state.users.by_name.get(login.name)
             if user is not None and user.accepts(login.password):
-                blocking.unblock(ctx, login.row.run(ctx, login.argv))
+                try:
+                    blocking.unblock(ctx, login.row.run(ctx, login.argv))
+                except CommandError as error:  # the user's connection limit
+                    blocking.unblock(ctx, ErrorReply(error.text))
 
 
 class DelayedLogin(Waiter):

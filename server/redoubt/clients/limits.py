@@ -70,6 +70,7 @@ class ClientLimits:
         timeout_ms = self.state.config.timeout * 1000
         is_exempt = (
             session.is_blocked
+            or session.is_queued
             or session.is_master_link
             or session.is_monitor
             or session.client_class != CLASS_NORMAL

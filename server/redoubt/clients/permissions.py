@@ -45,6 +45,7 @@ def log_denial(
 ) -> None:
     """Count a denial and add it to the ACL log. `username` defaults to the session's user."""
     state = ctx.state
+    ctx.account.denials += 1
     statistics = state.statistics
     if reason == DENIED_AUTH:
         statistics.authentications_denied += 1

@@ -26,6 +26,7 @@ def append_reply(ctx: Session, reply: Reply) -> int:
     """Encode a reply into the session's output and return its size in bytes."""
     if isinstance(reply, ErrorReply):
         count_error(ctx.state, reply)
+        ctx.account.errors += 1
     if not ctx.state.memory.limit_bytes:
         return _encode(reply, ctx.resp, ctx.out)
     return _append_within_budget(ctx, reply)

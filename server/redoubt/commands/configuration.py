@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.deferred_replies import DeferredReply
+from redoubt.clients.user_limits import current_accounts
 from redoubt.command_table.declare import (
     ADMIN,
     LOADING,
@@ -164,6 +165,8 @@ def config_resetstat(ctx: Session, argv: list[bytes]) -> Reply:
         ctx.row.calls += 1  # count this call, which ends after the reset
     for keyspace in ctx.state.keyspaces:
         keyspace.discarded.released_objects = 0
+    for account in current_accounts(ctx.state):
+        account.reset_counters()
     ctx.state.dispatcher.reset_meter()
     ctx.state.limits.compression.stats.reset()
     return OK

@@ -31,6 +31,7 @@ PERCENTILES: Final = [50.0, 99.0, 99.9]
 OOM_SCORES: Final = [0, 200, 800]  # The Redis defaults for a master, a replica and a save child.
 NO_WORDS: Final[list[str]] = []
 NO_ADDRESSES: Final[dict[str, tuple[str, int]]] = {}
+NO_USER_LIMITS: Final[dict[str, dict[str, int]]] = {}
 NO_SITES: Final[list[tuple[str, str, int]]] = []
 # The Redis defaults. Only replicas and subscribers have a limit.
 OUTPUT_LIMITS: Final = {
@@ -160,6 +161,7 @@ class Config:
     masterauth: str = ""
     masterauth_file: str = ""
     masteruser: str = ""
+    user_limits: dict[str, dict[str, int]] = NO_USER_LIMITS
     aclfile: str = ""
     acl_pubsub_default: str = "resetchannels"
     acllog_max_len: int = 128
@@ -474,6 +476,8 @@ class Config:
             raise ConfigError(name, str(error)) from None
         if name == "client-output-buffer-limit":
             return {**self.client_output_buffer_limit, **value}
+        if name == "user-limits" and is_start and value:  # A file can have one line for each user.
+            return {**self.user_limits, **value}
         return value
 
     def _secrets(self, values: list[tuple[Directive, Any]]) -> list[tuple[Directive, Any]]:

@@ -5,7 +5,7 @@ session's output. The runtime writes that output once, at the end of the event-l
 
 Every buffer is bounded. The parser limits requests, this module limits the work and the output per
 iteration and stops reading from a client that does not read, and `redoubt.clients.limits` enforces
-client-output-buffer-limit.
+client-output-buffer-limit. `redoubt.dispatch.fair_queue` decides when an expensive client may continue.
 Source: Redis's networking.c.
 """
 
@@ -13,10 +13,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import authentication, blocking, held_input, meters, monitors, pubsub, tracking, watches
+from redoubt.clients import (
+    authentication,
+    blocking,
+    held_input,
+    meters,
+    monitors,
+    pubsub,
+    tracking,
+    user_limits,
+    watches,
+)
 from redoubt.clients.replies import append_reply, count_error, passes_reply_mode, send_reply
 from redoubt.clients.transaction import reject_command
 from redoubt.data.keyspace.pipeline_prefetch import prefetch_pipeline
+from redoubt.dispatch.fair_queue import HEAVY_US, WRITTEN_BYTES_PER_US, FairQueue, is_in_transaction
 from redoubt.interfaces import Link, LinkOwner
 from redoubt.resp.bulks import take_joined
 from redoubt.resp.replies import (
@@ -46,6 +57,10 @@ TIGHT_OUTPUT_BYTES_MAX: Final = 128 * 1024
 # requests, so that no client keeps the others waiting for more than a few milliseconds.
 TURN_COMMANDS_MAX: Final = 4096
 TURN_INLINE_BYTES_MAX: Final = 32 * 1024
+# It is also interrupted after this much time, as far as the dispatcher's samples show. A rate-limited user's
+# time slice is `HEAVY_US`.
+TURN_US_MAX: Final = 1000
+UNSLICED_US: Final = 1_000_000_000
 # A batch of replies up to this size is joined immediately, while the values are in the CPU caches. Larger
 # batches refer to the values until the write, because joining would copy the values for every client.
 JOINED_BYTES_MAX: Final = 64 * 1024
@@ -59,6 +74,7 @@ UNSENT_BYTES_PAUSE: Final = 64 * 1024 * 1024
 BLOCKED_INPUT_BYTES_MAX: Final = 1024 * 1024
 # Beside the received pieces, a request becomes arguments or a value, and part of the replication stream.
 REQUEST_COPIES: Final = 2
+HEAVY_BYTES: Final = HEAVY_US * WRITTEN_BYTES_PER_US
 NO_CALL: Final[list[bytes]] = []
 _take_joined: Final = take_joined  # Bound once, to avoid a global lookup per call.
 
@@ -69,6 +85,7 @@ class ClientConnections(LinkOwner):
     def __init__(self, state: ServerState, dispatcher: CommandDispatcher) -> None:
         self.state = state
         self.dispatcher = dispatcher
+        self.queue = FairQueue(state, dispatcher.clock_us)
 
     def accept(self, peer: str, local: str) -> Session:
         """Create and register the session of a new connection."""
@@ -78,6 +95,8 @@ class ClientConnections(LinkOwner):
         state.session_id_next += 1
         state.sessions[session.session_id] = session
         state.statistics.connections_received += 1
+        if not state.users.needs_login():
+            user_limits.refuses_connection(session, state.users.default.name)
         authentication.reset_login(session)
         return session
 
@@ -106,7 +125,7 @@ class ClientConnections(LinkOwner):
     def drained(self, link: Link, now_ms: int) -> None:
         """Resume a client that has read its replies."""
         assert isinstance(link, Session)
-        if link.is_paused and not link.is_blocked and not link.awaits_indexing:
+        if link.is_paused and not link.is_blocked and not link.awaits_indexing and not link.is_queued:
             link.is_paused = False
             self.state.resumable.append(link)
 
@@ -117,6 +136,7 @@ class ClientConnections(LinkOwner):
         state.replica_sessions.pop(link.session_id, None)
         state.client_bytes -= link.counted_bytes
         link.counted_bytes = 0
+        user_limits.leave(link)
         blocking.remove_session(link)
         watches.unwatch_all(link)
         pubsub.unsubscribe_all(state.pubsub, link)
@@ -128,18 +148,53 @@ class ClientConnections(LinkOwner):
             state.cluster.slot_import_closed(link)
 
     def drain(self, ctx: Session) -> None:
-        """Run buffered commands until the buffer is empty, the client blocks or its turn is over."""
-        state = self.state
-        dispatcher = self.dispatcher
-        state.current = ctx
-        parser = ctx.parser
+        """Run a batch of buffered commands, unless the client must wait for its turn."""
+        state, dispatcher, account = self.state, self.dispatcher, ctx.account
+        count_max, duration_us_max = TURN_COMMANDS_MAX, TURN_US_MAX
+        out_bytes_max = TIGHT_OUTPUT_BYTES_MAX if state.memory.is_tight else TURN_OUTPUT_BYTES_MAX
+        # A busy script serves other clients, but resumes none. A slot import has its own time slices.
+        if dispatcher.unit_depth or ctx.is_slot_import:
+            duration_us_max = UNSLICED_US
+        elif ctx.is_heavy or account.has_rate_limit:
+            if self.queue.delays(ctx):
+                return
+            if user_limits.is_rate_limited(ctx):
+                user_limits.settle_bytes(ctx)
+                count_max = account.command_bucket.allowance(count_max)
+                duration_us_max = account.cpu_bucket.allowance(HEAVY_US)
+                out_bytes_max = account.byte_bucket.allowance(min(out_bytes_max, HEAVY_BYTES))
         out = ctx.out
         is_joined = not out
-        count = out_bytes = 0
-        consumed_before = parser.consumed_bytes()
-        out_bytes_max = TIGHT_OUTPUT_BYTES_MAX if state.memory.is_tight else TURN_OUTPUT_BYTES_MAX
-        latest: list[bytes] = NO_CALL
+        consumed_before = ctx.parser.consumed_bytes()
+        commands_before = ctx.commands_processed
+        state.current = ctx
         dispatcher.begin_batch()
+        began_us = dispatcher.untimed_start_us
+        out_bytes = self.run_batch(ctx, count_max, began_us + duration_us_max, out_bytes_max)
+        state.current = None
+        count, duration_us = ctx.commands_processed - commands_before, dispatcher.batch_end_us - began_us
+        state.statistics.commands_processed += count
+        account.commands += count
+        account.cpu_us += duration_us
+        if ctx.is_heavy or account.has_rate_limit or duration_us >= HEAVY_US or out_bytes >= HEAVY_BYTES:
+            self.queue.charge(ctx, account, count, duration_us, out_bytes)
+        joined_bytes_max = min(JOINED_BYTES_MAX, len(out) * JOINED_PIECE_BYTES_MAX)
+        if is_joined and len(out) > 1 and out_bytes <= joined_bytes_max:
+            out.append(_take_joined(out))
+        if ctx.pushes:
+            ctx.release_pushes()
+        if out and not ctx.is_dirty:
+            state.mark_dirty(ctx)
+        state.memory.note(ctx.parser.consumed_bytes() - consumed_before + out_bytes)
+
+    def run_batch(self, ctx: Session, count_max: int, until_us: int, out_bytes_max: int) -> int:
+        """Run commands until the buffer is empty, the client blocks or a limit is reached.
+
+        Return the size of the replies, without most of their framing.
+        """
+        state, dispatcher, parser, out = self.state, self.dispatcher, ctx.parser, ctx.out
+        count = out_bytes = 0
+        latest: list[bytes] = NO_CALL
         ctx.now_ms = 0 if ctx.is_import_source else state.now_ms
         parser.inline_bytes_left = TURN_INLINE_BYTES_MAX
         unnoted_bytes_max = state.large_commands.reply_bytes_unnoted(parser.pending_bytes())
@@ -175,22 +230,17 @@ class ClientConnections(LinkOwner):
                 if out_bytes > out_bytes_max or count >= TURN_COMMANDS_MAX or ctx.is_interrupted:
                     interrupt(ctx)
                     break
+                is_used_up = count >= count_max or dispatcher.untimed_start_us >= until_us
+                if is_used_up and parser.pending_bytes() and not is_in_transaction(ctx):
+                    interrupt(ctx)
+                    break
         except ProtocolError as error:
             self.close_with_error(ctx, error.text)
         except DroppedRequest:
             send_reply(ctx, reject_command(ctx, None, ErrorReply(state.memory.refusal("the request").text)))
             interrupt(ctx)
-        state.statistics.commands_processed += count
         dispatcher.end_batch(ctx, latest)
-        state.current = None
-        joined_bytes_max = min(JOINED_BYTES_MAX, len(out) * JOINED_PIECE_BYTES_MAX)
-        if is_joined and len(out) > 1 and out_bytes <= joined_bytes_max:
-            out.append(_take_joined(out))
-        if ctx.pushes:
-            ctx.release_pushes()
-        if out and not ctx.is_dirty:
-            state.mark_dirty(ctx)
-        state.memory.note(parser.consumed_bytes() - consumed_before + out_bytes)
+        return out_bytes
 
     def close_with_error(self, ctx: Session, text: bytes) -> None:
         """Send a protocol error, then close the connection."""
@@ -211,9 +261,12 @@ class ClientConnections(LinkOwner):
             tracking.flush(state)
         if dispatcher.ready_keys:
             dispatcher.serve_ready()  # a slot migration or a full sync changes keys without a command
-        if not state.resumable:
+        queue = self.queue
+        if not state.resumable and not queue.ready:
+            queue.used_us = 0
             return False
         dispatcher.refresh_time()
+        queue.begin_round()
         ready = state.resumable
         state.resumable = []
         limit = state.config.clients_limit_bytes()
@@ -228,28 +281,36 @@ class ClientConnections(LinkOwner):
                 waiting.append(ctx)
                 continue
             ctx.awaits_indexing = False
-            if ctx.is_closed or ctx.is_blocked:
+            if ctx.is_closed or ctx.is_blocked or ctx.is_queued:
                 continue
             if ctx.is_interrupted and ctx.out:
                 state.resumable.append(ctx)  # the output is not written yet
                 continue
-            ctx.is_interrupted = False
-            if ctx.unsent_bytes > pause_bytes:
-                ctx.is_paused = True  # `drained` resumes the session
-                continue
-            ctx.is_paused = False
-            if ctx.postponed is not None:
-                self.run_postponed(ctx, ctx.postponed)
-            if not ctx.is_blocked and not ctx.closes_after_flush:
-                if ctx.owner is self:
-                    self.drain(ctx)
-                else:
-                    ctx.owner.drained(ctx, state.now_ms)  # a client of the Sentinel port
-            if ctx.held_input is not None:
-                held_input.release(ctx, ctx.held_input)
+            self.resume_session(ctx, pause_bytes)
         if waiting:
             state.resumable = waiting + state.resumable  # ahead of the clients that have just had a turn
+        while (chosen := queue.next_session()) is not None:
+            if not chosen.is_closed:
+                self.resume_session(chosen, pause_bytes)
+        queue.end_round()
         return True
+
+    def resume_session(self, ctx: Session, pause_bytes: int) -> None:
+        """Run a session's waiting input, unless more than `pause_bytes` of its output are unsent."""
+        ctx.is_interrupted = False
+        if ctx.unsent_bytes > pause_bytes:
+            ctx.is_paused = True  # `drained` resumes the session
+            return
+        ctx.is_paused = False
+        if ctx.postponed is not None:
+            self.run_postponed(ctx, ctx.postponed)
+        if not ctx.is_blocked and not ctx.closes_after_flush:
+            if ctx.owner is self:
+                self.drain(ctx)
+            else:
+                ctx.owner.drained(ctx, self.state.now_ms)  # a client of the Sentinel port
+        if ctx.held_input is not None:
+            held_input.release(ctx, ctx.held_input)
 
     def run_postponed(self, ctx: Session, argv: list[bytes]) -> None:
         state = self.state

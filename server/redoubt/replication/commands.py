@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients.user_limits import account_if_known
 from redoubt.command_table.declare import (
     ADMIN,
     ALLOW_BUSY,
@@ -326,6 +327,8 @@ def replconf(ctx: Session, argv: list[bytes]) -> Reply:
         if option == b"member" and replication.quorum is not None:
             return replication.quorum.handle(value.decode("latin-1"))
         if option == b"search" and ctx.state.config.is_cluster_mode:
+            user = argv[at + 3] if len(argv) > at + 3 and argv[at + 2] == b"USER" else b""
+            ctx.search_account = account_if_known(ctx.state, user)
             return ctx.state.search.serve_peer(ctx, value)
         _set_option(ctx, replication, option, value)
         if option == b"version" and replication.origin and replication.master.peer_for(ctx).is_redoubt:

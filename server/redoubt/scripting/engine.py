@@ -159,6 +159,7 @@ class ScriptEngine:
         session.is_readonly = caller.is_readonly
         session.is_asking = caller.is_asking
         session.user = caller.user
+        session.account = caller.account
         session.is_authenticated = True
         self.run = run
         state.dispatcher.begin_unit()

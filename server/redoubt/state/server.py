@@ -29,6 +29,7 @@ from redoubt.interfaces import LANE_CLIENT, LANES, Close, Effect, Link, LinkOwne
 from redoubt.resp.replies import NO_REPLY, NULL_ARRAY, Reply
 from redoubt.state.key_readers import KeyReaders
 from redoubt.state.waits import Deadlines, KeyWaits
+from redoubt.statistics.accounts import Account, Accounts
 from redoubt.statistics.buffer_peaks import BufferPeaks
 from redoubt.statistics.counters import Statistics
 from redoubt.statistics.large_commands import LargeCommands
@@ -101,6 +102,7 @@ class ServerState:
         self.client_bytes = 0  # the last measured memory of all clients except replication links
         self.buffer_peaks = BufferPeaks()
         self.users = Users(config)
+        self.accounts = Accounts()
         self.abandoned_logins: set[bytes] = set()  # see redoubt.clients.early_logins
         self.blocking = BlockingState()
         self.pubsub = PubSubTable()
@@ -219,11 +221,13 @@ class Session(Link):
         # This iteration's output or work limit is reached. The rest of the pipeline runs after the flush.
         self.is_interrupted = False
         self.awaits_indexing = False  # stays interrupted while `SearchHook.is_congested`
+        self.account: Account = state.accounts.internal  # see redoubt.clients.user_limits
+        self.search_account: Account | None = None  # pays for the query that another node has forwarded
         self.waiter: Waiter | None = None
         self.postponed: list[bytes] | None = None  # see redoubt.clients.pauses
         self.held_input: bytearray | None = None  # see redoubt.clients.held_input
         self.client_class = CLASS_NORMAL
-        self.is_replica = False
+        self.is_replica = self.is_monitor = False
         self.transaction: Transaction | None = None
         self.queued_database = 0  # after the transaction's queued SELECT, for the ACL check
         self.watched: Watched | None = None
@@ -237,14 +241,12 @@ class Session(Link):
         self.rewritten: list[list[bytes]] | None = None  # propagated instead of the running command
         self.elements = 1  # the running command's number of changes, for save points; a handler may set it
         self.name = b""
-        self.library_name = b""  # CLIENT SETINFO
-        self.library_version = b""
+        self.library_name = self.library_version = b""  # CLIENT SETINFO
         self.is_eviction_exempt = False  # CLIENT NO-EVICT
         self.counted_bytes = 0  # this client's share of state.client_bytes
         self.subscriptions: Subscriptions | None = None
         self.pushes: list[bytes] = []  # push messages that wait for the running command's reply
         self.tracking: TrackingMode | None = None
-        self.is_monitor = False
         self.is_readonly = False  # READONLY: a cluster replica serves reads
         self.is_asking = False  # ASKING: the latest command may use an importing slot
         self.is_cluster_aware = False  # has used CLUSTER or REDOUBT commands, so it can find a new master
@@ -254,8 +256,7 @@ class Session(Link):
         self.is_slot_import = False  # carries a slot migration (CLUSTER SYNCSLOTS)
         self.awaits = 0  # see redoubt.clients.held_replies
         self.read_keys: list[bytes] | None = None
-        self.created_ms = state.now_ms
-        self.active_ms = state.now_ms
+        self.created_ms = self.active_ms = state.now_ms
 
     def occupied_bytes(self) -> int:
         """Return the memory of the session, its input, its queued commands and its unsent output."""

@@ -9,6 +9,7 @@ from typing import Final
 
 from redoubt.config.directives.directive import Directive
 from redoubt.config.kinds import Choice, Integer, Secret, Text
+from redoubt.config.user_limits import EXAMPLE, UserLimits
 
 ROWS: Final[list[Directive]] = [
     Directive("requirepass", Secret(), "Password of the `default` user. If empty, no password is required."),
@@ -35,6 +36,13 @@ ROWS: Final[list[Directive]] = [
         Text(),
         "ACL user for `masterauth`. If empty, the `default` user.",
         alias="primaryuser",
+    ),
+    Directive(
+        "user-limits",
+        UserLimits(),
+        f"Limits of ACL users on this server, such as `shop {EXAMPLE}`. `commands` and `bandwidth` are per "
+        "second, and `cpu` is in millicores. Lines in a file add up, and `CONFIG SET` replaces the limits "
+        "of all users. See [Share a cluster](../how-to/share-a-cluster.md).",
     ),
     Directive(
         "aclfile",

@@ -21,6 +21,7 @@ from redoubt.state.server import ServerState, Session, Waiter
 
 if TYPE_CHECKING:
     from redoubt.data.work import Work
+    from redoubt.statistics.accounts import Account
 
 log = logging.getLogger("redoubt")
 T = TypeVar("T")
@@ -49,6 +50,7 @@ class Job(Generic[T]):
         self.work = work
         self.footprint = footprint
         self.on_done = on_done
+        self.account: Account | None = None  # pays for the time slices
         self.is_done = False
         self.slices = 0
         self.queued_ms = 0
@@ -218,6 +220,7 @@ class Scheduler(MemoryHolder):
             return True
         result: T | ErrorReply
         self._waited_ms = job.waited_ms
+        began_us = self.clock_us()
         try:
             self.advance(job.work, job.footprint)
             return False
@@ -230,6 +233,8 @@ class Scheduler(MemoryHolder):
             result = INTERNAL_ERROR
         finally:
             self._waited_ms = 0
+            if job.account is not None:
+                job.account.charge_cpu(self.clock_us() - began_us, self.state.now_ms)
         job.cancel()  # after a failed check of its footprint, the computation is only paused
         job.on_done(result)
         return True

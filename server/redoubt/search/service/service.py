@@ -190,6 +190,7 @@ class SearchService(SearchHook):
     ) -> Reply:
         scheduler = self.scheduler
         job = Job(self._sendable(work), on_done, scheduler.new_footprint())
+        job.account = ctx.account
         try:
             while ctx.is_atomic:
                 scheduler.advance(job.work, job.footprint)

@@ -134,13 +134,15 @@ class FanOut(Task):
         self._asked.add(node)
         on_done = partial(self._received, node, share)
         if node is member.topology.myself:
-            cancel = ShardRun(member, index, self._round, member.state.config, share, on_done).cancel
+            config, account = member.state.config, self._ctx.account
+            cancel = ShardRun(member, index, self._round, config, share, on_done, account).cancel
         else:
             settings = wire.query_settings(member.state.config)
             query = wire.Query(
                 index.database, index.name, index.version, self._round_argv, settings, self._bytes_max
             )
-            cancel = member.peers.call(node, [wire.QUERY, query, share.to_wire()], on_done).cancel
+            message = [wire.QUERY, query, share.to_wire()]
+            cancel = member.peers.call(node, message, on_done, self._ctx.user.name).cancel
         self._running[share.slots] = (node, cancel)
 
     def _received(self, node: ClusterNode, share: Share, outcome: Outcome) -> None:
@@ -178,7 +180,8 @@ class FanOut(Task):
         elif self._coverage.is_complete:
             member.due_ms.pop(self, None)
             merge = service.limited(self._operation.merge(self._partials, self._ctx), self._timeout_ms)
-            self._local_step = service.spawn(merge, self._answer)
+            self._local_step = job = service.spawn(merge, self._answer)
+            job.account = self._ctx.account
         else:
             self._request_missing()
 

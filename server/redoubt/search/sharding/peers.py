@@ -51,7 +51,9 @@ class Peers:
         self.state = state
         self._pools: dict[tuple[str, int, bool], Pool] = {}
 
-    def call(self, node: ClusterNode, message: list[Any], on_done: Callable[[Outcome], None]) -> Call:
+    def call(
+        self, node: ClusterNode, message: list[Any], on_done: Callable[[Outcome], None], user: bytes = b""
+    ) -> Call:
         """Send a message as soon as a connection to the node is free."""
         config = self.state.config
         is_encrypted = config.tls_replication or dials_tls(config)
@@ -59,7 +61,7 @@ class Peers:
         pool = self._pools.get(address)
         if pool is None:
             pool = self._pools[address] = Pool(self.state, address[0], address[1])
-        call = Call(pool, node, wire.encode_request(node, message), on_done)
+        call = Call(pool, node, wire.encode_request(node, message, user), on_done)
         pool.waiting[call] = None
         pool.dispatch()
         return call

@@ -77,7 +77,8 @@ class Requests:
             return wire.OTHER_DEFINITION
         operation = operations.build(query.argv, self._member.service)
         config = self._config_with(query.settings)
-        run = ShardRun(self._member, index, operation, config, share, partial(_unblock, ctx, query))
+        on_done, account = partial(_unblock, ctx, query), ctx.search_account or ctx.account
+        run = ShardRun(self._member, index, operation, config, share, on_done, account)
         blocking.block(ctx, JobWaiter(run.cancel))
         return None
 

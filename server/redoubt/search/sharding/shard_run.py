@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from redoubt.search.service.catalog import Record
     from redoubt.search.service.jobs import Job
     from redoubt.state.server import Session
+    from redoubt.statistics.accounts import Account
 
 # Each query sends the keys of an open slot to two nodes. Only hash tags make a slot this large.
 OPEN_SLOT_KEYS_MAX: Final = 100_000
@@ -50,6 +51,7 @@ class ShardRun(Operation):
         config: Config,
         share: Share,
         on_done: Callable[[Outcome], None],
+        account: Account,
     ) -> None:
         self.index_name = index.name
         self.timeout_ms = config.search_timeout if operation.timeout_ms is None else operation.timeout_ms
@@ -62,6 +64,7 @@ class ShardRun(Operation):
         self._config = config
         self._share = share
         self._on_done = on_done
+        self._account = account
         self._holds_transfers = False
         self._job: Job[Partial] | None = None  # refers back to this object, so it is cleared at the end
         self._start()
@@ -100,6 +103,7 @@ class ShardRun(Operation):
         self._keys_moved = member.state.transfers.keys_moved
         self._keys_swept = member.cluster.claims.sweeper.keys_removed
         self._job = member.service.run_on_shard(self._database, self, self._ended)
+        self._job.account = self._account
 
     def _served_slots(self) -> int:
         topology = self._member.topology

@@ -90,9 +90,10 @@ def query_settings(config: Config) -> list[int]:
     return [getattr(config, name) for name in QUERY_SETTINGS]
 
 
-def encode_request(node: ClusterNode, message: list[Any]) -> bytes:
-    """Return the command that carries a message to a node."""
-    return encode_command([b"REPLCONF", b"SEARCH", msgpack.packb([VERSION, node.node_id, *message])])
+def encode_request(node: ClusterNode, message: list[Any], user: bytes) -> bytes:
+    """Return the command that carries a message to a node. Older nodes ignore the user that pays."""
+    words = [b"REPLCONF", b"SEARCH", msgpack.packb([VERSION, node.node_id, *message])]
+    return encode_command([*words, b"USER", user] if user else words)
 
 
 def decode_request(data: bytes) -> tuple[str, str, list[Any]]:

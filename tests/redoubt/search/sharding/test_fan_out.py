@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import gc
+from itertools import count
 
 import msgpack
 import pytest
 
 from redoubt.cluster.slots import key_slot
 from redoubt.resp.replies import OK, ErrorReply
+from redoubt.search.loader import service_of
 from redoubt.search.service import jobs
 from redoubt.search.sharding import fan_out
 from redoubt.search.sharding.broadcast import Broadcast
@@ -28,6 +30,18 @@ LAST_SHARD = b"the shard of 10.0.2.1:6379 (slots 10922-16383)"
 def everywhere(stage, *words):
     for address in stage.addresses():
         stage.must(address, *words)
+
+
+def test_every_shard_charges_a_query_to_its_user():
+    stage = Searching()
+    stage.fill(5)
+    everywhere(stage, "ACL", "SETUSER", "shop", "on", "nopass", "~*", "+@all")
+    states = [stage.cluster(address).state for address in stage.addresses()]
+    for state in states:
+        service_of(state).scheduler.clock_us = count(1).__next__
+    stage.ask(0, "AUTH", "shop", "any")
+    assert stage.ask(0, *COUNT) == [5]
+    assert all(state.accounts.by_name[b"shop"].cpu_us > 0 for state in states)
 
 
 def test_info_sums_over_the_shards():

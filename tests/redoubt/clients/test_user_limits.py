@@ -1,0 +1,240 @@
+"""The limits and metrics of ACL users, and fair sharing of time between clients."""
+
+from __future__ import annotations
+
+import pytest
+
+from redoubt.config import file
+from redoubt.config.config import Config
+from redoubt.config.rewrite import rewrite_config
+from redoubt.data.work import Work
+from redoubt.reports import metrics
+from redoubt.resp.replies import NO_REPLY, OK, PONG, ErrorReply, Reply, encode_command
+from redoubt.search.loader import service_of
+from redoubt.statistics.accounts import ACCOUNTS_MAX
+from tests.redoubt.harness import Client, Harness
+
+PING = encode_command([b"PING"])
+SLOW = encode_command([b"LRANGE", b"missing", b"0", b"-1"])  # takes a millisecond on a `Server`
+TOO_MANY = ErrorReply(b"ERR max number of clients reached for this user")
+
+
+class Server(Harness):
+    """A server with the users `shop` and `web`, on which only a lookup of a missing key takes time."""
+
+    def __init__(self, limits: str = "", *words: str) -> None:
+        super().__init__(*words)
+        statistics = self.node.state.statistics
+        self.node.dispatcher.clock_us = lambda: 1 + 1000 * statistics.keyspace_misses
+        self.node.connections.queue.clock_us = lambda: 1
+        self.admin = self.connect()
+        for name in ("shop", "web"):
+            self.admin.ask("ACL", "SETUSER", name, "on", ">secret", "~*", "&*", "+@all", "-flushall")
+        assert self.admin.ask("CONFIG", "SET", "user-limits", limits) == OK
+
+    def log_in(self, name: str = "shop") -> Client:
+        client = self.connect()
+        assert client.ask("AUTH", name, "secret") == OK
+        return client
+
+    def iterate(self) -> None:
+        """End one event-loop iteration."""
+        self.node.take_effects()
+        for lane in self.node.state.dirty_lanes:
+            while lane:
+                self.flush(lane.pop())
+
+    def metric(self, name: str, user: str = "shop") -> float:
+        lines = "".join(metrics.render(self.node.state, {f"redoubt_user_{name}"})).splitlines()
+        (line,) = [line for line in lines if f'user="{user}"' in line]
+        return float(line.rpartition(" ")[2])
+
+
+@pytest.mark.parametrize("connections", [1, 5])
+@pytest.mark.parametrize(
+    "limit, command, per_second",
+    [
+        ("commands=200", PING, 200),
+        ("cpu=100m", SLOW, 100),
+        ("bandwidth=1000k", encode_command([b"GET", b"large"]), 100),
+        ("bandwidth=1000k", encode_command([b"SET", b"large", b"x" * 10_000]), 100),
+    ],
+    ids=["commands", "cpu", "replies", "requests"],
+)
+def test_a_flood_gets_one_burst_and_then_its_rate(limit, command, per_second, connections):
+    server = Server(f"shop {limit}")
+    server.admin.ask("SET", "large", b"x" * 10_000)
+    clients, light = [server.log_in() for _ in range(connections)], server.log_in("web")
+    done = []
+    for _ in range(3000):
+        for client in clients:
+            while not client.link.is_paused:
+                client.send(command * 4)
+        done.append([client.session.commands_processed - 1 for client in clients])
+        server.advance(1)
+    assert light.ask("PING") == PONG
+    assert sum(done[0]) == pytest.approx(per_second, rel=0.05)
+    for before, after in zip(done[999], done[2999], strict=True):
+        assert after - before == pytest.approx(2 * per_second / connections, rel=0.11)
+    assert not any(isinstance(reply, ErrorReply) for client in clients for reply in client.replies())
+    assert server.metric("throttled_seconds_total") == pytest.approx(3, rel=0.05)
+    assert server.metric("throttled_seconds_total", "web") == 0
+
+
+def test_a_delayed_pipeline_keeps_its_order_and_outlasts_the_idle_timeout():
+    server = Server("shop commands=1", "--timeout", "1")
+    client = server.connect()
+    assert client.pipeline("AUTH shop secret", *["INCR n"] * 6) == [OK, 1]
+    server.advance(5000)
+    assert client.replies() == [2, 3, 4, 5, 6]
+
+
+def test_transactions_and_scripts_run_without_a_delay_and_are_paid_for_afterwards():
+    server = Server("shop commands=2")
+    client = server.log_in()
+    assert client.ask("MULTI") == OK
+    assert client.pipeline(*["INCR n"] * 10, "EXEC", "PING")[-1] == list(range(1, 11))
+    server.advance(4900)
+    assert client.replies() == []
+    server.advance(200)
+    assert client.replies() == [PONG]
+    server.advance(1000)
+    assert client.ask("EVAL", "for i = 1, 9 do redis.call('incr', 'n') end return 1", 0) == 1
+
+
+def test_removing_a_limit_releases_the_waiting_commands():
+    server = Server("shop commands=1")
+    client = server.log_in()
+    assert client.pipeline(*["PING"] * 50) == [PONG]
+    server.admin.ask("CONFIG", "SET", "user-limits", "")
+    server.advance(1)
+    assert client.replies() == [PONG] * 49
+
+
+def test_a_waiting_client_can_be_killed():
+    server = Server("shop commands=1")
+    first, second = server.log_in(), server.log_in()
+    first.pipeline("PING", "INCR n")
+    second.pipeline("PING")
+    server.admin.ask("CLIENT", "KILL", "ID", first.session.session_id)
+    server.advance(10)
+    assert (second.replies(), server.admin.ask("GET", "n")) == ([PONG], None)
+
+
+def test_messages_to_a_subscriber_are_counted_but_delay_nothing():
+    server = Server("shop bandwidth=1000")
+    subscriber, client = server.log_in(), server.log_in()
+    subscriber.ask("SUBSCRIBE", "news")
+    subscriber.link.net_output_bytes += 1_000_000
+    assert server.metric("output_bytes_total") >= 1_000_000
+    assert client.ask("PING") == PONG
+
+
+def test_the_connection_limit_refuses_every_kind_of_login():
+    server = Server("shop connections=2")
+    first, _ = server.log_in(), server.log_in()
+    assert first.ask("AUTH", "shop", "secret") == OK
+    for login in ("AUTH shop secret", "HELLO 3 AUTH shop secret"):
+        refused = server.connect()
+        assert refused.pipeline(login, "SET k v") == [TOO_MANY] and refused.is_closed
+    refused = server.connect()
+    server.node.certificate_verified(refused.link, [b"shop"])
+    server.turn()
+    assert refused.replies() == [TOO_MANY] and refused.is_closed
+    assert (server.metric("connections"), server.metric("rejected_connections_total")) == (2, 3)
+    first.close()
+    server.log_in().ask("RESET")
+    server.log_in()
+    assert server.admin.ask("GET", "k") is None
+
+
+def test_the_connection_limit_applies_to_default_without_a_password():
+    server = Server("default connections=1")
+    refused = server.connect()
+    assert refused.replies() == [TOO_MANY] and refused.is_closed
+    assert server.metric("connections", "default") == 1
+
+
+def test_a_cheap_command_waits_for_one_heavy_batch_however_many_clients_flood():
+    server = Server()
+    heavy = [*(server.log_in() for _ in range(9)), server.log_in("web")]
+    light, statistics = server.connect(), server.node.state.statistics
+    for client in heavy:
+        server.node.received(client.link, SLOW * 100, server.now_ms)
+    server.iterate()
+    for _ in range(100):
+        before = statistics.keyspace_misses
+        server.node.received(light.link, PING, server.now_ms)
+        server.iterate()
+        assert light.replies() == [PONG] and statistics.keyspace_misses - before <= 1
+    done = [len(client.replies()) - 1 for client in heavy]
+    assert min(done) > 0 and sum(done) >= 45, "cheap clients starve nobody"
+    assert done[-1] >= sum(done) / 3, "more connections give a user no more time"
+    server.turn()
+    assert statistics.keyspace_misses == 1000
+
+
+def test_a_search_query_is_charged_for_its_later_time_slices():
+    server = Server("shop cpu=10m")
+    client, state = server.log_in(), server.node.state
+    service = service_of(state)
+    service.scheduler.clock_us = server.node.dispatcher.clock_us
+
+    def work() -> Work[Reply]:
+        for _ in range(31):
+            state.statistics.keyspace_misses += 1
+            yield
+        return OK
+
+    assert service.respond(client.session, work()) is NO_REPLY
+    server.advance(100)
+    assert client.replies() == [OK]
+    assert server.metric("cpu_seconds_total") == pytest.approx(0.030)
+    assert client.pipeline("PING") == []
+    server.advance(2000)
+    assert client.replies() == [PONG]
+
+
+def test_the_metrics_count_the_work_of_each_user():
+    server = Server()
+    client = server.log_in()
+    sent = SLOW * 2 + encode_command([b"FLUSHALL"]) + encode_command([b"NOSUCH"])
+    client.send(sent)
+    client.close()
+    expected = {"commands": 4, "cpu_seconds": 0.002, "errors": 2, "denials": 1, "input_bytes": len(sent)}
+    assert {name: server.metric(f"{name}_total") for name in expected} == expected
+    assert server.metric("connections") == 0
+    server.admin.ask("CONFIG", "RESETSTAT")
+    assert server.metric("commands_total") == 0
+
+
+def test_the_number_of_series_is_bounded_and_a_limited_user_has_its_own():
+    server = Server()
+    client, accounts = server.connect(), server.node.state.accounts
+    for number in range(ACCOUNTS_MAX + 10):
+        server.admin.ask("ACL", "SETUSER", f"u{number}", "on", "nopass", "+@all")
+        client.ask("AUTH", f"u{number}", "any")
+    assert len(accounts.by_name) == ACCOUNTS_MAX and server.metric("connections", "other users") == 1
+    server.admin.ask("CONFIG", "SET", "user-limits", f"u{number} cpu=250m")
+    assert (server.metric("connections", f"u{number}"), server.metric("limit", f"u{number}")) == (1, 0.25)
+    server.admin.ask("ACL", "DELUSER", *[f"u{one}" for one in range(number)])
+    assert server.metric("connections", "other users") == 0 and len(accounts.by_name) == 2
+
+
+def test_limits_survive_a_restart_and_stay_out_of_the_acl():
+    server = Server('shop bandwidth=1kb,connections=3,commands=0 a"\\b cpu=250m')
+    assert not any(b"=" in line for line in server.admin.ask("ACL", "LIST"))
+    text = rewrite_config("", server.node.state.config, ("", 0)) + "user-limits web commands=5\n"
+    config = Config(lambda path: text)
+    file.load(config, ["redis.conf"])
+    assert config.show("user-limits") == 'shop connections=3,bandwidth=1024 a"\\b cpu=250m web commands=5'
+
+
+@pytest.mark.parametrize(
+    "value",
+    ["shop", "a cpu=1", "a cpu=", "a commands=-1", "a memory=1", "a cpu=1m,cpu=2m", "a cpu=1m a cpu=2m"],
+)
+def test_a_malformed_limit_changes_nothing(value):
+    server = Server("shop commands=5")
+    assert isinstance(server.admin.ask("CONFIG", "SET", "user-limits", value), ErrorReply)
+    assert server.admin.ask("CONFIG", "GET", "user-limits") == [b"user-limits", b"shop commands=5"]
