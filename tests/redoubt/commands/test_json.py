@@ -128,6 +128,25 @@ def test_a_failed_command_names_the_cause_and_changes_nothing(client: Client) ->
         assert (ask(client, "GET k"), client.ask("DBSIZE")) == (TEXT, 2)
 
 
+def test_the_keys_of_a_command_share_one_budget(client: Client) -> None:
+    keys = [f"big{number}" for number in range(80)]
+    for key in keys:
+        client.ask("JSON.SET", key, "$", json.dumps({"a": 1, "b": "x" * 8000}))
+    path = "$[" + "'c'," * 1000 + "'a']"
+    changes = [word for key in keys for word in (key, path, 2)]
+    for words in (["JSON.MGET", *keys, path], ["JSON.MSET", *changes]):
+        assert b"more than 4000000 steps" in client.ask(*words).text
+    assert client.ask("JSON.MGET", *keys[:2], path) == [b"[1]", b"[1]"]
+    assert client.ask("JSON.MSET", *changes[:6]) == OK
+
+
+def test_one_merge_is_limited_by_the_members_that_it_merges(client: Client) -> None:
+    members = json.dumps(dict.fromkeys(range(160_000), 1))
+    assert b"more than 4000000 steps" in client.ask("JSON.MERGE", "k", "$", members).text
+    assert ask(client, "GET k") == TEXT
+    assert client.ask("JSON.MERGE", "k", "$", json.dumps({"text": ":" * 3_000_000})) == OK
+
+
 @pytest.mark.parametrize("kind", [Match, NameIndex, Piece, Tree])
 def test_objects_that_nest_deeply_are_not_acyclic(kind: type) -> None:
     """CPython defers the freeing of a long chain through the GC header, which an acyclic class lacks."""

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import gc
+import itertools
 import sys
 import tracemalloc
 import weakref
@@ -91,6 +92,18 @@ def test_a_long_search_lets_other_clients_change_its_set(filled, change, expecte
         other.session.db.release(16)
     filled.harness.advance(100)
     assert filled.replies() == [expected]
+
+
+def test_no_search_holds_the_server_without_a_limit(filled):
+    search = [b"VSIM", b"v", b"ELE", b"5", b"FILTER", b".n == -1".ljust(5000), b"NOTHREAD"]
+    filled.replies()
+    assert filled.send(encode_command(search)) == b""
+    filled.harness.advance(100)
+    assert filled.replies() == [[]]
+    filled.session.state.search.scheduler.clock_us = itertools.count(10_000, 10_000).__next__
+    filled.ask("MULTI")
+    filled.ask(*search)
+    assert filled.ask("EXEC") == [ErrorReply(b"Timeout limit was reached")]
 
 
 def test_removal_lowers_the_used_memory_and_deletion_frees_the_set(filled):

@@ -54,7 +54,7 @@ class Edit:
         self.root: Node | None = None if self._document is None else self._document.root
         self._written_bytes = 0
         self._unchecked_bytes = 0
-        self._cost = 0
+        self.cost = 0  # in the steps of a path; JSON.MSET carries it from key to key
         # The old document, and the most that the command's arguments take if each is stored once.
         self._plain_bytes = 0 if self.root is None else memory_of(self.root)
         # The document and the matches of the latest path, if a replica might select other values.
@@ -100,8 +100,8 @@ class Edit:
 
     def charge(self, cost: int) -> None:
         """Account for work in the steps of a path. Raise CommandError if it would stall other clients."""
-        self._cost += cost
-        if self._cost > COST_MAX and not self._ctx.is_master_link:
+        self.cost += cost
+        if self.cost > COST_MAX and not self._ctx.is_master_link:
             raise rejection(f"the write takes more than {COST_MAX} steps. Use a more specific path")
 
     def expect(self, size_bytes: int) -> None:

@@ -75,10 +75,14 @@ def json_mget(ctx: Session, argv: list[bytes]) -> Reply:
     """Return null for a missing key, a key of another type, or a legacy path without a match."""
     path, budget = path_argument(argv, len(argv) - 1), ReplyBudget(ctx)
     replies: list[Reply] = []
+    cost = 0
     for key in argv[1:-1]:
         document = read(ctx, key)
         if isinstance(document, JsonDocument):
-            replies.append(_text_of(budget, CommandQuery(ctx, document.root), path, path.is_legacy))
+            query = CommandQuery(ctx, document.root)
+            query.continue_from(cost)
+            replies.append(_text_of(budget, query, path, path.is_legacy))
+            cost = query.cost
         else:
             replies.append(None)
     return replies

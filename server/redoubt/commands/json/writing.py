@@ -90,11 +90,14 @@ def json_mset(ctx: Session, argv: list[bytes]) -> Reply:
         raise wrong_count(argv)
     edits = {key: Edit(ctx, key) for key in argv[1::3]}
     propagated = argv[:1]
+    cost = 0
     for at in range(1, len(argv), 3):
         edit, path, text = edits[argv[at]], path_argument(argv, at + 1), argv[at + 2]
+        edit.cost = cost
         # A Redis master skips a path that it cannot create, and propagates the whole command.
         if not _put(edit, path, value_argument(ctx, text), text, b"") and not ctx.is_master_link:
             raise no_such_path(path)
+        cost = edit.cost
         for command in edit.portable_commands([b"JSON.SET", *argv[at : at + 3]]):
             propagated += command[1:]
     require_multiplied(ctx, sum([max(edit.multiplied_bytes(), 0) for edit in edits.values()]))
@@ -110,11 +113,13 @@ def json_mset(ctx: Session, argv: list[bytes]) -> Reply:
 def json_merge(ctx: Session, argv: list[bytes]) -> Reply:
     edit, path, patch = Edit(ctx, argv[1]), path_argument(argv, 2), value_argument(ctx, argv[3])
     if edit.root is not None and (locations := edit.locations(path.steps)):
-        # A single merge is not limited, because its work is proportional to the command's size.
-        member_count = argv[3].count(b":") if len(locations) > 1 else 0
-        object_count = min(argv[3].count(b"{"), member_count)
-        edit.charge(len(locations) * (MEMBER_COST * member_count + OBJECT_COST * object_count))
-        edit.apply(locations, partial(_merge, edit, patch, TREE_MEMBER_COST * member_count), argv[3])
+        if len(locations) == 1:
+            edit.apply(locations, partial(_merge_once, edit, patch), argv[3])
+        else:
+            member_count = argv[3].count(b":")
+            object_count = min(argv[3].count(b"{"), member_count)
+            edit.charge(len(locations) * (MEMBER_COST * member_count + OBJECT_COST * object_count))
+            edit.apply(locations, partial(_merge, edit, patch, TREE_MEMBER_COST * member_count), argv[3])
     elif not _put(edit, path, patch, argv[3], b""):
         return None
     edit.commit(b"json.merge", argv)
@@ -207,6 +212,15 @@ def _merge(edit: Edit, patch: Node, tree_cost: int, old: Node) -> Outcome:
     if not isinstance(old, bytes) or not isinstance(patch, bytes):
         edit.charge(tree_cost)
     return nodes.merged(old, patch), None
+
+
+def _merge_once(edit: Edit, patch: Node, old: Node) -> Outcome:
+    """Charge the real work, because an estimate would also count the arrays and strings of a large patch."""
+    return nodes.merged(old, patch, partial(_charge_members, edit)), None
+
+
+def _charge_members(edit: Edit, count: int, is_in_tree: bool) -> None:
+    edit.charge(OBJECT_COST + count * (MEMBER_COST + (TREE_MEMBER_COST if is_in_tree else 0)))
 
 
 def _remove(edit: Edit, pending: list[list[int]], parent: Node) -> Outcome:

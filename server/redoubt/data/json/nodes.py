@@ -7,6 +7,7 @@ Names are in canonical form, with their quotes.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from redoubt.data.encodings.integers import parse_integer
@@ -226,8 +227,11 @@ def without_all(container: Node, positions: list[int]) -> Node:
     return container
 
 
-def merged(target: Node, patch: Node) -> Node:
-    """Apply a merge patch (RFC 7396)."""
+def merged(target: Node, patch: Node, charge: Callable[[int, bool], None] | None = None) -> Node:
+    """Apply a merge patch (RFC 7396).
+
+    Before each object, `charge` receives the number of members, and whether they are changed one by one.
+    """
     if first_byte(patch) != OBJECT:
         return patch
     if first_byte(target) != OBJECT:
@@ -238,14 +242,18 @@ def merged(target: Node, patch: Node) -> Node:
         and isinstance(patch, bytes)
         and member_count(target) <= REBUILT_RATIO * count
     ):
-        return _merged_texts(target, patch)
+        if charge is not None:
+            charge(count, False)
+        return _merged_texts(target, patch, charge)
+    if charge is not None:
+        charge(count, True)
     while done < count:
         for name, value in members_from(patch, done):
             done += 1
             position = position_of(target, name)
             if value != b"null":
                 old = member_at(target, position)[1] if position >= 0 else b"null"
-                target = with_member(target, name, merged(old, value))
+                target = with_member(target, name, merged(old, value, charge))
             elif position >= 0:
                 target = without(target, position)
     return target
@@ -281,14 +289,14 @@ def _unindexed(container: Node, position: int, removed: list[bytes]) -> Node:
     return Tree(container.root, names, container.additions)
 
 
-def _merged_texts(target: bytes, patch: bytes) -> Node:
+def _merged_texts(target: bytes, patch: bytes, charge: Callable[[int, bool], None] | None) -> Node:
     """Merge two small objects, and build the result only once."""
     values = dict(members_of(target))
     for name, value in members_of(patch):
         if value == b"null":
             values.pop(name, None)
         else:
-            values[name] = merged(values.get(name, b"null"), value)
+            values[name] = merged(values.get(name, b"null"), value, charge)
     return spliced(b"{}", 0, 0, list(values.items()))
 
 

@@ -88,6 +88,11 @@ class Query:
         self._unchecked_bytes = 0
         self._cost_max = min(COST_BASE + COST_PER_BYTE * length_of(root), COST_MAX)
 
+    def continue_from(self, cost: int) -> None:
+        """Count the work that the same command has done on other documents."""
+        self.cost = cost
+        self._cost_max = min(self._cost_max + cost, COST_MAX)
+
     def select(self, steps: list[Step], start: Node) -> list[Match]:
         """Return the values that the steps lead to, or raise JsonError."""
         matches = [Match(start, None, 0)]

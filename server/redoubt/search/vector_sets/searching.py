@@ -1,7 +1,7 @@
 """VSIM, VLINKS and VEMB.
 
 A search that needs more than one step continues in the time slices of the search service. As in Redis, such a
-search has no timeout.
+search has no timeout. NOTHREAD changes nothing, because a long search must not stop the cluster bus.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from redoubt.data.vector_sets.similarity import Similarity, neighbors, score
 from redoubt.data.vector_sets.value import VectorSet
 from redoubt.data.vectors.decoding import InvalidVector, Vector
 from redoubt.data.vectors.store import EXACT
-from redoubt.data.work import Work, finish
+from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError, MapReply, Reply, SimpleString
 from redoubt.search.loader import service_of
 from redoubt.search.vector_sets.access import find_member, read_set, wrong_arity
@@ -31,6 +31,8 @@ from redoubt.search.vector_sets.vector_argument import (
 from redoubt.state.server import Session
 
 NO_TIMEOUT: Final = 0
+# A search in a transaction or a script cannot pause. It fails well before the operator's node timeout of 3 s.
+ATOMIC_TIMEOUT_MS: Final = 1_500
 _FLAGS: Final = frozenset((b"WITHSCORES", b"WITHATTRIBS", b"TRUTH", b"NOTHREAD"))
 _SYNTAX_ERROR: Final = b"ERR syntax error in VSIM command"
 _INVALID_EPSILON: Final = b"ERR invalid EPSILON"
@@ -50,8 +52,7 @@ def similar(ctx: Session, argv: list[bytes]) -> Reply:
             _parse_option(option, arguments, search)
     if b"TRUTH" in flags:
         search.ef = EXACT
-    work = _similar(vector_set, search, flags, ctx.resp)
-    return finish(work) if b"NOTHREAD" in flags else _respond(ctx, work)
+    return _respond(ctx, _similar(vector_set, search, flags, ctx.resp))
 
 
 def links(ctx: Session, argv: list[bytes]) -> Reply:
@@ -118,7 +119,7 @@ def _respond(ctx: Session, work: Work[Reply]) -> Reply:
     except StopIteration as stop:
         reply: Reply = stop.value
         return reply
-    return service_of(ctx.state).respond(ctx, work, NO_TIMEOUT)
+    return service_of(ctx.state).respond(ctx, work, ATOMIC_TIMEOUT_MS if ctx.is_atomic else NO_TIMEOUT)
 
 
 def _similar(vector_set: VectorSet, search: Similarity, flags: set[bytes], resp: int) -> Work[Reply]:
