@@ -16,15 +16,14 @@ from __future__ import annotations
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING, Final
 
-from redoubt.access.check import denial
+from redoubt.clients.control_sessions import is_control
 from redoubt.clients.replies import send_reply
-from redoubt.command_table.declare import CONTAINERS, ORIGINALS, Row, find
+from redoubt.command_table.declare import Row, find
 from redoubt.interfaces import Link, LinkOwner
 from redoubt.resp.replies import ProtocolError
 from redoubt.state.server import Session
 
 if TYPE_CHECKING:
-    from redoubt.access.user import User
     from redoubt.state.server import ServerState
 
 TOO_MANY: Final = b"-ERR max number of clients reached\r\n"
@@ -40,18 +39,6 @@ CANDIDATE_MS_MAX: Final = 2_000
 CANDIDATE_COMMANDS_MAX: Final = 64
 CANDIDATE_INPUT_BYTES_MAX: Final = 64 * 1024
 LOGIN_COMMANDS: Final = ("auth", "hello", "ping", "redoubt|nowait")
-
-
-def may_use_reserve(user: User) -> bool:
-    """Return whether a user may replicate or manage this server."""
-    if denial(user, ORIGINALS[b"psync"], [b"PSYNC", b"?", b"-1"], 0) is None:
-        return True
-    return denial(user, CONTAINERS[b"redoubt"].subcommands[b"status"], [b"REDOUBT", b"STATUS"], 0) is None
-
-
-def is_control(ctx: Session) -> bool:
-    """Return whether a session has sent REDOUBT RESERVE and is logged in as a user that may use it."""
-    return ctx.claims_reserve and ctx.is_authenticated and may_use_reserve(ctx.user)
 
 
 class Reserve(LinkOwner):

@@ -10,6 +10,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients.control_sessions import is_control, may_use_reserve
 from redoubt.state.server import CLASS_NORMAL
 from redoubt.statistics.accounts import ACCOUNTS_MAX, NO_LIMITS, Account
 
@@ -33,6 +34,8 @@ def refuses_login(ctx: Session, name: bytes) -> bool:
         return False
     if not 0 < account.limits.get("connections", 0) <= account.connections:
         return False
+    if ctx.claims_reserve and may_use_reserve(ctx.state.users.by_name[name]):
+        return False
     account.rejected_connections += 1
     ctx.state.statistics.connections_rejected += 1
     ctx.closes_after_flush = True
@@ -54,6 +57,8 @@ def follow_login(ctx: Session) -> None:
     if state.sessions.get(ctx.session_id) is not ctx:
         return
     account = _account_of(state, ctx.user.name) if ctx.is_authenticated else state.accounts.anonymous
+    if is_control(ctx):
+        account = state.accounts.internal
     if account is ctx.account:
         return
     # The new user pays for the commands behind the login.

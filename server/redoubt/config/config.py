@@ -86,6 +86,7 @@ class Config:
     unixsocketperm: int = 0
     maxclients: int = 10000
     maxclients_reserved: int = 0
+    priority_preemptive_poll_interval_us: int = 2000
     priority_subnets: tuple[str, ...] = ()
     metrics_port: int = 0
     availability_zone: str = ""

@@ -178,7 +178,43 @@ class Runtime(Reactor):
         """Perform the effects in order, then write the dirty links, replicas before clients."""
         began_ns = self.iteration_began_ns
         node = self.node
-        state = node.state
+        try:
+            self.perform_effects()
+        finally:
+            self.is_in_iteration = False
+        is_held = self.write_links()
+        self.statistics.loop_turns += 1
+        self.iteration_ended_us = _clock_us()
+        self.statistics.loop_us += self.iteration_ended_us - began_ns // 1000
+        if self.exit_code >= 0:
+            self.loop.stop()
+        elif node.state.effects or (node.wants_turn() and not is_held):
+            self.begin_iteration()
+        if node.next_tick_ms() < self.tick_due_ms:
+            self.plan_tick()
+
+    def serve_priority(self) -> None:
+        """Read the priority links and run a tick that is due. Then finish the work as at an iteration's end.
+
+        To the node this looks like two iterations. Without such work nothing is written early, so that all
+        clients of the iteration still share one write to the AOF and to each replica.
+        """
+        node, priority = self.node, self.network.priority
+        is_in_script = node.dispatcher.unit_depth > 0
+        if priority.links and not is_in_script and node.shutdown is None and self.exit_code < 0:
+            is_due = self.read_clock() >= min(self.tick_due_ms, node.next_tick_ms())
+            has_work = priority.read() or is_due or priority.has_unfinished_work()
+            if is_due:
+                self.tick()
+            if has_work:
+                self.perform_effects()
+                self.write_links()
+            node.dispatcher.batch_end_us = 0
+        self.clients_began_us = _clock_us()
+
+    def perform_effects(self) -> None:
+        """Resume the waiting sessions, and perform effects until the node has none left."""
+        node = self.node
         try:
             effects = node.take_effects()
             while effects:
@@ -191,8 +227,10 @@ class Runtime(Reactor):
             self.fault("listening")
         except Exception:
             self.fault("finishing an event-loop iteration")
-        finally:
-            self.is_in_iteration = False
+
+    def write_links(self) -> bool:
+        """Write the AOF and the dirty links. Return whether the replies to clients must still wait."""
+        state = self.node.state
         self.flush_stream()
         lanes = state.dirty_lanes
         is_held = state.replication.holds_replies()
@@ -211,15 +249,7 @@ class Runtime(Reactor):
             state.memory.output_written()
         if self.network.paused:
             self.network.resume_reading()
-        self.statistics.loop_turns += 1
-        self.iteration_ended_us = _clock_us()
-        self.statistics.loop_us += self.iteration_ended_us - began_ns // 1000
-        if self.exit_code >= 0:
-            self.loop.stop()
-        elif state.effects or (node.wants_turn() and not is_held):
-            self.begin_iteration()
-        if node.next_tick_ms() < self.tick_due_ms:
-            self.plan_tick()
+        return is_held
 
     def flush_stream(self) -> None:
         """Write this iteration's replication stream to the AOF, and queue it on the replicas' links."""

@@ -40,6 +40,7 @@ class Reactor:
         self.iteration_began_ns = self.clock.read_ns
         self.iteration_ended_us = 0
         self.iteration_reads = 0
+        self.clients_began_us = 0  # the start of the iteration, or the end of the latest `serve_priority`
         self.ending: Final = self.end_iteration  # avoids creating a bound method in each iteration
         self.faults = 0
         self.tasks: set[asyncio.Task[None]] = set()
@@ -76,10 +77,15 @@ class Reactor:
         self.iteration_reads = 0
         self.now_ms = self.clock.now_ms()
         self.iteration_began_ns = self.clock.read_ns
-        self.node.dispatcher.time.begin_turn(self.iteration_began_ns // 1000)
+        self.clients_began_us = self.iteration_began_ns // 1000
+        self.node.dispatcher.time.begin_turn(self.clients_began_us)
 
     def end_iteration(self) -> None:
         """Finish the iteration. The subclass must clear `is_in_iteration`."""
+        raise AssertionError
+
+    def serve_priority(self) -> None:
+        """Serve the links that come before clients, in the middle of a long iteration."""
         raise AssertionError
 
     def read_clock(self) -> int:

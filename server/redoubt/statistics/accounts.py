@@ -109,7 +109,9 @@ class Accounts:
         self.by_name: dict[bytes, Account] = {}
         self.anonymous = Account(NOT_AUTHENTICATED)
         self.others = Account(OTHER_USERS)
-        self.internal = Account(b"")  # for sessions without a client, and never reported
+        self.internal = Account(
+            b""
+        )  # for the control plane and sessions without a client, and never reported
 
     def reported(self) -> list[Account]:
         """Return the accounts that have metrics."""

@@ -125,6 +125,13 @@ def test_the_reserve_is_bounded() -> None:
     assert harness.connect().pipeline("REDOUBT RESERVE", "AUTH secret") == [OK, OK, REFUSAL]
 
 
+def test_the_limits_of_a_shared_user_do_not_apply_to_the_control_plane() -> None:
+    harness, leak = full_server()
+    assert leak.ask("CONFIG", "SET", "maxclients", 9, "user-limits", "default connections=1,commands=1") == OK
+    assert harness.connect().ask("AUTH", "secret").text.startswith(REFUSAL.text)
+    assert control(harness).pipeline(*["PING"] * 100) == [PONG] * 100
+
+
 def test_protected_mode_also_guards_the_reserve() -> None:
     harness = Harness("--maxclients", "1")
     harness.connect()

@@ -12,6 +12,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients import user_limits
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.commands.admin import CHANGES, failover
 from redoubt.cluster.commands.inspection import cluster_of, node_named
@@ -155,6 +156,7 @@ def nowait(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def reserve(ctx: Session, argv: list[bytes]) -> Reply:
     ctx.claims_reserve = True
+    user_limits.follow_login(ctx)
     return OK
 
 

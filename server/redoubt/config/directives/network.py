@@ -70,6 +70,12 @@ ROWS: Final[list[Directive]] = [
         "IP addresses and CIDR ranges whose clients can use the connections of `maxclients-reserved`.",
     ),
     Directive(
+        "priority-preemptive-poll-interval-us",
+        Integer(0, INT_MAX),
+        "Microseconds of client work after which a busy server serves replication, the cluster bus and slot "
+        "migration. 0 gives them no priority.",
+    ),
+    Directive(
         "metrics-port",
         Integer(0, 65535),
         "HTTP port for `/metrics`, `/livez` and `/readyz`. 0 disables the port.",

@@ -18,6 +18,7 @@ from typing import Any, Final
 from redoubt.clients.reserve import TOO_MANY
 from redoubt.interfaces import LANE_CLIENT, LANE_REPLICA, Link
 from redoubt.resp.bulks import take_joined
+from redoubt.runtime.net.priority import PriorityLinks
 from redoubt.runtime.net.sending import queued_bytes, send, send_large
 from redoubt.runtime.reactor import Reactor
 from redoubt.runtime.tls.credentials import Credentials
@@ -48,6 +49,7 @@ class Network:
         self.config = reactor.config
         self.streams: dict[int, Stream] = {}  # by descriptor
         self.paused: dict[int, Stream] = {}
+        self.priority = PriorityLinks()
         self.credentials = Credentials(reactor.config, reactor.loop)
         self.handshakes = Handshakes(reactor.config, reactor.loop)
 
@@ -82,6 +84,7 @@ class Stream:
         # A Unix socket delivers immediately, and does not support the send-queue ioctl.
         self.is_local = False
         self.is_to_master = False
+        self.has_priority = False  # the link is in `Network.priority`
         # On the link to the master: for how many more iterations output may wait behind unread input.
         self.delays_left = DELAYS_MAX
         # The transport holds bytes that the kernel has not accepted.
@@ -160,6 +163,10 @@ class Stream:
         may_end = link.lane == LANE_CLIENT and len(data) <= LONE_INPUT_BYTES_MAX
         if reactor.is_in_iteration or not reactor.begin_with_input(may_end):
             self.deliver(link, data)
+            # The dispatcher has just read the clock, unless the input was not a client's commands.
+            busy_us = reactor.node.dispatcher.batch_end_us - reactor.clients_began_us
+            if 0 < reactor.config.priority_preemptive_poll_interval_us <= busy_us and not self.has_priority:
+                reactor.serve_priority()
             return
         try:
             self.deliver(link, data)
@@ -181,6 +188,10 @@ class Stream:
         self.input_bytes += len(data)
         if link.is_paused or (self.input_bytes > ITERATION_INPUT_BYTES_MAX and link.lane == LANE_CLIENT):
             self.pause_reading()
+        is_import = isinstance(link, Session) and link.is_slot_import
+        if (is_import or link.lane != LANE_CLIENT) and not self.has_priority and self.descriptor >= 0:
+            self.has_priority = True
+            self.network.priority.add(self.descriptor, link, self.data_received)
 
     def take(self, data: bytes) -> bytes:
         """Return the plaintext of `data`, for callers that read the socket themselves."""
@@ -203,6 +214,7 @@ class Stream:
         reactor = self.reactor
         self.network.streams.pop(self.descriptor, None)
         self.network.paused.pop(self.descriptor, None)
+        self.network.priority.remove(self.descriptor)
         self.descriptor = -1
         link = self.link
         self.link = None
