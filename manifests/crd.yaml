@@ -604,7 +604,9 @@ spec:
                           disable it
                   required:
                   - name
-                  - passwordSecretName
+                  x-kubernetes-validations:
+                  - rule: has(self.passwordSecretName)||has(self.acl)&&self.acl.exists(rule,rule.startsWith('cert='))
+                    message: passwordSecretName is required unless acl has a cert= rule
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - name
@@ -646,6 +648,10 @@ spec:
                       type: string
                       maxLength: 40
                       pattern: ^(@[a-z]+|[a-z][-a-z0-9_.]*(\|[-a-z0-9_]+)?)$
+                  certificateUri:
+                    type: string
+                    maxLength: 256
+                    pattern: ^[a-z]+://([-.:@_a-zA-Z0-9]+/)*\$\(NAMESPACE\)/([-.:@_a-zA-Z0-9]+/)*\$\(NAME\)$
               placement:
                 type: object
                 properties:
@@ -2956,7 +2962,8 @@ spec:
                     - Required
                     description: Client certificate authentication (mTLS). `Required` makes TLS clients
                       present a certificate signed by `ca.crt`. `Optional` verifies a certificate only
-                      if the client presents one. Clients still need a password. Defaults to `None`.
+                      if the client presents one. Clients still need a password, unless their user has
+                      a certificate URI. Defaults to `None`.
                 description: TLS and mTLS for client, replication, cluster bus and metrics traffic.
                 x-kubernetes-validations:
                 - rule: has(self.mode)||(!has(self.certificateSecretName)&&!has(self.issuerRef)&&!has(self.clientAuthentication))
@@ -3075,7 +3082,8 @@ spec:
                       minLength: 1
                       maxLength: 253
                       description: Name of the Secret with the user's passwords. Every value in the Secret
-                        is a valid password, so old and new passwords can overlap during a rotation.
+                        is a valid password, so old and new passwords can overlap during a rotation. Required
+                        unless `acl` has a `cert=` rule.
                     acl:
                       type: array
                       maxItems: 100
@@ -3084,6 +3092,7 @@ spec:
                         maxLength: 256
                       description: ACL rules in `ACL SETUSER` syntax, such as `~app:*` and `+@read`. Password
                         rules, `on`, `off` and `reset` are not allowed. A user without rules has no permissions.
+                        With `cert=URI`, a client certificate with that URI logs in as the user.
                       x-kubernetes-validations:
                       - rule: '!self.exists(rule,rule.matches(''^([<>#!]|(?i:nopass|resetpass)$)''))'
                         message: password rules are not allowed, so use passwordSecretName
@@ -3092,7 +3101,9 @@ spec:
                           disable it
                   required:
                   - name
-                  - passwordSecretName
+                  x-kubernetes-validations:
+                  - rule: has(self.passwordSecretName)||has(self.acl)&&self.acl.exists(rule,rule.startsWith('cert='))
+                    message: passwordSecretName is required unless acl has a cert= rule
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - name
@@ -3148,6 +3159,14 @@ spec:
                       pattern: ^(@[a-z]+|[a-z][-a-z0-9_.]*(\|[-a-z0-9_]+)?)$
                     description: Commands and categories that are removed from every user, in lowercase.
                       `@admin` is always removed. Defaults to `[@dangerous, function]`.
+                  certificateUri:
+                    type: string
+                    maxLength: 256
+                    description: URI of the client certificate that logs in as a RedoubtUser, such as
+                      `spiffe://cluster.local/ns/$(NAMESPACE)/sa/$(NAME)`. The variables stand for the
+                      namespace and the name of the RedoubtUser. Needs `tls.clientAuthentication`. If
+                      unset, users need a password.
+                    pattern: ^[a-z]+://([-.:@_a-zA-Z0-9]+/)*\$\(NAMESPACE\)/([-.:@_a-zA-Z0-9]+/)*\$\(NAME\)$
                 description: Namespaces that may create RedoubtUsers, and the maximum permissions of those
                   users.
               placement:

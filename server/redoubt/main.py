@@ -33,6 +33,7 @@ from redoubt.runtime.monotonic import clock_us
 from redoubt.runtime.net.sockets import ListenError
 from redoubt.runtime.process import RunningProcess
 from redoubt.runtime.system import limits, logfile
+from redoubt.runtime.system.audit_file import AuditFile
 from redoubt.runtime.system.cgroup import Cgroup
 from redoubt.runtime.system.config_source import find_files, read_text
 from redoubt.runtime.system.directory import follow_dir, warn_of_unused_aof
@@ -174,6 +175,7 @@ def serve(config: Config, damage_path: str) -> int:
 def run(runtime: Runtime, damage_path: str) -> int:
     """Serve until the node exits, and return the exit status."""
     code = runtime.run()
+    runtime.node.state.audit.close()
     if damage_path and runtime.damage:
         with open(damage_path, "w", encoding="utf-8", errors="replace") as file:
             file.write(runtime.damage)
@@ -182,6 +184,11 @@ def run(runtime: Runtime, damage_path: str) -> int:
 
 def start(runtime: Runtime, config: Config, log: logfile.Log) -> bool:
     """Start serving. On failure, log the reason and return False."""
+    try:
+        runtime.node.state.audit = AuditFile(config.audit_log_file)
+    except OSError as unopened:
+        log.warn("Can't open the audit log '%s': %s. Exiting.", config.audit_log_file, unopened.strerror)
+        return False
     try:
         runtime.start(read_nodes_conf(config))
     except CorruptNodes as corrupt:

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import authentication, blocking, pauses, tracking, user_limits
+from redoubt.clients import audit, authentication, blocking, pauses, tracking, user_limits
 from redoubt.clients.key_waits import KeyWaitListener
 from redoubt.clients.keyspace_events import KeyspaceEvents
 from redoubt.clients.limits import ClientLimits
@@ -138,6 +138,7 @@ from redoubt.replication import report as replication_report  # noqa: F401
 from redoubt.replication import synchronous_report  # noqa: F401
 from redoubt.replication.coordinator import Replication
 from redoubt.reports import (  # noqa: F401 - register fields
+    audit_metrics,
     key_sizes,
     loop_info,
     server_info,
@@ -220,6 +221,7 @@ class Node(LifecycleHook):
         user_limits.follow_config(state)
         state.limits.compression.clock_us = clock_us
         state.limits.bind(config)
+        audit.follow_config(state)
         self.clients = ClientLimits(state)
         self.ticked_ms = now_ms
         self.caught_up_ms = now_ms
@@ -262,10 +264,10 @@ class Node(LifecycleHook):
             state.cluster.serve_as_sentinel(session)
         return session
 
-    def certificate_verified(self, link: Link, names: list[bytes]) -> None:
-        """Log a client in by the names in its verified TLS certificate."""
+    def certificate_verified(self, link: Link, names: list[bytes], uris: list[bytes]) -> None:
+        """Log a client in by its verified TLS certificate. `names` follow `tls-auth-clients-user`."""
         if isinstance(link, Session):
-            authentication.log_in_by_certificate(link, names)
+            authentication.log_in_by_certificate(link, names, uris)
 
     def opened(self, link: Link, now_ms: int) -> None:
         self.state.now_ms = now_ms

@@ -168,7 +168,8 @@ With `/readyz?wait=0.9`, a newly started server waits up to 0.9 seconds to becom
 METRIC_SECTIONS: Final = {
     "Process": "^redis_up|_instance_|_start_time|(?<!_user)_cpu_",
     "Users": "^redoubt_user_",
-    "Memory and compression": "_mem|compress",
+    "Memory and compression": "_mem|compress|_key_prefix_",
+    "Audit log": "_audit_",
     "Search": "_search_",
     "Standby sites": "_site_",
     "Keyspace": "_db_|_expired_|_evicted_keys|_keyspace_",

@@ -40,9 +40,8 @@ class UserModel:
 
     def seen_secrets(self, spec: Raw) -> dict[str, Seen[UserSecret | None]]:
         """Return the Secrets that a spec names, as the observer would."""
-        return {
-            one["passwordSecretName"]: self.secrets.get(one["passwordSecretName"]) for one in listed(spec)
-        }
+        names = filter(None, (one.get("passwordSecretName") for one in listed(spec)))
+        return {name: self.secrets.get(name) for name in names}
 
     def shown(self, server: Server, names: Collection[str]) -> Seen[Mapping[str, AclUser]]:
         """Return the ACL LIST entries of these users, if the observer would query them."""
@@ -102,7 +101,7 @@ class UsersJudge:
         valid: dict[str, set[str]] = {}
         had, self.had = self.had, {}
         for one in listed(world.raw):
-            name, secret = one["name"], world.users.secrets.get(one["passwordSecretName"])
+            name, secret = one["name"], world.users.secrets.get(one.get("passwordSecretName", ""))
             stands = set(secret.valid(world.now_s)) if secret else set()
             everywhere = set(stands)
             accepted = [accepted_by(host, name) for host in reached]

@@ -52,6 +52,8 @@ nav:
           - how-to/users.md
           - how-to/credentials.md
           - how-to/share-a-cluster.md
+          - how-to/certificate-login.md
+          - how-to/audit-log.md
           - how-to/tls.md
       - Back up and restore:
           - how-to/backup.md

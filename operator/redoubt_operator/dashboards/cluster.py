@@ -144,6 +144,16 @@ def _memory() -> list[Json]:
             link=TO_MEMBER,
         ),
         graph(
+            "Memory by key prefix",
+            "Estimated memory of the keys on the masters, by the prefixes of the ACL users' key patterns. "
+            "Empty if no user has such a pattern.",
+            {
+                f"sum by (prefix) (redoubt_key_prefix_memory_bytes{{{POD_LABELS}}} and on (namespace, pod) "
+                f'redis_instance_info{{{POD_LABELS},role="master"}})': "{{prefix}}"
+            },
+            unit="bytes",
+        ),
+        graph(
             "Hard memory limit",
             "Unreclaimable memory as a percentage of the container's limit. Near 100%, the server compacts "
             "its heap, and then evicts keys or refuses commands.",

@@ -43,7 +43,10 @@ DETAILS: Final = {
     "top": ("Rates are measured between two scrapes.", ("demo", "-A --sort memory --watch")),
     "console": ("The command prints a local URL and runs until you press Ctrl-C.", ("demo",)),
     "connect": (
-        "The client runs in a master's Pod and authenticates as the default user.",
+        (
+            "The client runs in a master's Pod and authenticates as the default user. If that user is "
+            "disabled, the client authenticates as the first administrator in spec.users."
+        ),
         ("demo", "demo GET greeting", "demo -- --bigkeys", "demo -- --user app --askpass"),
     ),
     "report": ("The archive holds manifests, Events and logs, but no Secrets.", ("demo",)),

@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import re
+import secrets
 import shutil
 import subprocess
 import sys
@@ -18,18 +19,19 @@ from rich.console import Console
 
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.resources import LEASES, Json
+from redoubt_operator.kubectl.login import find_login, is_default_disabled
 from redoubt_operator.kubectl.operations import Refused
+from redoubt_operator.kubectl.untrusted_text import readable
 from redoubt_operator.model.names import LEASE_NAME, PORT_CONSOLE
-from redoubt_operator.plan.core.jobs import Phase
-from redoubt_operator.resource.auth import DefaultUser
 
 POLL_INTERVAL_S: Final = 2.0
+PASSWORD_PATH: Final = "/etc/redoubt-auth/password"
 FORWARDED: Final = re.compile(rb"Forwarding from 127\.0\.0\.1:(\d+)")
 
 # Runs in the Pod, which has the password and the TLS files, and can reach the addresses in redirections. The
 # member's own certificate satisfies mTLS. `key_option` is the program's option for the private key.
 LOGIN: Final = (
-    "export REDISCLI_AUTH=$(cat /etc/redoubt-auth/password); "
+    f"export REDISCLI_AUTH=$(cat {PASSWORD_PATH}); "
     "[ ! -f /etc/redoubt-tls/ca.crt ] || set -- --tls --cacert /etc/redoubt-tls/ca.crt "
     '--cert /etc/redoubt-tls/tls.crt {key_option} /etc/redoubt-tls/tls.key "$@"; '
 )
@@ -48,29 +50,55 @@ def kubectl(options: argparse.Namespace) -> list[str]:
     return [program, *(word for flag, value in given.items() if value for word in (flag, value))]
 
 
-def client_command(manifest: Json, words: list[str]) -> list[str]:
-    """Return the kubectl arguments that run redoubt-cli in a serving master's Pod. Raises Refused."""
-    auth = (manifest.get("spec") or {}).get("auth") or {}
-    restore = (manifest.get("status") or {}).get("restore")
-    is_bootstrapping = restore is not None and restore.get("phase") != Phase.COMPLETE
-    if (
-        auth.get("defaultUser") == DefaultUser.DISABLED
-        and not is_bootstrapping
-        and not {"--user", "-u"} & {*words}
-    ):
+def client_command(manifest: Json, words: list[str], password_path: str = "") -> list[str]:
+    """Return the kubectl arguments that run redoubt-cli in a serving master's Pod. Raises Refused.
+
+    `password_path` is a file from `send_password`.
+    """
+    if is_default_disabled(manifest) and not {"--user", "-u"} & {*words}:
         name = manifest["metadata"]["name"]
         raise Refused(
-            f"the default user of {name} is disabled. "
-            f"Run `kubectl redoubt connect {name} -- --user USER --askpass`"
+            f"the default user of {name} is disabled, and spec.users has no user with a password, ~* and "
+            f"+@all. Run `kubectl redoubt connect {name} -- --user USER --askpass`"
         )
     is_terminal = sys.stdin.isatty() and sys.stdout.isatty()
-    return [*_exec(manifest, "-it" if is_terminal else "-i"), CLIENT, "redoubt-cli", *words]
+    script = CLIENT
+    if password_path:
+        script = CLIENT.replace(PASSWORD_PATH, f"{password_path}; rm -f {password_path}")
+    return [*_exec(manifest, "-it" if is_terminal else "-i"), script, "redoubt-cli", *words]
+
+
+async def connect_command(kube: Kube, command: list[str], manifest: Json, words: list[str]) -> list[str]:
+    """Return the command line for `connect`. `command` is the result of `kubectl`. Raises Refused."""
+    login = await find_login(kube, manifest, words)
+    if login is None:
+        return [*command, *client_command(manifest, words)]
+    if "--user" not in words:
+        sys.stderr.write(f"The default user is disabled. Logging in as {readable(login.user)}.\n")
+        words = ["--user", login.user, *words]
+    return [
+        *command,
+        *client_command(manifest, words, await send_password(command, manifest, login.password)),
+    ]
+
+
+async def send_password(command: list[str], manifest: Json, password: str) -> str:
+    """Store a password in the Pod, and return the path. The client needs standard input for its commands."""
+    path = f"/tmp/redoubt-login-{secrets.token_hex(16)}"
+    store = [*command, *_exec(manifest, "-i"), f"umask 077; cat > {path}"]
+    process = await asyncio.create_subprocess_exec(*store, stdin=subprocess.PIPE)
+    await process.communicate(password.encode())
+    if process.returncode:
+        raise Refused("cannot send the password to the Pod. See the kubectl error above")
+    return path
 
 
 def cutover_command(manifest: Json, options: argparse.Namespace) -> list[str]:
     """Return the kubectl arguments that complete a migration from another server. Raises Refused."""
     if "replicaOf" not in ((manifest.get("spec") or {}).get("bootstrap") or {}):
         raise Refused(f"{manifest['metadata']['name']} has no migration source (spec.bootstrap.replicaOf)")
+    if is_default_disabled(manifest) and (manifest.get("status") or {}).get("restore"):
+        raise Refused(f"the migration of {manifest['metadata']['name']} is already complete")
     # The deprecated option names work in every server image.
     words = ["--hold", str(options.hold)] if options.hold is not None else []
     words += ["--writers-stopped"] * options.writers_stopped + ["--source-lost"] * options.source_lost

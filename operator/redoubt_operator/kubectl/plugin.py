@@ -34,7 +34,7 @@ from redoubt_operator.kubectl.event_log import FOLLOW_EVERY_S, read_events, show
 from redoubt_operator.kubectl.explanation import explain
 from redoubt_operator.kubectl.kubeconfig import KubeconfigError, connect
 from redoubt_operator.kubectl.operations import Outcome, Refused
-from redoubt_operator.kubectl.passthrough import client_command, cutover_command, kubectl, show_console
+from redoubt_operator.kubectl.passthrough import connect_command, cutover_command, kubectl, show_console
 from redoubt_operator.kubectl.promotion import Promotion, promote
 from redoubt_operator.kubectl.restore import RestoreOptions, begin_restore, follow_restore
 from redoubt_operator.kubectl.staleness import operator_warning
@@ -88,7 +88,7 @@ async def _run(options: argparse.Namespace) -> list[str]:
             await show_console(connection.kube, kubectl(options), options.operator_namespace, place, console)
         elif options.verb == "connect":
             manifest = await read_cluster(connection.kube, namespace, options.name)
-            return [*kubectl(options), *client_command(manifest, options.command)]
+            return await connect_command(connection.kube, kubectl(options), manifest, options.command)
         elif options.verb == "cutover":
             manifest = await read_cluster(connection.kube, namespace, options.name)
             return [*kubectl(options), *cutover_command(manifest, options)]

@@ -54,6 +54,8 @@ async def rotate(
     if source is None:
         known = ", ".join([DEFAULT, *(one.name for one in spec.users)])
         return Outcome(f"{cluster} has no user {user} in spec.users. Known users: {known}", False)
+    if not source.secret:
+        return Outcome(f"user {user} logs in by certificate and has no password", False)
     secret = await kube.get(SECRETS, namespace, source.secret)
     if refusal := _refusal(source, secret):
         return Outcome(refusal, False)

@@ -74,7 +74,7 @@ async def observe_user_secrets(
     """Read the Secrets of `spec.users`, by name."""
     if isinstance(spec, InvalidSpec) or not spec.users:
         return {}
-    names = sorted({user.password_secret_name for user in spec.users})
+    names = sorted({user.password_secret_name for user in spec.users if not user.is_passwordless})
     found = await asyncio.gather(*(or_unknown(kube.get(SECRETS, key.namespace, name)) for name in names))
     return {
         name: one if one is None or isinstance(one, Unknown) else projection.user_secret(one)

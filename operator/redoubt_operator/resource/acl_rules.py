@@ -10,6 +10,8 @@ Source: the ACL page of the Redis documentation.
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+CERTIFICATE_RULE: Final = "cert="  # Followed by the URI of a client certificate that logs in as the user.
+
 _PASSWORD_RULES: Final = frozenset({"nopass", "resetpass"})
 _RESERVED_RULES: Final = frozenset({"on", "off", "reset"})
 _LETTERS: Final = {"R": "%R~", "W": "%W~", "RW": "~"}
@@ -47,12 +49,17 @@ def normal_form(rules: Sequence[str], *, sees_all_channels: bool = False) -> str
     """Return the rules in canonical order and spelling. `sees_all_channels` reflects acl-pubsub-default."""
     plain: list[str] = []
     selectors: list[str] = []
+    certificates: set[str] = set()
     sanitizes = True
     for rule in rules:
         word = rule.lower()
         if rule.startswith("("):
             inner = _permissions(rule[1:].removesuffix(")").split(), sees_all_channels)
             selectors.append(f"({inner})")
+        elif word.startswith(CERTIFICATE_RULE):
+            certificates.add(CERTIFICATE_RULE + rule[len(CERTIFICATE_RULE) :])
+        elif word == "resetcerts":
+            certificates = set()
         elif word == "clearselectors":
             selectors = []
         elif word in ("sanitize-payload", "skip-sanitize-payload"):
@@ -60,7 +67,7 @@ def normal_form(rules: Sequence[str], *, sees_all_channels: bool = False) -> str
         else:
             plain.append(rule)
     flags = [] if sanitizes else ["skip-sanitize-payload"]
-    return " ".join([*flags, _permissions(plain, sees_all_channels), *selectors])
+    return " ".join([*flags, *sorted(certificates), _permissions(plain, sees_all_channels), *selectors])
 
 
 def _permissions(rules: Iterable[str], sees_all_channels: bool) -> str:

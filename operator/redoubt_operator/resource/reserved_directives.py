@@ -90,6 +90,7 @@ WITHHELD: Final = frozenset(
         # The kubelet manages the process, so a restart for these would gain nothing.
         "always-show-logo",
         "aof-rewrite-cpulist",
+        "audit-log-file",
         "bgsave-cpulist",
         "bio-cpulist",
         "disable-thp",

@@ -31,7 +31,7 @@ from redoubt_operator.resource.pod_extensions import PodExtensions, check_extens
 from redoubt_operator.resource.sites import Sites, check_sites
 from redoubt_operator.resource.tls import Tls, TlsMode, check_tls
 from redoubt_operator.resource.topology import ONE_SHARD, Topology
-from redoubt_operator.resource.user_policy import UserPolicy
+from redoubt_operator.resource.user_policy import UserPolicy, check_user_policy
 from redoubt_operator.resource.users import User, check_users
 
 SHARDS_MAX: Final = 100
@@ -512,6 +512,7 @@ def read_spec(raw: Mapping[str, Any]) -> ClusterSpec | InvalidSpec:
         check_object_metadata(spec.object_metadata, faults)
         check_network(spec.network, faults)
         check_users(spec.users, faults)
+        check_user_policy(spec.user_policy, faults)
         check_durability(spec.durability, spec.replicas_per_shard, raw, faults)
         if spec.hibernation_schedule is not None:
             check_hibernation_schedule(spec.hibernation_schedule, "spec.hibernationSchedule", faults)

@@ -138,7 +138,7 @@ class Tls:
         metadata=about(
             "Client certificate authentication (mTLS). `Required` makes TLS clients present a certificate "
             "signed by `ca.crt`. `Optional` verifies a certificate only if the client presents one. Clients "
-            "still need a password."
+            "still need a password, unless their user has a certificate URI."
         ),
     )
     # These fields are not part of the resource. plan/tls/phases.py sets them.

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from redoubt_operator.resource.acl_rules import CERTIFICATE_RULE
 from redoubt_operator.resource.field_metadata import about
 
 NAMESPACE_VARIABLE: Final = "$(NAMESPACE)"
@@ -29,6 +30,9 @@ RULE_PATTERN: Final = f"^((~|%R~|%W~|%RW~|&){_GLOB}|[-+]{_COMMAND}|{NO_CHANNELS}
 RULE_FORMS: Final = (
     "a single rule such as ~app:*, %R~app:*, &events, +get or -@write, with lowercase commands"
 )
+# Both variables are whole path segments, and names have no slash, so no two RedoubtUsers share a URI.
+_SEGMENTS: Final = "([-.:@_a-zA-Z0-9]+/)*"
+URI_TEMPLATE: Final = rf"^[a-z]+://{_SEGMENTS}\$\(NAMESPACE\)/{_SEGMENTS}\$\(NAME\)$"
 ITEM_PATTERNS: Final = {
     "namespaces": rf"^(\*|{DNS_LABEL})$",
     "keys": f"^{_GLOB}$",
@@ -87,11 +91,38 @@ class UserPolicy:
             item_max_length=40,
         ),
     )
+    certificate_uri: str | None = field(
+        default=None,
+        metadata=about(
+            "URI of the client certificate that logs in as a RedoubtUser, such as "
+            "`spiffe://cluster.local/ns/$(NAMESPACE)/sa/$(NAME)`. The variables stand for the namespace and "
+            "the name of the RedoubtUser. Needs `tls.clientAuthentication`. If unset, users need a password.",
+            max_length=256,
+        ),
+    )
 
     def allows_namespace(self, namespace: str, cluster_namespace: str) -> bool:
         """Return whether the cluster accepts RedoubtUsers from a namespace."""
         allowed = (cluster_namespace,) if self.namespaces is None else self.namespaces
         return namespace in allowed or "*" in allowed
+
+
+def check_user_policy(policy: UserPolicy, faults: list[str]) -> None:
+    """Add a fault for a certificate URI that could be the same for two RedoubtUsers."""
+    if policy.certificate_uri is not None and not re.fullmatch(URI_TEMPLATE, policy.certificate_uri):
+        faults.append(
+            "spec.userPolicy.certificateUri: expected a URI with the path segment $(NAMESPACE) and the last "
+            f"segment $(NAME), found {policy.certificate_uri!r}"
+        )
+
+
+def certificate_rule(policy: UserPolicy, namespace: str, name: str) -> str:
+    """Return the `cert=` rule of a RedoubtUser, or "". A RedoubtUser cannot choose its URI."""
+    if policy.certificate_uri is None:
+        return ""
+    return CERTIFICATE_RULE + policy.certificate_uri.replace(NAMESPACE_VARIABLE, namespace).replace(
+        "$(NAME)", name
+    )
 
 
 def violation(policy: UserPolicy, namespace: str, rules: Sequence[str]) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from redoubt_operator.model.names import REQUESTED_USER_PREFIX
-from redoubt_operator.resource.acl_rules import fault_of
+from redoubt_operator.resource.acl_rules import CERTIFICATE_RULE, fault_of
 from redoubt_operator.resource.field_metadata import about
 
 
@@ -27,8 +27,8 @@ class User:
         default="",
         metadata=about(
             "Name of the Secret with the user's passwords. Every value in the Secret is a valid password, "
-            "so old and new passwords can overlap during a rotation.",
-            required=True,
+            "so old and new passwords can overlap during a rotation. Required unless `acl` has a `cert=` "
+            "rule.",
             min_length=1,
             max_length=253,
         ),
@@ -37,7 +37,8 @@ class User:
         default=(),
         metadata=about(
             "ACL rules in `ACL SETUSER` syntax, such as `~app:*` and `+@read`. Password rules, `on`, `off` "
-            "and `reset` are not allowed. A user without rules has no permissions.",
+            "and `reset` are not allowed. A user without rules has no permissions. With `cert=URI`, a client "
+            "certificate with that URI logs in as the user.",
             max_items=100,
             item_max_length=256,
         ),
@@ -49,6 +50,12 @@ class User:
     def is_requested(self) -> bool:
         """Whether the user comes from a RedoubtUser."""
         return self.name.startswith(REQUESTED_USER_PREFIX)
+
+    @property
+    def is_passwordless(self) -> bool:
+        """Whether the user logs in only by client certificate."""
+        has_certificate = any(rule.startswith(CERTIFICATE_RULE) for rule in self.acl)
+        return has_certificate and not self.password_secret_name and not self.is_requested
 
 
 def check_users(users: Iterable[User], faults: list[str]) -> None:
@@ -66,6 +73,8 @@ def check_users(users: Iterable[User], faults: list[str]) -> None:
             faults.append(f"{where}.name: the prefix {REQUESTED_USER_PREFIX} is reserved for RedoubtUsers")
         elif user.name in names:
             faults.append(f"{where}.name: duplicate user {user.name}")
+        if not user.password_secret_name and not user.is_passwordless:
+            faults.append(f"{where}.passwordSecretName: is required")
         names.add(user.name)
         found = ((number, fault_of(rule)) for number, rule in enumerate(user.acl))
         faults.extend(f"{where}.acl[{number}]: {fault}" for number, fault in found if fault)

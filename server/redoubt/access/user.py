@@ -4,7 +4,7 @@ Only SHA-256 digests of passwords are kept, so nothing that is shown or saved ca
 refer to the user object, so a user is changed in place. `Users.draft` applies the rules to a copy first, so
 that an invalid rule changes nothing.
 
-Source: the Redis documentation of ACLs. The error texts match Redis.
+Source: the Redis documentation of ACLs. The error texts match Redis. `cert=` is Redoubt's own rule.
 """
 
 from __future__ import annotations
@@ -18,6 +18,8 @@ from redoubt.resp.inline import split_words
 
 DIGEST_DIGITS: Final = 64
 NO_SUCH_PASSWORD: Final = b"The password you are trying to remove from the user does not exist"
+CERTIFICATE_RULE: Final = b"cert="
+BAD_URI: Final = b"The certificate name must be a URI, such as spiffe://example.org/app"
 BAD_DIGEST: Final = (
     b"The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters"
 )
@@ -34,6 +36,7 @@ class User:
         self.is_nopass = False  # any password is accepted
         self.skips_sanitizing = False  # applies to RESTORE payloads
         self.digests: list[bytes] = []
+        self.certificates: list[bytes] = []  # the URIs of client certificates that log in as this user
         self.root = Selector(has_all_channels)
         self.others: list[Selector] = []
 
@@ -43,6 +46,7 @@ class User:
         self.is_nopass = other.is_nopass
         self.skips_sanitizing = other.skips_sanitizing
         self.digests = list(other.digests)
+        self.certificates = list(other.certificates)
         self.root = other.root.copy()
         self.others = [selector.copy() for selector in other.others]
 
@@ -94,6 +98,10 @@ class User:
             self._add_digest(digest(rule[1:]) if sign == b">" else checked_digest(rule[1:]))
         elif sign in (b"<", b"!"):
             self._remove_digest(digest(rule[1:]) if sign == b"<" else checked_digest(rule[1:]))
+        elif word.startswith(CERTIFICATE_RULE):
+            self._add_certificate(rule[len(CERTIFICATE_RULE) :])
+        elif word == b"resetcerts":
+            self.certificates = []
         elif sign == b"(" and rule.endswith(b")"):
             self.others.append(self._selector(rule[1:-1]))
         elif word == b"clearselectors":
@@ -113,6 +121,12 @@ class User:
             raise RuleError(NO_SUCH_PASSWORD)
         self.digests.remove(digits)
 
+    def _add_certificate(self, uri: bytes) -> None:
+        if b":" not in uri or any(byte < 0x21 or byte > 0x7E for byte in uri):
+            raise RuleError(BAD_URI)
+        if uri not in self.certificates:
+            self.certificates.append(uri)
+
     def _selector(self, rules: bytes) -> Selector:
         made = Selector(self.is_open_to_channels)
         words = split_words(rules)
@@ -127,6 +141,7 @@ class User:
         self.is_nopass = False
         self.skips_sanitizing = False
         self.digests = []
+        self.certificates = []
         self.root = Selector(self.is_open_to_channels)
         self.others = []
 
@@ -143,6 +158,7 @@ class User:
     def describe(self, for_file: bool = False) -> bytes:
         """Return the rules that recreate this user. See `Selector.describe` for `for_file`."""
         passwords = [b"#" + digits for digits in self.digests]
+        passwords += [CERTIFICATE_RULE + uri for uri in self.certificates]
         others = [b"(%s)" % selector.describe(for_file) for selector in self.others]
         return b" ".join([*self.flags(), *passwords, self.root.describe(for_file), *others])
 

@@ -46,6 +46,10 @@ class Users:
         """Return whether a new connection must authenticate."""
         return not self.default.is_nopass or not self.default.is_enabled
 
+    def certificate_holders(self) -> list[User]:
+        """Return the users that have a `cert=` rule."""
+        return [user for user in self.by_name.values() if user.certificates]
+
     def set_default_password(self, password: str) -> None:
         """Replace all passwords of `default`. An empty password means `nopass`."""
         self.default.is_nopass = not password

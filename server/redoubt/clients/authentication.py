@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from redoubt.access.check import DENIED_AUTH
-from redoubt.clients import user_limits
+from redoubt.clients import audit, user_limits
 from redoubt.clients.permissions import log_denial
 from redoubt.command_table.gates import GATE_ACL, GATE_AUTH
 from redoubt.resp.replies import CommandError
@@ -37,25 +37,33 @@ def log_in(ctx: Session, name: bytes, password: bytes, command: bytes) -> bool:
         log_denial(ctx, DENIED_AUTH, command, name)
         return False
     if user_limits.refuses_login(ctx, name):
+        audit.record_failed_login(ctx, "password", name)
         raise CommandError(user_limits.TOO_MANY)
     _log_in_as(ctx, user)
+    audit.record_login(ctx, "password")
     return True
 
 
-def log_in_by_certificate(ctx: Session, names: list[bytes]) -> None:
-    """Log in as the first enabled user among the names in a client certificate.
+def log_in_by_certificate(ctx: Session, names: list[bytes], uris: list[bytes]) -> None:
+    """Log in as the user with a `cert=` rule for one of the URIs, or as the first enabled user in `names`.
 
-    If no name matches, the client stays `default` and can use AUTH, as in Valkey 9.
+    If nothing matches, the client stays `default` and can use AUTH, as in Valkey 9. That also applies if the
+    URIs match several users, so that a rule can never capture the clients of another user.
     """
-    for name in names:
+    holders = ctx.state.users.certificate_holders() if uris else []
+    owners = [user.name for user in holders if any(uri in user.certificates for uri in uris)]
+    for name in [] if len(owners) > 1 else owners or names:
         user = ctx.state.users.by_name.get(name)
         if user is not None and user.is_enabled:
             if user_limits.refuses_connection(ctx, name):
+                audit.record_failed_login(ctx, "certificate", (uris if owners else [name])[0])
                 return
             _log_in_as(ctx, user)
+            audit.record_login(ctx, "certificate")
             return
-    if names:
+    if names or holders:
         ctx.state.statistics.acl_certificates_denied += 1
+        audit.record_failed_login(ctx, "certificate", (names or uris)[0])
 
 
 def update_gates(ctx: Session) -> None:

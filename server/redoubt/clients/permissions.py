@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.access.check import DENIED_AUTH, DENIED_COMMAND, DENIED_DATABASE, DENIED_KEY, Refusal, denial
 from redoubt.access.databases import database_in
+from redoubt.access.log import REASONS
+from redoubt.clients import audit
 from redoubt.clients.client_info import client_line
 from redoubt.command_table.gates import GATE_MULTI
 from redoubt.resp.replies import ErrorReply
@@ -57,9 +59,13 @@ def log_denial(
         statistics.acl_databases_denied += 1
     else:
         statistics.acl_channels_denied += 1
-    username = username or ctx.user.name
+    attempted, username = username, username or ctx.user.name
     context = context or (IN_MULTI if ctx.own_gates & GATE_MULTI else TOP_LEVEL)
     state.users.log.add(reason, context, subject, username, state.now_ms, client_line(ctx))
+    if reason == DENIED_AUTH:
+        audit.record_failed_login(ctx, "password", attempted)
+    else:
+        audit.record_denial(ctx, ctx.row, REASONS[reason], subject)
 
 
 def _queued_database(ctx: Session, transaction: Transaction, row: Row, argv: list[bytes]) -> int:

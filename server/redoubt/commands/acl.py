@@ -92,12 +92,15 @@ def acl_getuser(ctx: Session, argv: list[bytes]) -> Reply:
     if user is None:
         return None
     others: list[Reply] = [MapReply(_permissions(selector)) for selector in user.others]
+    uris: list[Reply] = list(user.certificates)
+    certificates: list[tuple[Reply, Reply]] = [(b"certificates", uris)] if uris else []
     return MapReply(
         [
             (b"flags", SetReply(list(user.flags()))),
             (b"passwords", list(user.digests)),
             *_permissions(user.root),
             (b"selectors", others),
+            *certificates,
         ]
     )
 

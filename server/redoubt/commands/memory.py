@@ -12,14 +12,21 @@ import gc
 import sys
 from typing import TYPE_CHECKING
 
-from redoubt.command_table.declare import READONLY, RO, SERVER, command, container
+from redoubt.command_table.declare import ADMIN, NOSCRIPT, READONLY, RO, SERVER, command, container
 from redoubt.command_table.tips import OF_ALL_SHARDS, TO_ALL_SHARDS
 from redoubt.commands.arguments import Arguments
 from redoubt.data.keyspace.memory import usage_of
 from redoubt.data.storage.sizes import EXPIRY_BYTES
+from redoubt.reports.key_prefixes import (
+    PREFIX_BYTES_MAX,
+    SAMPLES_DEFAULT,
+    SAMPLES_MAX,
+    KeySample,
+    delimited_prefix,
+)
 from redoubt.reports.memory_doctor import doctor_text
 from redoubt.reports.memory_report import MemoryReport
-from redoubt.resp.replies import OK, Double, MapReply, Reply, Verbatim
+from redoubt.resp.replies import OK, CommandError, Double, MapReply, Reply, Verbatim
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
@@ -105,6 +112,56 @@ def memory_stats(ctx: Session, argv: list[bytes]) -> Reply:
         (b"parts.overhead", report.buffers + report.fragmentation_bytes()),
     ]
     return MapReply(pairs)
+
+
+@command(
+    "MEMORY PREFIXES",
+    "[DELIMITER delimiter] [DEPTH depth:integer] [COUNT count] [SAMPLES samples:integer]",
+    group=SERVER,
+    flags=ADMIN | NOSCRIPT,
+    since="8.8.0",
+    complexity="O(N) for N samples",
+    summary="Estimate the memory of the largest key prefixes from a sample of all databases.",
+    tips=OF_ALL_SHARDS,
+)
+def memory_prefixes(ctx: Session, argv: list[bytes]) -> Reply:
+    delimiter, depth, count, samples = b":", 1, 20, SAMPLES_DEFAULT
+    arguments = Arguments(argv, 2)
+    while arguments.has_more():
+        if arguments.skip_with_value(b"DELIMITER"):
+            delimiter = arguments.word()
+        elif arguments.skip_with_value(b"DEPTH"):
+            depth = _positive(arguments, b"DEPTH", PREFIX_BYTES_MAX)
+        elif arguments.skip_with_value(b"COUNT"):
+            count = _positive(arguments, b"COUNT", SAMPLES_MAX)
+        elif arguments.skip_with_value(b"SAMPLES"):
+            samples = _positive(arguments, b"SAMPLES", SAMPLES_MAX)
+        else:
+            raise arguments.syntax_error()
+    if not delimiter:
+        raise CommandError(b"ERR DELIMITER must not be empty")
+    sample = KeySample(ctx.state.keyspaces, samples)
+    rows: list[Reply] = []
+    for usage in sample.grouped([delimited_prefix(key.name, delimiter, depth) for key in sample.keys], count):
+        fields: list[tuple[bytes, Reply]] = [
+            (b"prefix", usage.name),
+            (b"bytes", round(usage.size_bytes)),
+            (b"keys", round(usage.keys)),
+            (b"samples", usage.samples),
+        ]
+        rows.append(MapReply(fields))
+    pairs: list[tuple[bytes, Reply]] = [
+        (b"keys.count", sample.key_count),
+        (b"keys.sampled", len(sample.keys)),
+        (b"total.bytes", sample.total_bytes),
+        (b"unattributed.bytes", sample.unattributed_bytes()),
+        (b"prefixes", rows),
+    ]
+    return MapReply(pairs)
+
+
+def _positive(arguments: Arguments, option: bytes, maximum: int) -> int:
+    return arguments.integer_between(1, maximum, b"ERR %s must be between 1 and %d" % (option, maximum))
 
 
 @command(

@@ -30,6 +30,7 @@ SAVE_POINTS: Final = [(3600, 1), (300, 100), (60, 10000)]
 PERCENTILES: Final = [50.0, 99.0, 99.9]
 OOM_SCORES: Final = [0, 200, 800]  # The Redis defaults for a master, a replica and a save child.
 NO_WORDS: Final[list[str]] = []
+AUDITED_EVENTS: Final[list[str]] = ["login", "failed-login", "denial", "admin"]
 NO_ADDRESSES: Final[dict[str, tuple[str, int]]] = {}
 NO_USER_LIMITS: Final[dict[str, dict[str, int]]] = {}
 NO_SITES: Final[list[tuple[str, str, int]]] = []
@@ -166,6 +167,9 @@ class Config:
     aclfile: str = ""
     acl_pubsub_default: str = "resetchannels"
     acllog_max_len: int = 128
+    audit_log: bool = False
+    audit_log_events: list[str] = AUDITED_EVENTS
+    audit_log_file: str = ""
 
     # Search
     search_indexing: bool = True

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import pauses, permissions, redirects
+from redoubt.clients import audit, pauses, permissions, redirects
 from redoubt.clients.transaction import end_transaction, reject_command
 from redoubt.command_table.declare import (
     ADMIN,
@@ -118,6 +118,7 @@ def admit(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
 def admit_as(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: int) -> Reply:
     """Check the conditions behind `gates` for a command with these flags."""
     if gates & GATE_AUTH:
+        audit.record_denial(ctx, row, b"unauthenticated", row.name.encode())
         return NOAUTH
     if gates & GATE_ACL:
         refusal: Reply = permissions.refusal(ctx, row, argv)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.data.types.string import text_length
 from redoubt.data.types.value import Structure, Value, type_name
 from redoubt.reports import info
+from redoubt.reports.key_sample import sample_keys
 
 if TYPE_CHECKING:
     from redoubt.data.keyspace.database import Keyspace
@@ -21,8 +22,6 @@ if TYPE_CHECKING:
 # The keys that one request examines, shared among the databases. They take about a millisecond.
 SAMPLED_KEYS: Final = 1000
 SAMPLED_KEYS_PER_DATABASE_MIN: Final = 32
-# Neighbors in a bucket are unrelated keys, and are cheaper to reach than further buckets.
-KEYS_PER_BUCKET: Final = 8
 NAMES: Final = {
     b"string": "strings_sizes",
     b"list": "lists_items",
@@ -40,25 +39,8 @@ def key_sizes(state: ServerState) -> Fields:
     for keyspace in state.keyspaces:
         if len(keyspace):
             budget = max(SAMPLED_KEYS * len(keyspace) // total, SAMPLED_KEYS_PER_DATABASE_MIN)
-            fields += _histograms(keyspace, _sample(keyspace, budget))
+            fields += _histograms(keyspace, sample_keys(keyspace, budget))
     return fields
-
-
-def _sample(keyspace: Keyspace, budget: int) -> list[tuple[bytes, float]]:
-    """Return about `budget` keys, each with a weight in proportion to the keys that it stands for."""
-    if len(keyspace) <= budget:
-        return [(key, 1.0) for key in keyspace.all_keys()]
-    sample: list[tuple[bytes, float]] = []
-    for _ in range(budget):
-        values = keyspace.random_bucket().values
-        fill = len(values)
-        taken = min(fill, KEYS_PER_BUCKET)
-        first = int(keyspace.random.random() * fill)
-        for at in range(first, first + taken):
-            sample.append((values.key_at(at % fill), fill / taken))
-        if len(sample) >= budget:
-            break
-    return sample
 
 
 def _histograms(keyspace: Keyspace, sample: list[tuple[bytes, float]]) -> Fields:

@@ -17,6 +17,7 @@ from redoubt.access.users import Users
 from redoubt.command_table.gates import GATE_PUSHES, GATES_FROZEN
 from redoubt.data.storage.limits import Limits
 from redoubt.data.vectors.builder import GraphBuilder
+from redoubt.hooks.audit import AuditSink
 from redoubt.hooks.cluster import ClusterHook
 from redoubt.hooks.dataset import MaintenanceHook
 from redoubt.hooks.memory import UNGUARDED, MemoryBudget
@@ -118,6 +119,7 @@ class ServerState:
         self.log = AppendLogHook()
         self.lifecycle: LifecycleHook
         self.process = ProcessHook()
+        self.audit = AuditSink()
         self.memory = MemoryBudget()
         self.slow_log: SlowLog
         self.large_commands = LargeCommands(config)

@@ -10,7 +10,7 @@ import pytest
 from redoubt.resp.replies import OK, PONG, ErrorReply
 from testbed.ports import free_port
 from testbed.preloaded import server_process
-from testbed.processes import Connection, redis_process
+from testbed.processes import Connection, redis_process, until
 from testbed.reference_servers import reference_program
 from tests.redoubt.authority import Authority, EncryptedConnection
 
@@ -65,3 +65,31 @@ def test_a_uri_names_the_user_too(tmp_path: Path) -> None:
         assert last.ask("PING") == PONG and not last.tls.session_reused
         assert first.ask("CONFIG", "SET", "tls-auth-clients", "no") == OK
         assert "tls-auth-clients-user has no effect while tls-auth-clients is no" in process.log()
+
+
+def test_only_a_cert_rule_turns_a_uri_into_a_user(tmp_path: Path) -> None:
+    made, port = Authority(tmp_path), free_port()
+    made.sign("server")
+    made.sign("web", extensions="subjectAltName=URI:spiffe://shop/web")
+    made.sign("both", extensions="subjectAltName=URI:spiffe://shop/web,URI:spiffe://shop/admin")
+    made.sign("admin", extensions="subjectAltName=URI:admin,URI:default,URI:spiffe://shop/Admin,DNS:admin")
+    words = ["--tls-port", str(port), *made.directives(), "--audit-log", "yes"]
+    with server_process(*words) as process:
+        admin = process.connect()
+        assert admin.ask("ACL", "SETUSER", "app", "on", "cert=spiffe://shop/web", "+@all") == OK
+        assert admin.ask("ACL", "SETUSER", "admin", "on", "cert=spiffe://shop/admin", "+@all") == OK
+        assert admin.ask("CONFIG", "SET", "requirepass", "x") == OK
+
+        def user_of(name: str) -> object:
+            reply = made.connect(port, name).ask("ACL", "WHOAMI")
+            return reply.text.split()[0] if isinstance(reply, ErrorReply) else reply
+
+        assert [user_of(name) for name in ("web", "both", "admin")] == [b"app", b"NOAUTH", b"NOAUTH"]
+        assert process.connect().ask("AUTH", "app", "").text.startswith(b"WRONGPASS")
+        assert admin.ask("ACL", "GETUSER", "app")[-2:] == [b"certificates", [b"spiffe://shop/web"]]
+        assert b" cert=spiffe://shop/web " in admin.ask("ACL", "LIST")[1]
+        assert isinstance(admin.ask("ACL", "SETUSER", "app", "cert=app"), ErrorReply)
+        for rule in ("off", "resetcerts", "reset"):
+            assert admin.ask("ACL", "SETUSER", "app", "cert=spiffe://shop/web", "on", rule) == OK
+            assert user_of("web") == b"NOAUTH"
+        until(lambda: '"method":"certificate","certificate":"admin"' in process.log())

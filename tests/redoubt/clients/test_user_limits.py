@@ -138,7 +138,7 @@ def test_the_connection_limit_refuses_every_kind_of_login():
         refused = server.connect()
         assert refused.pipeline(login, "SET k v") == [TOO_MANY] and refused.is_closed
     refused = server.connect()
-    server.node.certificate_verified(refused.link, [b"shop"])
+    server.node.certificate_verified(refused.link, [b"shop"], [])
     server.turn()
     assert refused.replies() == [TOO_MANY] and refused.is_closed
     assert (server.metric("connections"), server.metric("rejected_connections_total")) == (2, 3)

@@ -66,5 +66,5 @@ def test_a_certificate_without_a_matching_user_is_counted() -> None:
     client = made.connect()
     (session,) = made.node.state.sessions.values()
     for names in ([], [b"unknown", b"default"], [b"unknown"]):
-        made.node.certificate_verified(session, names)
+        made.node.certificate_verified(session, names, [])
     assert client.info("stats")["acl_access_denied_tls_cert"] == "1"

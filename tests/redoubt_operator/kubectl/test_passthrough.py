@@ -6,7 +6,9 @@ tests/e2e/test_kubectl_through.py.
 
 from __future__ import annotations
 
+import base64
 import os
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -147,3 +149,33 @@ def test_console_goes_on_at_its_address_when_another_operator_leads(
     first, *others = [line.split()[-2:] for line in calls.read_text().splitlines()]
     assert first == ["pod/operator-1", ":8081"]
     assert ["pod/operator-2", "4711:8081"] in others
+
+
+@pytest.mark.parametrize(("words", "user"), [((), "admin"), (("--user", "app"), "app")])
+def test_connect_logs_in_with_the_secret_of_a_listed_user(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    words: tuple[str, ...],
+    user: str,
+) -> None:
+    stand_in(tmp_path, monkeypatch, 'echo "$@" >> "$0.log"; until [ "$1" = sh ]; do shift; done; exec "$@"')
+    (tmp_path / "redoubt-cli").write_text('#!/bin/sh\necho "$REDISCLI_AUTH" "$@"\n')
+    (tmp_path / "redoubt-cli").chmod(0o755)
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))  # The flag comes after `--`.
+    shown: list[str] = []
+    monkeypatch.setattr(os, "execv", lambda _, line: shown.append(subprocess.check_output(line, text=True)))
+    api = FakeApi()
+    users = [
+        {"name": "app", "passwordSecretName": "app", "acl": ["~app:*", "+@all"]},
+        {"name": "spiffe", "acl": ["cert=a:b", "~*", "+@all"]},
+        {"name": "admin", "passwordSecretName": "admin", "acl": ["allkeys", "+@all"]},
+    ]
+    serving(api, auth={"defaultUser": "Disabled"}, users=users)
+    data = {"previous-until-20200101T000000Z": b"old", "value": f"$sesame of {user}\n".encode()}
+    encoded = {key: base64.b64encode(value).decode() for key, value in data.items()}
+    api.put(f"/api/v1/namespaces/shop/secrets/{user}", {"data": encoded})
+    assert command(api, tmp_path, capsys, "connect", "cache", "--", *words, "PING").status == 0
+    assert shown[0].startswith(f"$sesame of {user} ") and f" --user {user} PING" in shown[0]
+    calls = (tmp_path / "kubectl.log").read_text()
+    assert "sesame" not in calls and not Path(calls.splitlines()[0].split()[-1]).exists()

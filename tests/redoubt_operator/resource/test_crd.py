@@ -209,10 +209,11 @@ def test_users_of_other_types_are_read_without_a_traceback():
     faults = read_spec({"users": [{"name": "app"}, 7, {"name": 1, "passwordSecretName": "s", "acl": [True]}]})
     assert faults == InvalidSpec(
         (
-            "spec.users[0].passwordSecretName: is required",
             "spec.users[1]: expected an object, found 7",
             "spec.users[2].name: expected a string, found 1",
             "spec.users[2].acl: expected only strings (quote values such as on, off and numbers)",
         )
     )
+    missing = InvalidSpec(("spec.users[0].passwordSecretName: is required",))
+    assert read_spec({"users": [{"name": "app"}]}) == missing
     assert read_spec({"users": {}}) == InvalidSpec(("spec.users: expected a list, found {}",))

@@ -14,13 +14,20 @@ from redoubt_operator.model.password_record import ManagedUser, RecordSecret
 from redoubt_operator.model.user_requests import UserDecision, UserReason, UserRequest
 from redoubt_operator.plan.auth.users import all_members_accept, has_rules, rule_error
 from redoubt_operator.plan.core.view import ClusterView
+from redoubt_operator.resource.acl_rules import CERTIFICATE_RULE, normal_form
 from redoubt_operator.resource.spec import ClusterSpec
-from redoubt_operator.resource.user_policy import DENIED_WITH_DANGEROUS, limited_rules, violation
+from redoubt_operator.resource.user_policy import (
+    DENIED_WITH_DANGEROUS,
+    certificate_rule,
+    limited_rules,
+    violation,
+)
 from redoubt_operator.resource.users import User
 
 # The password record holds every user's rules twice, and a Secret is limited to 1 MiB.
 USERS_MAX: Final = 100
 RULES_LENGTH_MAX: Final = 2048
+WAITING: Final = "Waiting for every member to have the ACL user."
 
 
 def decide_users(spec: ClusterSpec, view: ClusterView) -> dict[str, UserDecision]:
@@ -70,7 +77,7 @@ def _requests(view: ClusterView, recorded: Mapping[str, ManagedUser]) -> Iterato
         for username, kept in recorded.items():
             if username not in listed and not kept.unlisted_since_s:
                 namespace, _, name = username.removeprefix(names.REQUESTED_USER_PREFIX).partition(".")
-                yield UserRequest(namespace, name, kept.rules or ())
+                yield UserRequest(namespace, name, _without_certificate(kept.rules or ()))
 
 
 def _decide(
@@ -88,7 +95,7 @@ def _decide(
         return decision
     if decision.rules is None:
         # A mistaken edit must not disconnect an application, unless the old rules also exceed the policy.
-        previous = _check_rules(spec, view, request, kept.rules).rules
+        previous = _check_rules(spec, view, request, _without_certificate(kept.rules)).rules
         note = "" if previous is None else " The user keeps its previous rules."
         return replace(decision, message=decision.message + note, rules=previous)
     user = User(kept.name, acl=decision.rules)
@@ -97,7 +104,8 @@ def _decide(
         and all_members_accept(view, kept)
         and all(has_rules(spec, view, server, user) for server in view.reachable_servers)
     ):
-        return replace(decision, reason=UserReason.APPLIED, message="Every member has the ACL user.")
+        message = f"Every member has the ACL user.{_certificate_note(spec, request, decision.rules)}"
+        return replace(decision, reason=UserReason.APPLIED, message=message)
     return decision
 
 
@@ -110,10 +118,33 @@ def _check_rules(
     if len(" ".join(one for one in rules if one not in DENIED_WITH_DANGEROUS)) > RULES_LENGTH_MAX:
         message = f"The rules are longer than {RULES_LENGTH_MAX} characters in total. Shorten spec.acl."
         return UserDecision(request, UserReason.RULES_NOT_ALLOWED, message)
+    # An older server rejects the `cert=` rule. The user must then keep working with its password.
+    extended = (*rules, _certificate(spec, request))
+    if extended[-1] and not any(rule_error(view, one, request.username, extended) for one in view.servers):
+        return UserDecision(request, UserReason.PENDING, WAITING, extended)
     for server in view.servers:
         if error := rule_error(view, server, request.username, rules):
             message = f"A server rejected the rules: {error}."
             if any(f"'-{one}'" in error for one in spec.user_policy.denied_commands):
                 message += " Correct the cluster's spec.userPolicy.deniedCommands."
             return UserDecision(request, UserReason.RULES_REFUSED, message)
-    return UserDecision(request, UserReason.PENDING, "Waiting for every member to have the ACL user.", rules)
+    return UserDecision(request, UserReason.PENDING, WAITING, rules)
+
+
+def _certificate(spec: ClusterSpec, request: UserRequest) -> str:
+    """Return the `cert=` rule, unless a user in `spec.users` has the rule. A shared URI logs nobody in."""
+    rule = certificate_rule(spec.user_policy, request.namespace, request.name)
+    is_taken = bool(rule) and any(rule in normal_form(user.acl).split() for user in spec.users)
+    return "" if is_taken else rule
+
+
+def _certificate_note(spec: ClusterSpec, request: UserRequest, rules: Sequence[str]) -> str:
+    rule = certificate_rule(spec.user_policy, request.namespace, request.name)
+    if not rule or rule in rules:
+        return ""
+    cause = "a server does not support it" if _certificate(spec, request) else "spec.users has the same URI"
+    return f" Login by certificate is off, because {cause}."
+
+
+def _without_certificate(rules: Sequence[str]) -> tuple[str, ...]:
+    return tuple(rule for rule in rules if not rule.startswith(CERTIFICATE_RULE))

@@ -43,12 +43,15 @@ def record_users(
         if user.is_requested and (before is None or before.unlisted_since_s):
             after = ManagedUser(user.name, digests)  # The rules of a revoked user must not return.
         elif before is not None:
-            after = replace(before, digests=digests or before.digests, unlisted_since_s=0.0)
+            kept_digests = () if user.is_passwordless else digests or before.digests
+            after = replace(before, digests=kept_digests, unlisted_since_s=0.0)
             if before.rules != user.acl and any(
                 has_rules(spec, view, one, user) for one in view.reachable_servers
             ):
                 after = replace(after, rules=user.acl)
-        elif not digests or any(reported_users(view, one) is None for one in view.reachable_servers):
+        elif not (digests or user.is_passwordless) or any(
+            reported_users(view, one) is None for one in view.reachable_servers
+        ):
             draft.requeue(WAITING_S)
             continue
         else:
@@ -186,7 +189,7 @@ def _valid_passwords(view: ClusterView, user: User, draft: Draft, now_s: float) 
 def _report_secret(view: ClusterView, user: User, is_kept: bool, draft: Draft) -> None:
     name = user.password_secret_name
     secret = view.seen.user_secrets.get(name)
-    if isinstance(secret, Unknown) or (secret is not None and secret.passwords):
+    if user.is_passwordless or isinstance(secret, Unknown) or (secret is not None and secret.passwords):
         return
     problem = "does not exist" if secret is None else secret.problem
     consequence = "keeps its current passwords" if is_kept else "cannot be created without a password"

@@ -22,6 +22,8 @@ def is_applied(directive: str, wanted: str, reported: str) -> bool:
         return bool(ours) and _limits(ours).items() <= _limits(theirs).items()
     if directive in ("shutdown-on-sigint", "shutdown-on-sigterm"):
         return bool(ours) and {*ours, "default"} == {*theirs, "default"}
+    if directive == "audit-log-events":
+        return bool(ours) and {*ours, "none"} == {*theirs, "none"}
     if directive == "latency-tracking-info-percentiles":
         return [_decimal(word) for word in ours] == [_decimal(word) for word in theirs]
     return ours == theirs

@@ -40,7 +40,7 @@ def describe_users(spec: ClusterSpec, view: ClusterView, now_s: float) -> list[d
     described = []
     for user in spec.users:
         row = _applied(seen, view, user.name, user.password_secret_name, now_s) or rows.get(user.name)
-        if row is not None:
+        if row is not None and not user.is_passwordless:
             described.append(row)
     return described
 

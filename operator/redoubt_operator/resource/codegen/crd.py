@@ -56,7 +56,7 @@ from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.stores import store_rules
 from redoubt_operator.resource.tls import NEEDS_ISSUER, ONE_SOURCE, SET_BY_TLS
 from redoubt_operator.resource.topology import ONE_SHARD
-from redoubt_operator.resource.user_policy import ITEM_PATTERNS
+from redoubt_operator.resource.user_policy import ITEM_PATTERNS, URI_TEMPLATE
 
 NAME_MAX: Final = 40  # <name>-<shard>-<serial> and <name>-members must fit 63 characters.
 PAIRS_MAX: Final = 100
@@ -130,6 +130,14 @@ def spec_schema() -> Schema:
     user = schema["properties"]["users"]["items"]["properties"]
     for name, rules in _user_rules().items():
         user[name]["x-kubernetes-validations"] = rules
+    schema["properties"]["users"]["items"]["x-kubernetes-validations"] = [
+        {
+            "rule": "has(self.passwordSecretName) || "
+            "has(self.acl) && self.acl.exists(rule, rule.startsWith('cert='))",
+            "message": "passwordSecretName is required unless acl has a cert= rule",
+        }
+    ]
+    schema["properties"]["userPolicy"]["properties"]["certificateUri"]["pattern"] = URI_TEMPLATE
     return schema
 
 

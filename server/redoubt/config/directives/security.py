@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.config.directives.directive import Directive
-from redoubt.config.kinds import Choice, Integer, Secret, Text
+from redoubt.config.kinds import Choice, Flags, Integer, Secret, Text, YesNo
 from redoubt.config.user_limits import EXAMPLE, UserLimits
 
 ROWS: Final[list[Directive]] = [
@@ -54,6 +54,22 @@ ROWS: Final[list[Directive]] = [
         "acl-pubsub-default",
         Choice("allchannels", "resetchannels"),
         "Default Pub/Sub permission of new ACL users: all channels or no channels.",
+    ),
+    Directive(
+        "audit-log",
+        YesNo(),
+        "Write one JSON line for each login, failed login, denial and administrative command.",
+    ),
+    Directive(
+        "audit-log-events",
+        Flags("none", "login", "failed-login", "denial", "admin", "admin-read"),
+        "Events that the audit log records. `admin-read` covers administrative commands that change nothing.",
+    ),
+    Directive(
+        "audit-log-file",
+        Text(),
+        "Path of the audit log. If empty, the server writes the audit log to standard error.",
+        is_mutable=False,
     ),
     Directive("acllog-max-len", Integer(0), "Maximum number of entries in `ACL LOG`."),
 ]

@@ -139,8 +139,9 @@ class TlsStream(Stream):
             self.reactor.node.opened(link, self.reactor.begin_iteration())
             return
         login = self.reactor.config.tls_auth_clients_user
-        if login != "off" and self.kind in FOR_CLIENTS:
-            self.reactor.node.certificate_verified(link, certificate_names(self.tls, login))
+        if self.kind in FOR_CLIENTS:
+            names = [] if login == "off" else certificate_names(self.tls, login)
+            self.reactor.node.certificate_verified(link, names, certificate_names(self.tls, "URI"))
         self.flush_early_output(link)
 
     def refuse(self, link: Link, error: ssl.SSLError) -> None:
