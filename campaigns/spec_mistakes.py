@@ -37,6 +37,8 @@ NEIGHBORS: Final[Mapping[str, Mapping[str, Any]]] = {
     "spec.tls.commonName": {"issuerRef": {"name": "chaos"}},
     "spec.tls.issuerRef": {"mode": "Allowed"},
     "spec.tls.certificateSecretName": {"mode": "Allowed"},
+    "spec.users.acl": {"passwordSecretName": "chaos"},
+    "spec.users.name": {"passwordSecretName": "chaos"},
 }
 """Optional fields without which the API server would reject a field, whatever its value."""
 EXCLUSIVE: Final = (

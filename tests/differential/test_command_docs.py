@@ -89,6 +89,7 @@ HELP_IN_OTHER_WORDS = {
     "xgroup",
     "xinfo",
 }
+OWN_SUBCOMMANDS = ("PREFIXES ",)  # of MEMORY
 # `test_administration` compares the help of the newer commands.
 NOT_IN_REDIS_7 = {"commandlog", "ft.config", "ft.cursor", "hotkeys", "json.debug", "redoubt"}
 
@@ -110,7 +111,7 @@ def test_help_names_the_subcommands_as_redis_does(servers: tuple[Connection, Con
     words = [{line.split()[0] for line in lines if line != "(no subcommand)"} for lines in (expected, found)]
     assert words[0] <= words[1]
     if name not in HELP_IN_OTHER_WORDS:
-        assert sorted(expected) == sorted(found)
+        assert sorted(expected) == sorted(line for line in found if not line.startswith(OWN_SUBCOMMANDS))
 
 
 # Calls whose keys COMMAND GETKEYS looks for, and what it does not take for a call.
