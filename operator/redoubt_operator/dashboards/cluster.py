@@ -146,7 +146,7 @@ def _memory() -> list[Json]:
         graph(
             "Memory by key prefix",
             "Estimated memory of the keys on the masters, by the prefixes of the ACL users' key patterns. "
-            "Empty if no user has such a pattern.",
+            "All remaining keys count as (other).",
             {
                 f"sum by (prefix) (redoubt_key_prefix_memory_bytes{{{POD_LABELS}}} and on (namespace, pod) "
                 f'redis_instance_info{{{POD_LABELS},role="master"}})': "{{prefix}}"

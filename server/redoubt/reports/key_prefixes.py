@@ -114,10 +114,14 @@ def delimited_prefix(key: bytes, delimiter: bytes, depth: int) -> bytes:
 
 
 def prefix_samples(state: ServerState) -> list[Sample]:
-    """Return the metrics, or nothing if no user has a key pattern with a prefix."""
+    """Return the metrics. If no user has a key pattern with a prefix, no sample is needed."""
     known = _user_prefixes(state)
     if not known:
-        return []
+        key_count = sum([len(keyspace) for keyspace in state.keyspaces])
+        return [
+            MEMORY.sample(used_memory(state.keyspaces), _label(OTHER)),
+            KEYS.sample(key_count, _label(OTHER)),
+        ]
     lengths = sorted({len(prefix) for prefix in known})
     sample = KeySample(state.keyspaces, SAMPLES_DEFAULT)
     samples = [MEMORY.sample(sample.unattributed_bytes(), _label(UNATTRIBUTED))]

@@ -80,7 +80,7 @@ def test_the_metrics_have_only_a_bounded_number_of_the_users_prefixes() -> None:
     fill(client, "web:cart:", 10, 1000)
     fill(client, "web:", 10, 10)
     fill(client, "alice@example:", 1, 10)
-    assert scraped(server) == {}
+    assert list(scraped(server)) == ["(other)"]
     client.pipeline("ACL SETUSER web ~web:* ~*z", "ACL SETUSER cart ~web:cart:*")
     found = scraped(server)
     assert found.pop("(unattributed)") < 1000
