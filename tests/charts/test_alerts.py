@@ -55,6 +55,8 @@ REACHED = f"redoubt_pod_memory_limit_reached{{{POD}}}"
 THROTTLED = f"redoubt_pod_writes_throttled_share{{{POD}}}"
 CLIENTS = f"redoubt_pod_connected_clients{{{POD}}}"
 CLIENTS_MAX = {f"redoubt_pod_max_clients{{{POD}}}": "1000x9"}
+TOP_USER = {f'redoubt_pod_top_user_connections{{{POD},user="shop"}}': "600x9"}
+USER_ALERT = "RedoubtUserExhaustsConnections"
 
 
 def condition(type_, reason):
@@ -163,6 +165,8 @@ CASES = {
     "a hibernated cluster lacks no replica": Case("RedoubtReplicaMissing", ASLEEP, 15, False),
     "connections pile up": Case("RedoubtConnectionsNearLimit", {CLIENTS: "950x9"} | CLIENTS_MAX, 3, True),
     "half of maxclients": Case("RedoubtConnectionsNearLimit", {CLIENTS: "500x9"} | CLIENTS_MAX, 3, False),
+    "a user fills a server": Case(USER_ALERT, {CLIENTS: "950x9"} | TOP_USER | CLIENTS_MAX, 3, True),
+    "the largest user leaves room": Case(USER_ALERT, {CLIENTS: "700x9"} | TOP_USER | CLIENTS_MAX, 3, False),
     "a shard stays blocked": Case("RedoubtWritesBlocked", {BLOCKED: "1x9"}, 3, True),
     "a shard was blocked during a failover": Case("RedoubtWritesBlocked", {BLOCKED: "1 stale"}, 2, False),
     "a shard stays degraded": Case("RedoubtDurabilityDegraded", {DEGRADED: "1x9"}, 3, True),

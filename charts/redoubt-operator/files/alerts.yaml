@@ -218,6 +218,16 @@
   annotations:
     summary: '{{ $labels.namespace }}/{{ $labels.pod }} uses {{ $value | humanizePercentage }} of maxclients'
     description: The server rejects new connections at 100%. Look for a connection leak, or raise maxclients.
+- alert: RedoubtUserExhaustsConnections
+  expr: >-
+    redoubt_pod_top_user_connections
+    and ignoring (user) (redoubt_pod_connected_clients / redoubt_pod_max_clients > 0.9)
+  for: 2m
+  labels:
+    severity: warning
+  annotations:
+    summary: 'User {{ $labels.user }} holds {{ $value }} connections to {{ $labels.namespace }}/{{ $labels.pod }}'
+    description: The server is near maxclients, and this user has the most connections. Fix or limit the user's application.
 - alert: RedoubtReplicaLags
   expr: redoubt_pod_replica_lag_bytes > 33554432
   for: 2m

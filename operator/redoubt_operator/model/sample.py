@@ -28,6 +28,8 @@ class Sample:
     replica_lag_bytes: int | None = None
     connected_clients: int = 0
     max_clients: int = 0
+    top_user: str = ""  # The user with the most connections. Empty for a server without metrics per user.
+    top_user_connections: int = 0
     is_save_failed: bool = False  # The last RDB save, foreground or background.
     is_aof_failed: bool = False  # The last AOF write or rewrite.
     memory_limit_bytes: int = 0  # The hard limit. 0 means none, or a server that does not know its limit.

@@ -6,6 +6,7 @@ the oldest and the newest scrape kept. The series names are those of redis_expor
 
 from __future__ import annotations
 
+import re
 from array import array
 from collections import deque
 from operator import lt, sub
@@ -49,10 +50,14 @@ LIMIT_EVICTED: Final = "redoubt_memory_limit_evicted_keys_total"
 LIMIT_REFUSED: Final = "redoubt_memory_limit_refusals_total"
 LIMIT_WAITED: Final = "redoubt_memory_limit_wait_seconds_total"
 THROTTLED: Final = "redoubt_replication_write_throttle_seconds_total"
+USER_CLIENTS: Final = "redoubt_user_connections"
+# Derived here. The name of the user with the most connections follows this prefix.
+TOP_USER: Final = "connections of "
 SERIES: Final = (
     *(USED, LIMIT, KEYS, EVICTED, EXPIRED, COMMANDS, HITS, MISSES, CLIENTS, OFFSET, SLOTS, SYNCED),
     *(SAVED, LOGGED, REWRITTEN, ERRORS, DEGRADED, BLOCKED, CLIENTS_MAX, REPLICAS, BUSY),
     *(HARD_LIMIT, UNRECLAIMABLE, PRESSURE, LIMIT_EVICTED, LIMIT_REFUSED, LIMIT_WAITED, THROTTLED),
+    USER_CLIENTS,
 )
 _COUNTERS: Final = (
     *(EVICTED, EXPIRED, COMMANDS, HITS, MISSES, ERRORS),
@@ -60,12 +65,14 @@ _COUNTERS: Final = (
 )
 # Interns the names, because the scrapes of thousands of Pods stay in memory.
 _NAMES: Final = {name: name for name in SERIES}
+_ESCAPE: Final = re.compile(r"\\(.)")
 QUERY: Final = "&".join(f"name[]={name}" for name in SERIES)
 
 
 def read_series(text: str) -> dict[str, float]:
     """Sum each known series over all its labels. Invalid lines are skipped."""
     values: dict[str, float] = {}
+    top_user = (0.0, "")
     for line in text.splitlines():
         if not line or line[0] == "#":
             continue
@@ -82,6 +89,10 @@ def read_series(text: str) -> dict[str, float]:
         values[name] = values.get(name, 0.0) + value
         if name == KEYS and FIRST_DATABASE not in line:
             values[KEYS_OUTSIDE_DB0] = values.get(KEYS_OUTSIDE_DB0, 0.0) + value
+        elif name == USER_CLIENTS:
+            top_user = max(top_user, (value, line[name_end:labels_end].partition('"')[2][:-1]))
+    if top_user[0]:
+        values[TOP_USER + _ESCAPE.sub(r"\1", top_user[1])] = top_user[0]
     return values
 
 
@@ -117,6 +128,7 @@ class History:
         def rate(name: str) -> float:
             return growth[name] / elapsed_s if elapsed_s > 0 else 0.0
 
+        top_user = next((name for name in last if name.startswith(TOP_USER)), "")
         hits = growth[HITS]
         lookups = hits + growth[MISSES]
         return Sample(
@@ -133,6 +145,8 @@ class History:
             hit_ratio=hits / lookups if lookups > 0 else None,
             connected_clients=int(last.get(CLIENTS, 0.0)),
             max_clients=int(last.get(CLIENTS_MAX, 0.0)),
+            top_user=top_user.removeprefix(TOP_USER),
+            top_user_connections=int(last.get(top_user, 0.0)),
             is_save_failed=last.get(SAVED) == 0.0,
             is_aof_failed=0.0 in (last.get(LOGGED), last.get(REWRITTEN)),
             memory_limit_bytes=int(last.get(HARD_LIMIT, 0.0)),

@@ -313,6 +313,7 @@ _POD_GAUGES: Final[tuple[tuple[str, str, Callable[[Sample], float | None]], ...]
         lambda sample: int(sample.is_save_failed or sample.is_aof_failed),
     ),
 )
+_POD_LABELS: Final = ("namespace", "cluster", "shard", "pod", "role")
 
 
 class _PodCollector(Collector):
@@ -322,12 +323,22 @@ class _PodCollector(Collector):
     def collect(self) -> Iterator[GaugeMetricFamily]:
         pods = list(self._samples_of_pods())
         for name, doc, read in _POD_GAUGES:
-            family = GaugeMetricFamily(
-                f"redoubt_pod_{name}", doc, labels=["namespace", "cluster", "shard", "pod", "role"]
-            )
+            family = GaugeMetricFamily(f"redoubt_pod_{name}", doc, labels=_POD_LABELS)
             for pod in pods:
                 value = read(pod.sample)
                 if value is not None:
-                    labels = [pod.cluster.namespace, pod.cluster.name, str(pod.shard), pod.pod, pod.role]
-                    family.add_metric(labels, value)
+                    family.add_metric(_pod_labels(pod), value)
             yield family
+        family = GaugeMetricFamily(
+            "redoubt_pod_top_user_connections",
+            "Connections of the user that has the most.",
+            labels=[*_POD_LABELS, "user"],
+        )
+        for pod in pods:
+            if pod.sample.top_user:
+                family.add_metric([*_pod_labels(pod), pod.sample.top_user], pod.sample.top_user_connections)
+        yield family
+
+
+def _pod_labels(pod: PodSample) -> list[str]:
+    return [pod.cluster.namespace, pod.cluster.name, str(pod.shard), pod.pod, pod.role]

@@ -1,4 +1,4 @@
-"""A server at maxclients accepts the control plane, and nobody else."""
+"""A server at maxclients accepts the control plane, and no other client."""
 
 from __future__ import annotations
 

@@ -355,3 +355,13 @@ def test_the_pieces_of_a_fleets_metrics_are_the_page_that_the_library_writes() -
         return [line for line in page.splitlines() if not line.startswith(b"process_")]
 
     assert steady(b"".join(metrics.render_chunks(open_metrics))) == steady(open_metrics(metrics.registry))
+
+
+def test_a_sample_names_the_user_with_the_most_connections() -> None:
+    counts = {"shop": 3, 'a\\"}b': 7, "web": 0}
+    text = "".join(f'redoubt_user_connections{{user="{name}"}} {count}\n' for name, count in counts.items())
+    for scrape, expected in ((text, ('a"}b', 7)), ("", ("", 0))):
+        history = History()
+        history.add(1.0, read_series(scrape))
+        sample = history.sample()
+        assert sample is not None and (sample.top_user, sample.top_user_connections) == expected
