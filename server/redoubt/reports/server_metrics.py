@@ -355,7 +355,7 @@ def _register() -> None:
             traffic,
             [
                 CLIENTS, CLIENTS_BLOCKED, CLIENTS_MAX, ACCEPTED, REJECTED, INPUT, OUTPUT, PROCESSED, RATE,
-                SCRIPT_BUSY,
+                SCRIPT_BUSY, CLIENTS_RESERVED,
             ],
         ),
         (
