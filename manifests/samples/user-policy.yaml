@@ -17,3 +17,5 @@ spec:
   userPolicy:
     namespaces: [web, billing]
     keys: ["$(NAMESPACE):*"]
+    defaultLimits: {connections: 200, commandsPerSecond: 5000}
+    maxLimits: {connections: 500, cpu: 250m, bandwidth: 50Mi}

@@ -24,6 +24,7 @@ spec:
     - name: app
       passwordSecretName: app-password
       acl: ["~app:*", "+@read", "+@write", "+@connection", "-@dangerous", "+cluster|slots"]
+      limits: {connections: 200, cpu: 500m}
     - name: admin
       passwordSecretName: admin-password
       acl: ["~*", "&*", "+@all"]

@@ -602,6 +602,25 @@ spec:
                       - rule: '!self.exists(rule,rule.matches(''^(?i:on|off|reset)$''))'
                         message: on, off and reset are not allowed, so remove a user from the list to
                           disable it
+                    limits:
+                      type: object
+                      properties:
+                        connections:
+                          type: integer
+                          format: int32
+                          minimum: 1
+                        commandsPerSecond:
+                          type: integer
+                          format: int32
+                          minimum: 1
+                        cpu:
+                          x-kubernetes-int-or-string: true
+                          minimum: 1
+                          pattern: ^[1-9][0-9]{0,5}m?$
+                        bandwidth:
+                          x-kubernetes-int-or-string: true
+                          minimum: 1
+                          pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
                   required:
                   - name
                   x-kubernetes-validations:
@@ -652,6 +671,44 @@ spec:
                     type: string
                     maxLength: 256
                     pattern: ^[a-z]+://([-.:@_a-zA-Z0-9]+/)*\$\(NAMESPACE\)/([-.:@_a-zA-Z0-9]+/)*\$\(NAME\)$
+                  defaultLimits:
+                    type: object
+                    properties:
+                      connections:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                      commandsPerSecond:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                      cpu:
+                        x-kubernetes-int-or-string: true
+                        minimum: 1
+                        pattern: ^[1-9][0-9]{0,5}m?$
+                      bandwidth:
+                        x-kubernetes-int-or-string: true
+                        minimum: 1
+                        pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
+                  maxLimits:
+                    type: object
+                    properties:
+                      connections:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                      commandsPerSecond:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                      cpu:
+                        x-kubernetes-int-or-string: true
+                        minimum: 1
+                        pattern: ^[1-9][0-9]{0,5}m?$
+                      bandwidth:
+                        x-kubernetes-int-or-string: true
+                        minimum: 1
+                        pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
               placement:
                 type: object
                 properties:
@@ -3099,6 +3156,30 @@ spec:
                       - rule: '!self.exists(rule,rule.matches(''^(?i:on|off|reset)$''))'
                         message: on, off and reset are not allowed, so remove a user from the list to
                           disable it
+                    limits:
+                      type: object
+                      properties:
+                        connections:
+                          type: integer
+                          format: int32
+                          minimum: 1
+                          description: Open connections.
+                        commandsPerSecond:
+                          type: integer
+                          format: int32
+                          minimum: 1
+                          description: Commands per second.
+                        cpu:
+                          x-kubernetes-int-or-string: true
+                          minimum: 1
+                          pattern: ^[1-9][0-9]{0,5}m?$
+                          description: CPU time, such as `250m`.
+                        bandwidth:
+                          x-kubernetes-int-or-string: true
+                          minimum: 1
+                          pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
+                          description: Bytes per second, such as `50Mi`.
+                      description: Limits of the user on each server.
                   required:
                   - name
                   x-kubernetes-validations:
@@ -3167,6 +3248,54 @@ spec:
                       namespace and the name of the RedoubtUser. Needs `tls.clientAuthentication`. If
                       unset, users need a password.
                     pattern: ^[a-z]+://([-.:@_a-zA-Z0-9]+/)*\$\(NAMESPACE\)/([-.:@_a-zA-Z0-9]+/)*\$\(NAME\)$
+                  defaultLimits:
+                    type: object
+                    properties:
+                      connections:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        description: Open connections.
+                      commandsPerSecond:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        description: Commands per second.
+                      cpu:
+                        x-kubernetes-int-or-string: true
+                        minimum: 1
+                        pattern: ^[1-9][0-9]{0,5}m?$
+                        description: CPU time, such as `250m`.
+                      bandwidth:
+                        x-kubernetes-int-or-string: true
+                        minimum: 1
+                        pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
+                        description: Bytes per second, such as `50Mi`.
+                    description: Limits on each server that apply unless a user sets its own.
+                  maxLimits:
+                    type: object
+                    properties:
+                      connections:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        description: Open connections.
+                      commandsPerSecond:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        description: Commands per second.
+                      cpu:
+                        x-kubernetes-int-or-string: true
+                        minimum: 1
+                        pattern: ^[1-9][0-9]{0,5}m?$
+                        description: CPU time, such as `250m`.
+                      bandwidth:
+                        x-kubernetes-int-or-string: true
+                        minimum: 1
+                        pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
+                        description: Bytes per second, such as `50Mi`.
+                    description: Maximum limits. A higher or missing limit is lowered to these.
                 description: Namespaces that may create RedoubtUsers, and the maximum permissions of those
                   users.
               placement:

@@ -81,6 +81,31 @@ spec:
                 - rule: self.all(rule, rule.matches(r'^((~|%R~|%W~|%RW~|&)[!#-\[\]-~]+|[-+](@[a-z]+|[a-z][-a-z0-9_.]*(\|[-a-z0-9_]+)?)|resetchannels)$'))
                   message: each item must be a single rule such as ~app:*, %R~app:*, &events, +get or
                     -@write, with lowercase commands
+              limits:
+                type: object
+                properties:
+                  connections:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    description: Open connections.
+                  commandsPerSecond:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    description: Commands per second.
+                  cpu:
+                    x-kubernetes-int-or-string: true
+                    minimum: 1
+                    pattern: ^[1-9][0-9]{0,5}m?$
+                    description: CPU time, such as `250m`.
+                  bandwidth:
+                    x-kubernetes-int-or-string: true
+                    minimum: 1
+                    pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
+                    description: Bytes per second, such as `50Mi`.
+                description: Limits of the user on each server. The cluster's `spec.userPolicy` supplies
+                  defaults and maximums. Above a rate, commands wait. Above `connections`, a login fails.
             required:
             - clusterName
             - acl
@@ -114,6 +139,30 @@ spec:
                 description: Granted ACL rules, including the denials of the cluster's policy.
                 items:
                   type: string
+              limits:
+                type: object
+                properties:
+                  connections:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    description: Open connections.
+                  commandsPerSecond:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    description: Commands per second.
+                  cpu:
+                    x-kubernetes-int-or-string: true
+                    minimum: 1
+                    pattern: ^[1-9][0-9]{0,5}m?$
+                    description: CPU time, such as `250m`.
+                  bandwidth:
+                    x-kubernetes-int-or-string: true
+                    minimum: 1
+                    pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
+                    description: Bytes per second, such as `50Mi`.
+                description: Granted limits on each server.
               conditions:
                 type: array
                 description: Ready, Reconciling and Stalled conditions, as kstatus defines them.

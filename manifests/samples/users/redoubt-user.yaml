@@ -10,3 +10,4 @@ spec:
   clusterName: shared
   clusterNamespace: default
   acl: ["~web:shop:*", "&web:orders", "+@all", "+info"]
+  limits: {connections: 200, commandsPerSecond: 20000, cpu: 250m, bandwidth: 50Mi}

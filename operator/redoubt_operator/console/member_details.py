@@ -1,4 +1,4 @@
-"""Query members on demand for latencies, memory breakdown, search indexes, hot slots and slow commands.
+"""Query members on demand for latencies, memory breakdown, users, indexes, hot slots and slow commands.
 
 A slow command is reported by its name and its number of arguments only, because access to the console must
 not expose user data. The page computes rates by comparing two responses.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import time
 from typing import Any, Final
 
 from prometheus_client.parser import text_string_to_metric_families
@@ -17,6 +18,7 @@ from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import Unknown
 from redoubt_operator.observe.members import slot_stats
 from redoubt_operator.observe.scrapes import Monitor, Target
+from redoubt_operator.observe.user_usage import USER_FIELDS, read_usage
 from redoubt_operator.servers.connections import DEADLINE_S, CommandRefused, ConnectionFailed, ConnectionPool
 
 MEMORY: Final = "redoubt_memory_bytes"
@@ -31,7 +33,17 @@ INDEX_FIELDS: Final = {
     "redoubt_search_index_bytes": "sizeBytes",
     "redoubt_search_index_backfill_ratio": "progress",
 }
-FAMILIES: Final = (MEMORY, SAVED, LATENCY, CALLS, SECONDS, *CLIENTS, SEARCH_LATENCY, *INDEX_FIELDS)
+FAMILIES: Final = (
+    MEMORY,
+    SAVED,
+    LATENCY,
+    CALLS,
+    SECONDS,
+    *CLIENTS,
+    SEARCH_LATENCY,
+    *INDEX_FIELDS,
+    *USER_FIELDS,
+)
 QUERY: Final = "&".join(f"name[]={name}" for name in FAMILIES)
 SLOW_COMMANDS: Final = 10
 HOT_SLOTS: Final = 5
@@ -61,7 +73,7 @@ class MemberDetails:
         if isinstance(text, Unknown):
             document["error"] = text.reason
         else:
-            document |= read_metrics(text)
+            document |= read_metrics(text) | {"users": read_usage(text), "at": time.time()}
         if isinstance(slow, str):
             document["error"] = document["error"] or slow
         else:

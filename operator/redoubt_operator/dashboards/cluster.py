@@ -19,6 +19,7 @@ from redoubt_operator.dashboards.panels import (
 )
 from redoubt_operator.dashboards.search import search_row
 from redoubt_operator.dashboards.sites import site_rows
+from redoubt_operator.dashboards.users import user_rows
 from redoubt_operator.model.slots import SLOTS
 
 OPERATOR_LABELS: Final = 'namespace="$namespace",cluster="$cluster"'
@@ -48,6 +49,7 @@ def cluster() -> Json:
             _speed(),
             _replication(),
             _clients(),
+            *user_rows(POD_LABELS),
             *site_rows(OPERATOR_LABELS, POD_LABELS),
             search_row(POD_LABELS),
         ],

@@ -17,6 +17,7 @@ from redoubt_operator.dashboards.panels import (
     variable,
 )
 from redoubt_operator.dashboards.search import search_row
+from redoubt_operator.dashboards.users import user_rows
 
 OWN: Final = 'namespace="$namespace",pod="$pod"'
 SHOWN_MAX: Final = 5  # Commands per graph. More would be unreadable.
@@ -33,7 +34,7 @@ def member() -> Json:
             variable("cluster", 'redoubt_operator_shard_serving{namespace="$namespace"}'),
             variable("pod", 'redoubt_pod_keys{namespace="$namespace",cluster="$cluster"}'),
         ],
-        [_stats(), _memory(), _time(), _clients(), _replication(), search_row(OWN)],
+        [_stats(), _memory(), _time(), _clients(), *user_rows(OWN), _replication(), search_row(OWN)],
         outages='namespace="$namespace",cluster="$cluster"',
     )
 

@@ -17,6 +17,7 @@ from redoubt.backup.times import parse_time
 from redoubt_operator.kubectl.operations import RESULT_TIMEOUT_S
 from redoubt_operator.kubectl.rotation import DEFAULT
 from redoubt_operator.kubectl.top import SORT_KEYS
+from redoubt_operator.kubectl.top_users import USER_SORT_KEYS
 
 VERBS: Final = {
     "status": "Show the status of a cluster, or list clusters",
@@ -40,7 +41,7 @@ DETAILS: Final = {
     "status": ("Blockers and unhealthy conditions come first.", ("-A", "demo", "demo --watch")),
     "why": ("The output ends with the five most recent Events.", ("demo",)),
     "events": ("The oldest Event comes first.", ("demo --watch",)),
-    "top": ("Rates are measured between two scrapes.", ("demo", "-A --sort memory --watch")),
+    "top": ("Rates are measured between two scrapes.", ("demo", "demo --users", "-A --sort memory --watch")),
     "console": ("The command prints a local URL and runs until you press Ctrl-C.", ("demo",)),
     "connect": (
         (
@@ -104,6 +105,8 @@ def read_arguments(arguments: list[str] | None = None) -> argparse.Namespace:
         parser.error("--all-namespaces cannot be combined with a cluster name")
     if options.verb == "status" and options.watch and (options.output or not options.name):
         parser.error("--watch requires a cluster name and cannot be combined with --output")
+    if options.verb == "top" and options.sort not in (keys := USER_SORT_KEYS if options.users else SORT_KEYS):
+        parser.error(f"{'with' if options.users else 'without'} --users, --sort takes {', '.join(keys)}")
     return options
 
 
@@ -184,7 +187,8 @@ def _add_own(verb: str, added: argparse.ArgumentParser) -> None:
             add("-o", "--output", choices=["json"], help="print the status as JSON")
         case "top":
             add("-w", "--watch", action="store_true", help="refresh every two seconds")
-            keys = list(SORT_KEYS)
+            add("--users", action="store_true", help="show the usage of each ACL user instead of each Pod")
+            keys = list({**SORT_KEYS, **USER_SORT_KEYS})
             about = f"sort in descending order by one of {', '.join(keys)} (default: commands)"
             add("--sort", type=_sort_key, choices=keys, default="commands", metavar="KEY", help=about)
         case "console":

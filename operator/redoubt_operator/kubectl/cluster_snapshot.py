@@ -7,7 +7,7 @@ here, and the page falls back to the status.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -55,34 +55,32 @@ async def snapshot_of(kube: Kube, manifest: Json) -> ClusterSnapshot:
 
 async def scrape_members(kube: Kube, manifest: Json) -> ClusterSnapshot:
     """Scrape a cluster's Pods, and read the zones of their nodes."""
+    texts = await scrape_texts(kube, manifest, SERIES)
+    nodes = sorted({str(member["node"]) for member in members_of(manifest) if "node" in member})
+    zones = await asyncio.gather(*(_zone(kube, node) for node in nodes))
+    metrics = {pod: read_series(text) for pod, text in texts.items()}
+    return ClusterSnapshot(manifest, metrics, dict(zip(nodes, zones, strict=True)))
+
+
+async def scrape_texts(kube: Kube, manifest: Json, families: Iterable[str]) -> dict[str, str]:
+    """Return the text of these metric families by Pod. The text of an unreachable Pod is empty."""
     namespace = manifest["metadata"]["namespace"]
-    members = members_of(manifest)
+    query = [("name[]", family) for family in families]
     gate = asyncio.Semaphore(CONCURRENT_SCRAPES_MAX)
 
     conditions = (manifest.get("status") or {}).get("conditions") or ()
     needs_tls = any((one["type"], one["reason"]) == ("TLSApplied", TlsMode.REQUIRED) for one in conditions)
 
-    async def metrics(pod: str) -> Mapping[str, float]:
-        async with gate:
-            return await _scrape(kube, namespace, f"https:{pod}" if needs_tls else pod)
+    async def scrape(pod: str) -> str:
+        name = f"https:{pod}" if needs_tls else pod
+        try:
+            async with gate:
+                return await kube.proxy_get(namespace, name, PORT_METRICS, "/metrics", query, POD_TIMEOUT_S)
+        except ApiError:
+            return ""
 
-    pods = [str(member["pod"]) for member in members]
-    nodes = sorted({str(member["node"]) for member in members if "node" in member})
-    found = await asyncio.gather(*(metrics(pod) for pod in pods))
-    zones = await asyncio.gather(*(_zone(kube, node) for node in nodes))
-    return ClusterSnapshot(
-        manifest, dict(zip(pods, found, strict=True)), dict(zip(nodes, zones, strict=True))
-    )
-
-
-async def _scrape(kube: Kube, namespace: str, pod: str) -> Mapping[str, float]:
-    query = [("name[]", series) for series in SERIES]
-    try:
-        return read_series(
-            await kube.proxy_get(namespace, pod, PORT_METRICS, "/metrics", query, POD_TIMEOUT_S)
-        )
-    except ApiError:
-        return {}
+    pods = [str(member["pod"]) for member in members_of(manifest)]
+    return dict(zip(pods, await asyncio.gather(*map(scrape, pods)), strict=True))
 
 
 async def _zone(kube: Kube, node: str) -> str:

@@ -39,7 +39,8 @@ from redoubt_operator.kubectl.promotion import Promotion, promote
 from redoubt_operator.kubectl.restore import RestoreOptions, begin_restore, follow_restore
 from redoubt_operator.kubectl.staleness import operator_warning
 from redoubt_operator.kubectl.terminal import open_console, print_lines, width_of
-from redoubt_operator.kubectl.top import Scraper, show_top
+from redoubt_operator.kubectl.top import Scraper, show_top, table
+from redoubt_operator.kubectl.top_users import UserScraper, user_table
 from redoubt_operator.kubectl.untrusted_text import readable
 
 
@@ -138,7 +139,12 @@ async def _show_top(kube: Kube, namespace: str, options: argparse.Namespace, con
             return [await read_cluster(kube, namespace, options.name)]
         return await list_clusters(kube, namespace)
 
-    await show_top(Scraper(kube, read), console, options.sort, is_live=options.watch)
+    if options.users:
+        await show_top(
+            UserScraper(kube, read).scrape, user_table, console, options.sort, is_live=options.watch
+        )
+    else:
+        await show_top(Scraper(kube, read).scrape, table, console, options.sort, is_live=options.watch)
 
 
 async def _list_backups(kube: Kube, namespace: str, name: str, console: Console) -> None:

@@ -16,7 +16,7 @@ import time
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, TypeVar
 
 from rich.console import Console
 from rich.text import Text
@@ -31,6 +31,8 @@ from redoubt_operator.kubectl.terminal import print_lines, width_of
 from redoubt_operator.model.observation import Role
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.observe.samples import OFFSET, History
+
+T = TypeVar("T")
 
 clock: Final = time.monotonic
 APART_S: Final = 1.0
@@ -106,19 +108,26 @@ class Scraper:
                 yield Line(namespace, pod, role, sample)
 
 
-async def show_top(scraper: Scraper, console: Console, order: str, *, is_live: bool) -> None:
+async def show_top(
+    scrape: Callable[[], Awaitable[T]],
+    render: Callable[[T, str, int | None], list[Text]],
+    console: Console,
+    order: str,
+    *,
+    is_live: bool,
+) -> None:
     """Print the table once, or redraw it until interrupted. Raises ApiError or NoSuchCluster."""
-    await scraper.scrape()
+    await scrape()
     await asyncio.sleep(APART_S)
-    lines = await scraper.scrape()
+    lines = await scrape()
     if is_live and console.is_terminal and not console.is_dumb_terminal:
         with live_screen(console):
             while True:
                 measure(console)
-                redraw(console, table(lines, order, console.width))
+                redraw(console, render(lines, order, console.width))
                 await asyncio.sleep(EVERY_S)
-                lines = await scraper.scrape()
-    print_lines(console, table(lines, order, width_of(console)))
+                lines = await scrape()
+    print_lines(console, render(lines, order, width_of(console)))
 
 
 def table(lines: Sequence[Line], order: str, width: int | None) -> list[Text]:

@@ -11,6 +11,7 @@ from enum import StrEnum
 from redoubt_operator.model import names
 from redoubt_operator.model.connection import Endpoint
 from redoubt_operator.model.custom_metadata import CustomMetadata
+from redoubt_operator.model.user_limits import LimitValues
 
 
 class UserReason(StrEnum):
@@ -36,6 +37,7 @@ class UserRequest:
     acl: tuple[str, ...]
     digest: str | None = field(default=None, repr=False)
     """The digest of the password. Empty if the user has no Secret, and None until the Secret is read."""
+    limits: LimitValues | None = field(default_factory=LimitValues)  # None until the RedoubtUser is listed.
 
     @property
     def username(self) -> str:
@@ -58,6 +60,7 @@ class UserDecision:
     reason: UserReason
     message: str
     rules: tuple[str, ...] | None = None  # The granted rules. None means that the user has no access.
+    limits: LimitValues | None = None  # The granted limits. None means that the current limits stay.
 
 
 @dataclass(frozen=True, slots=True)

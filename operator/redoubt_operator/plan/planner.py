@@ -27,6 +27,7 @@ from redoubt_operator.plan.backup.bootstrap import (
 from redoubt_operator.plan.backup.volume_adoption import annotate_volumes
 from redoubt_operator.plan.config.config_map import reconcile_config_map
 from redoubt_operator.plan.config.live_config import Difference, reconcile_live_config
+from redoubt_operator.plan.config.user_limits import reconcile_user_limits
 from redoubt_operator.plan.core.draft import WAITING_S, Draft
 from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.core.view_builder import build_view
@@ -144,6 +145,7 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     _reconcile_owned_resources(spec, view, draft, now_s)
     configure_sites(spec, view, draft)
     reconcile_durability(spec, view, draft)
+    reconcile_user_limits(spec, view, draft)
     overridden = handle_override_request(view, draft, now_s)
     if should_hibernate(spec, view, draft, now_s):
         reconcile_services(spec, view, draft)

@@ -9,6 +9,7 @@ CONFIG SET applies most directives. The rest need a restart and are therefore pa
 
 from typing import Final
 
+from redoubt_operator.model import user_limits
 from redoubt_operator.model.names import PORT_BUS, PORT_CLIENT, PORT_METRICS
 from redoubt_operator.resource import quantity, sites
 from redoubt_operator.resource.restart_values import RESTART_VALUES
@@ -104,6 +105,7 @@ def watched_directives(spec: ClusterSpec) -> tuple[str, ...]:
     """
     named = {HOST_NAME: ""} if advertises_hostnames(spec) else {}
     named |= {EXTERNAL_PORT: "", EXTERNAL_ADDRESSES: "", MEMORY_LIMIT: "", BACKLOG_SIZE: "", OUTPUT_LIMIT: ""}
+    named[user_limits.DIRECTIVE] = ""
     if spec.tls.mode is not TlsMode.OFF:
         named[PARTIAL_CHAIN] = ""
     if spec.durability.is_synchronous:

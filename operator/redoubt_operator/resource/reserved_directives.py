@@ -64,6 +64,8 @@ WITHHELD: Final = frozenset(
         "synchronous-fsync",
         "synchronous-replicas",
         "synchronous-when-unavailable",
+        # Set by the `limits` of users.
+        "user-limits",
         # Set by `spec.sites`.
         "site-ca-cert",
         "site-ca-cert-file",

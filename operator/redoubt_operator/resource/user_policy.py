@@ -13,6 +13,7 @@ from typing import Final
 
 from redoubt_operator.resource.acl_rules import CERTIFICATE_RULE
 from redoubt_operator.resource.field_metadata import about
+from redoubt_operator.resource.user_limits import Limits
 
 NAMESPACE_VARIABLE: Final = "$(NAMESPACE)"
 ADMIN: Final = "@admin"  # Always denied. ACL SETUSER, CONFIG and PSYNC each defeat any other limit.
@@ -99,6 +100,12 @@ class UserPolicy:
             "the name of the RedoubtUser. Needs `tls.clientAuthentication`. If unset, users need a password.",
             max_length=256,
         ),
+    )
+    default_limits: Limits = field(
+        default=Limits(), metadata=about("Limits on each server that apply unless a user sets its own.")
+    )
+    max_limits: Limits = field(
+        default=Limits(), metadata=about("Maximum limits. A higher or missing limit is lowered to these.")
     )
 
     def allows_namespace(self, namespace: str, cluster_namespace: str) -> bool:

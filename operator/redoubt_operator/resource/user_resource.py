@@ -7,6 +7,7 @@ request cannot take over another user or another Secret.
 from dataclasses import dataclass, field
 
 from redoubt_operator.resource.field_metadata import about
+from redoubt_operator.resource.user_limits import Limits
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,5 +33,12 @@ class UserSpec:
             required=True,
             max_items=64,
             item_max_length=128,
+        ),
+    )
+    limits: Limits = field(
+        default=Limits(),
+        metadata=about(
+            "Limits of the user on each server. The cluster's `spec.userPolicy` supplies defaults and "
+            "maximums. Above a rate, commands wait. Above `connections`, a login fails."
         ),
     )

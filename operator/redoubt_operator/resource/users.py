@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from redoubt_operator.model.names import REQUESTED_USER_PREFIX
 from redoubt_operator.resource.acl_rules import CERTIFICATE_RULE, fault_of
 from redoubt_operator.resource.field_metadata import about
+from redoubt_operator.resource.user_limits import Limits
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +44,7 @@ class User:
             item_max_length=256,
         ),
     )
+    limits: Limits = field(default=Limits(), metadata=about("Limits of the user on each server."))
     digests: tuple[str, ...] = field(default=(), repr=False)
     """The password digests of a RedoubtUser, which the planner adds to the list without a Secret name."""
 

@@ -119,7 +119,8 @@ class UserController:
             spec = read_object(UserSpec, resource.get("spec"), "spec", [])  # The CRD enforces the schema.
             if spec is not None and not meta.is_deleting:
                 cluster = Key(spec.cluster_namespace or meta.namespace, spec.cluster_name)
-                request = UserRequest(meta.namespace, meta.name, spec.acl, digests.get(meta.uid))
+                digest = digests.get(meta.uid)
+                request = UserRequest(meta.namespace, meta.name, spec.acl, digest, spec.limits.values)
                 users.append(_User(resource, meta, cluster, request))
         self._users = sorted(users, key=lambda user: (user.meta.created_at_s, user.request.username))
         was_complete, self._is_complete = self._is_complete, all(one in self._listed for one in served)

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 
 from redoubt.config import file
 from redoubt.config.config import Config
 from redoubt.config.rewrite import rewrite_config
 from redoubt.data.work import Work
+from redoubt.node import Node
 from redoubt.reports import metrics
 from redoubt.resp.replies import NO_REPLY, OK, PONG, ErrorReply, Reply, encode_command
 from redoubt.search.loader import service_of
 from redoubt.statistics.accounts import ACCOUNTS_MAX
 from tests.redoubt.harness import Client, Harness
+from tests.test_tidy import ROOT
 
 PING = encode_command([b"PING"])
 SLOW = encode_command([b"LRANGE", b"missing", b"0", b"-1"])  # takes a millisecond on a `Server`
@@ -238,3 +242,11 @@ def test_a_malformed_limit_changes_nothing(value):
     server = Server("shop commands=5")
     assert isinstance(server.admin.ask("CONFIG", "SET", "user-limits", value), ErrorReply)
     assert server.admin.ask("CONFIG", "GET", "user-limits") == [b"user-limits", b"shop commands=5"]
+
+
+def test_a_server_starts_with_the_example_of_the_guide():
+    example = (ROOT / "docs/how-to/share-a-cluster.md").read_text().split("```text\nuser shop")[1]
+    config = Config(lambda path: "user shop" + example.partition("```")[0])
+    file.load(config, ["redis.conf"])
+    account = Node(config, Random(1), 0).state.accounts.by_name[b"shop"]
+    assert account.limits == {"connections": 200, "commands": 20000, "cpu": 250, "bandwidth": 50 << 20}

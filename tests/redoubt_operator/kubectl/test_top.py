@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from redoubt_operator.kubectl import top
+from redoubt.reports import metrics
+from redoubt_operator.kubectl import top, top_users
 from redoubt_operator.kubectl.cluster_snapshot import ClusterSnapshot
 from redoubt_operator.observe.samples import CLIENTS, COMMANDS, HITS, KEYS, LIMIT, MISSES, OFFSET, USED
+from tests.redoubt.clients.test_user_limits import Server
 from tests.redoubt_operator.fake_api import FakeApi
 from tests.redoubt_operator.kubectl_command import CLUSTERS, command
 
@@ -77,3 +80,26 @@ def test_cluster_that_does_not_exist_is_named(
         1,
         "kubectl redoubt: RedoubtCluster cash not found in namespace shop",
     )
+
+
+def test_users_are_summed_over_the_members(
+    api: FakeApi, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    server = Server("shop commands=100")
+    shop, web = server.log_in(), server.log_in("web")
+
+    async def scrape_texts(_: object, manifest: object, families: Iterable[str]) -> dict[str, str]:
+        shop.pipeline(*["PING"] * 200)
+        web.pipeline("LRANGE missing 0 -1", "FLUSHALL")
+        server.advance(1000)
+        text = "".join(metrics.render(server.node.state, set(families)))
+        return {"cache-0-0": text, "cache-1-0": text, "cache-1-1": ""}
+
+    monkeypatch.setattr(top_users, "scrape_texts", scrape_texts)
+    monkeypatch.setattr(top_users, "clock", itertools.count(100.0).__next__)
+    head, *rows, note = command(api, tmp_path, capsys, "top", "cache", "--users").output.splitlines()
+    assert head.split()[:4] == ["USER", "CLIENTS", "COMMANDS/S", "CPU"]
+    assert rows[0].split() == ["shop", "2", "200", "0m", "5Ki", "0Ki", "0", "0", "100%"]
+    assert rows[1].split() == ["web", "2", "4", "2m", "0Ki", "0Ki", "2", "2", "0%"]
+    assert note == "No user metrics from cache-1-1."
+    assert command(api, tmp_path, capsys, "top", "--sort", "cpu").status == 2

@@ -1,9 +1,9 @@
-// Latencies, search indexes and slow commands, queried from the members while the details section is open.
+// Latencies, users, indexes and slow commands, queried from the members while the details section is open.
 //
 // Members report counters since their start, so the page shows the difference between two responses.
 
 import { h } from "./dom.js";
-import { bytes, clock, count, duration } from "./format.js";
+import { bytes, clock, count, duration, percent } from "./format.js";
 
 const PARTS = { keys: "Keys", expires: "TTLs", values: "Values", buffers: "Buffers", startup: "Startup", fragmentation: "Fragmentation" };
 
@@ -35,6 +35,35 @@ function searchIndexes(pods, before) {
   ] : [];
 }
 
+/** Sum each user's connections and rates over the Pods. Throttling is that of the most throttled Pod. */
+function userRates(pods, before) {
+  const totals = new Map();
+  for (const [pod, { users = {}, at }] of pods) {
+    const earlier = before?.[pod];
+    for (const [user, { connections, ...counters }] of Object.entries(users)) {
+      const total = totals.get(user) ?? { connections: 0 };
+      totals.set(user, total);
+      total.connections += connections;
+      for (const [name, value] of earlier?.users ? Object.entries(counters) : []) {
+        const rate = Math.max(0, value - (earlier.users[user]?.[name] ?? 0)) / (at - earlier.at);
+        total[name] = name === "throttled" ? Math.max(total[name] ?? 0, Math.min(rate, 1)) : (total[name] ?? 0) + rate;
+      }
+    }
+  }
+  return [...totals].sort(([, one], [, other]) => other.cpu - one.cpu || other.connections - one.connections);
+}
+
+function usageByUser(pods, before) {
+  const rows = userRates(pods, before).map(([user, one]) => h("tr", {}, h("th", { scope: "row" }, user),
+    [count(one.connections), count(one.commands), percent(one.cpu), bytes(one.input), bytes(one.output), count(one.errors), count(one.denials), percent(one.throttled)]
+      .map((text) => h("td", { class: "number" }, text))));
+  const columns = ["User", "Connections", "Commands/s", "CPU", "In/s", "Out/s", "Errors/s", "Denials/s", "Throttled"];
+  return rows.length ? [
+    h("h3", {}, "Usage by user"),
+    h("table", {}, h("thead", {}, h("tr", {}, columns.map((name) => h("th", { scope: "col" }, name)))), h("tbody", {}, rows)),
+  ] : [];
+}
+
 function busiest(now, before) {
   const rows = Object.entries(now.commands ?? {}).map(([name, { calls, seconds }]) => {
     const { calls: callsBefore = 0, seconds: secondsBefore = 0 } = before?.commands?.[name] ?? {};
@@ -58,6 +87,7 @@ export function showDetails(name, now, before) {
           ...latencies(pod, one, before?.[pod]), h("td", {}, busiest(one, before?.[pod])),
           h("td", { class: "number" }, count(one.clients.connected)), h("td", { class: "number" }, count(one.clients.blocked)),
           h("td", { class: "number" }, bytes(one.savedBytes)), ...Object.keys(PARTS).map((part) => h("td", { class: "number" }, bytes(one.memory[part])))])))),
+    ...usageByUser(pods, before),
     ...searchIndexes(pods, before),
     h("h3", {}, "Slow log"),
     slow.length ? h("ol", {}, slow.map(({ pod, at, us, command, arguments: number, pipelined }) =>

@@ -6,16 +6,19 @@ never becomes a blocker or a condition of the cluster.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import astuple, replace
 from typing import Final
 
 from redoubt_operator.model import names
+from redoubt_operator.model.observation import Unknown
 from redoubt_operator.model.password_record import ManagedUser, RecordSecret
+from redoubt_operator.model.user_limits import DIRECTIVE, entries_of
 from redoubt_operator.model.user_requests import UserDecision, UserReason, UserRequest
 from redoubt_operator.plan.auth.users import all_members_accept, has_rules, rule_error
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.resource.acl_rules import CERTIFICATE_RULE, normal_form
 from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.user_limits import granted_limits
 from redoubt_operator.resource.user_policy import (
     DENIED_WITH_DANGEROUS,
     certificate_rule,
@@ -45,7 +48,7 @@ def decide_users(spec: ClusterSpec, view: ClusterView) -> dict[str, UserDecision
                     "A deleted user counts for five more minutes."
                 )
                 decision = UserDecision(request, UserReason.TOO_MANY_USERS, message)
-        decisions[request.username] = decision
+        decisions[request.username] = _with_limits(spec, view, decision)
     return decisions
 
 
@@ -77,7 +80,7 @@ def _requests(view: ClusterView, recorded: Mapping[str, ManagedUser]) -> Iterato
         for username, kept in recorded.items():
             if username not in listed and not kept.unlisted_since_s:
                 namespace, _, name = username.removeprefix(names.REQUESTED_USER_PREFIX).partition(".")
-                yield UserRequest(namespace, name, _without_certificate(kept.rules or ()))
+                yield UserRequest(namespace, name, _without_certificate(kept.rules or ()), limits=None)
 
 
 def _decide(
@@ -107,6 +110,28 @@ def _decide(
         message = f"Every member has the ACL user.{_certificate_note(spec, request, decision.rules)}"
         return replace(decision, reason=UserReason.APPLIED, message=message)
     return decision
+
+
+def _with_limits(spec: ClusterSpec, view: ClusterView, decision: UserDecision) -> UserDecision:
+    """Add the granted limits. A user is applied only when the members have those limits too."""
+    request, policy = decision.request, spec.user_policy
+    if decision.rules is None or request.limits is None:
+        return decision
+    limits = granted_limits(request.limits, policy.default_limits, policy.max_limits)
+    decision = replace(decision, limits=limits)
+    if decision.reason is not UserReason.APPLIED:
+        return decision
+    configs = [one.config for one in view.reachable_servers if not isinstance(one.config, Unknown)]
+    values = [one[DIRECTIVE] for one in configs if DIRECTIVE in one]
+    if any(entries_of(value).get(request.username, "") != limits.text for value in values):
+        message = "Waiting for every member to have the user's limits."
+        return replace(decision, reason=UserReason.PENDING, message=message)
+    note = ""
+    if limits.text and len(values) < len(configs):
+        note = " The limits do not apply on members whose image is too old."
+    elif any(own > granted for own, granted in zip(astuple(request.limits), astuple(limits), strict=True)):
+        note = " The cluster's spec.userPolicy.maxLimits has lowered the limits. See status.limits."
+    return replace(decision, message=decision.message + note)
 
 
 def _check_rules(

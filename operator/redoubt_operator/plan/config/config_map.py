@@ -13,6 +13,7 @@ from redoubt_operator.plan.config.live_config import (
     unknown_directives,
     unsettled_directives,
 )
+from redoubt_operator.plan.config.user_limits import user_limit_directives
 from redoubt_operator.plan.core.conditions import age_s
 from redoubt_operator.plan.core.draft import WAITING_S, Draft
 from redoubt_operator.plan.core.view import ClusterView
@@ -33,7 +34,7 @@ def reconcile_config_map(spec: ClusterSpec, view: ClusterView, draft: Draft, now
     if not isinstance(maps, Unknown):
         name = names.config_map_name(meta.name)
         live = next((one for one in maps if one["metadata"]["name"] == name), {})
-    lines = str((live.get("data") or {}).get(objects.CONFIG_FILE, "")).splitlines()
+    lines = objects.redis_conf_lines(view.seen)
     refused = (
         one.directive
         for one in refused_directives(spec, view)
@@ -43,10 +44,10 @@ def reconcile_config_map(spec: ClusterSpec, view: ClusterView, draft: Draft, now
     unsettled = unsettled_directives(spec, view, is_tried=is_tried)
     left_out = {*unknown_directives(spec, view), *refused, *unsupported_sentinel_directives(view, lines)}
     durability = durability_directives(spec, view)
-    further = {**external_directives(spec, view, lines), **durability}
-    wanted = objects.config_map(
-        spec, meta, left_out - durability.keys(), unsettled - durability.keys(), live, further
-    )
+    limits = user_limit_directives(spec, view, draft)
+    further = {**external_directives(spec, view, lines), **durability, **limits}
+    own = durability.keys() | limits.keys()
+    wanted = objects.config_map(spec, meta, left_out - own, unsettled - own, live, further)
     if objects.TLS_CONFIG_FILE in (live.get("data") or {}).keys() - wanted["data"].keys():
         draft.do(
             ApplyObject(wanted, "Removing the TLS configuration because no Pod has a certificate."), WAITING_S

@@ -4,6 +4,7 @@ live_config.py reports the blocker. The CRD cannot reject such a directive, beca
 valid.
 """
 
+from redoubt_operator.model import user_limits
 from redoubt_operator.plan.core.draft import Blocker
 from redoubt_operator.resource.durability import DURABILITY_DIRECTIVES
 from redoubt_operator.resource.reserved_directives import WITHHELD
@@ -23,6 +24,8 @@ def ignored_directive(name: str, value: str) -> Blocker:
         hint = f"Remove spec.config.{name}."
         if name in DURABILITY_DIRECTIVES:
             hint += " Use spec.durability instead."
+        elif name == user_limits.DIRECTIVE:
+            hint += " Set the limits of a RedoubtUser or in spec.users instead."
     else:
         evidence = f"Directive {name} has no effect, because the servers do not support it."
         hint = f"Correct the name of spec.config.{name}, or remove the directive."

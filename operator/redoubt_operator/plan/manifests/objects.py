@@ -11,7 +11,7 @@ from typing import Any, Final
 from redoubt_operator.model import names
 from redoubt_operator.model.certificate import CA_BUNDLE, CERTIFICATE, KEY
 from redoubt_operator.model.custom_metadata import with_metadata
-from redoubt_operator.model.observation import ClusterMeta, Manifest
+from redoubt_operator.model.observation import ClusterMeta, Manifest, Observation, Unknown
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.spec import ClusterSpec, Reclaim
 from redoubt_operator.resource.tls import phase_directives
@@ -74,6 +74,13 @@ def config_map(
         lines += [f"{name} {value}" for name, value in encrypted.items()]
         data[TLS_CONFIG_FILE] = "\n".join(line for line in lines if line) + "\n"
     return owned_object("v1", "ConfigMap", names.config_map_name(meta.name), meta, {"data": data})
+
+
+def redis_conf_lines(seen: Observation) -> list[str]:
+    """Return the lines of the observed redis.conf."""
+    maps = () if isinstance(seen.config_maps, Unknown) else seen.config_maps
+    own = (one for one in maps if one["metadata"]["name"] == names.config_map_name(seen.meta.name))
+    return next((str((one.get("data") or {}).get(CONFIG_FILE, "")).splitlines() for one in own), [])
 
 
 def auth_secret(meta: ClusterMeta) -> Manifest:

@@ -41,10 +41,10 @@ def _users(users: Iterable[ManagedUser]) -> Iterable[str]:
 
 def _user(name: str, state: str, digests: Iterable[str], rules: Iterable[str]) -> str:
     words = [name, "reset", state, *(f"#{digest}" for digest in digests), *rules]
-    return " ".join(["user", *(_quoted(word) for word in words)])
+    return " ".join(["user", *(quoted(word) for word in words)])
 
 
-def _quoted(word: str) -> str:
+def quoted(word: str) -> str:
     """Quote a word for redis.conf and the inline protocol."""
     letters = (f"\\x{ord(one):02x}" if one in '"\\' or ord(one) < 32 else one for one in word)
     return f'"{"".join(letters)}"'

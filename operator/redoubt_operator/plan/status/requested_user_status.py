@@ -9,6 +9,7 @@ from redoubt_operator.model import names
 from redoubt_operator.model.observation import Manifest
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.model.user_requests import UserDecision, UserReason
+from redoubt_operator.resource.user_limits import limits_status
 
 
 def requested_user_status(resource: Manifest, decision: UserDecision, now_s: float) -> dict[str, Any]:
@@ -36,4 +37,6 @@ def requested_user_status(resource: Manifest, decision: UserDecision, now_s: flo
         status["username"] = decision.request.username
         status["secretName"] = names.user_secret_name(decision.request.name)
         status["acl"] = list(decision.rules)
+        if decision.limits is not None and decision.limits.text:
+            status["limits"] = limits_status(decision.limits)
     return status

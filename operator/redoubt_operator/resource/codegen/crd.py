@@ -28,6 +28,7 @@ from redoubt_operator.resource.auth import KEY_NEEDS_NAME, NOPASS_NEEDS_DEFAULT
 from redoubt_operator.resource.backup import NAME_OR_TIME, ONE_SOURCE_OF_DATA
 from redoubt_operator.resource.codegen.customization_rules import add_customization_rules
 from redoubt_operator.resource.codegen.resource_schema import (
+    INT_OR_STRING,
     MISSPELLINGS,
     mistake_rules,
     quantity_schema,
@@ -298,6 +299,8 @@ def _value_schema(hint: Any, keywords: dict[str, Any]) -> Schema:
         return {"type": "boolean"}
     if hint is int:
         return {"type": "integer", "format": "int32", **_only(keywords, "minimum", "maximum")}
+    if "pattern" in keywords:  # A positive quantity. CEL rules would take twice the space.
+        return {INT_OR_STRING: True, "minimum": 1, "pattern": keywords["pattern"]}
     if keywords.get("quantity"):
         return {**quantity_schema(), **_only(keywords, "maxLength")}
     if keywords.get("duration"):

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from redoubt_operator.resource import quantity
 from redoubt_operator.resource.resource_mistakes import MILLIBYTES
+from redoubt_operator.resource.user_limits import BANDWIDTH_PATTERN, CPU_PATTERN
 
 Schema = dict[str, Any]
 
@@ -45,7 +46,7 @@ def quantity_schema() -> Schema:
 def is_quantity(schema: Schema) -> bool:
     """Return whether a schema describes a quantity."""
     messages = (rule["message"] for rule in schema.get("x-kubernetes-validations", ()))
-    return schema.get("pattern") == QUANTITY or quantity.SYNTAX in messages
+    return schema.get("pattern") in (QUANTITY, CPU_PATTERN, BANDWIDTH_PATTERN) or quantity.SYNTAX in messages
 
 
 def resource_list_schema() -> Schema:

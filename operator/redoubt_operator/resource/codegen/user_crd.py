@@ -11,6 +11,7 @@ from redoubt_operator.model import names
 from redoubt_operator.resource.codegen.backup_crds import Column, single_version_crd
 from redoubt_operator.resource.codegen.crd import Schema, object_schema
 from redoubt_operator.resource.codegen.status_schema import condition_schema, status_of, text
+from redoubt_operator.resource.user_limits import Limits
 from redoubt_operator.resource.user_policy import DNS_LABEL, RULE_FORMS, RULE_PATTERN
 from redoubt_operator.resource.user_resource import UserSpec
 
@@ -69,6 +70,7 @@ def _status() -> Schema:
                 "description": "Granted ACL rules, including the denials of the cluster's policy.",
                 "items": {"type": "string"},
             },
+            "limits": {**object_schema(Limits), "description": "Granted limits on each server."},
             "conditions": {
                 "type": "array",
                 "description": "Ready, Reconciling and Stalled conditions, as kstatus defines them.",
