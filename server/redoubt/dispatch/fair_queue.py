@@ -47,6 +47,7 @@ class FairQueue:
         self.round_us = HEAVY_US  # the limit for `used_us`
         self.round_ended_us = 0  # 0 unless the last round left sessions waiting
         self.has_yielded = False
+        self.has_large_output = False  # in this iteration
         self.chosen: Session | None = None  # the session that `next_session` returned last
         state.config.on_change("user-limits", self.wake_all)
 
@@ -74,6 +75,7 @@ class FairQueue:
             ctx.is_heavy = cost_us >= HEAVY_US
         if cost_us >= HEAVY_US or ctx is self.chosen:
             self.used_us += cost_us
+            self.has_large_output |= cost_us > 2 * duration_us
         if account is ctx.account and is_rate_limited(ctx):
             account.command_bucket.spend(count)
             account.cpu_bucket.spend(duration_us)
@@ -115,11 +117,13 @@ class FairQueue:
         return None
 
     def end_round(self) -> None:
-        if not self.ready:
+        # Writing a round's own large replies must not count as other work, or rounds would keep growing.
+        if not self.ready or self.has_large_output:
             self.round_ended_us = 0
         elif not self.has_yielded:
             self.round_ended_us = self.clock_us()
         self.chosen = None
+        self.has_large_output = False
         self.used_us = 0
         self.round_us = HEAVY_US
 

@@ -227,11 +227,10 @@ class ClientConnections(LinkOwner):
                     note_large(ctx, argv, reply, size)
                 if ctx.is_blocked or ctx.closes_after_flush or ctx.is_closed:
                     break
-                if out_bytes > out_bytes_max or count >= TURN_COMMANDS_MAX or ctx.is_interrupted:
+                if out_bytes > out_bytes_max or ctx.is_interrupted:
                     interrupt(ctx)
                     break
-                is_used_up = count >= count_max or dispatcher.untimed_start_us >= until_us
-                if is_used_up and parser.pending_bytes() and not is_in_transaction(ctx):
+                if (count >= count_max or dispatcher.untimed_start_us >= until_us) and may_yield(ctx, count):
                     interrupt(ctx)
                     break
         except ProtocolError as error:
@@ -329,6 +328,11 @@ def interrupt(ctx: Session) -> None:
     ctx.is_interrupted = True
     ctx.is_paused = True
     ctx.state.resumable.append(ctx)
+
+
+def may_yield(ctx: Session, count: int) -> bool:
+    """Return whether to interrupt a batch that has used its time or its allowance with `count` commands."""
+    return count >= TURN_COMMANDS_MAX or (ctx.parser.pending_bytes() > 0 and not is_in_transaction(ctx))
 
 
 def limit_request(ctx: Session) -> None:

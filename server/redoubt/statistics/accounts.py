@@ -26,13 +26,15 @@ class TokenBucket:
 
     def __init__(self, rate: int) -> None:
         self.rate = rate
-        self.credit = rate * BURST_MS
+        self.credit_max = rate * BURST_MS
+        self.credit_min = -rate * DEBT_MS_MAX
+        self.credit = self.credit_max
 
     def refill(self, elapsed_ms: int) -> None:
-        self.credit = min(self.credit + self.rate * elapsed_ms, self.rate * BURST_MS)
+        self.credit = min(self.credit + self.rate * elapsed_ms, self.credit_max)
 
     def spend(self, amount: int) -> None:
-        self.credit = max(self.credit - amount * 1000, -self.rate * DEBT_MS_MAX)
+        self.credit = max(self.credit - amount * 1000, self.credit_min)
 
     def wait_ms(self) -> int:
         """Return the time until the credit is positive."""
