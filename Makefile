@@ -89,6 +89,7 @@ bench-server: $(VENV)/.installed $(COMPILED_MARK)
 	@$(BIN)/python -u -m bench.vectors --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.search --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.latency --write docs/reference/benchmarks.md
+	@$(BIN)/python -u -m bench.sharing --write docs/reference/benchmarks.md
 	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.pauses --write docs/reference/benchmarks.md
 	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.large_values --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.memory --write docs/reference/benchmarks.md
