@@ -172,7 +172,7 @@ def test_a_cheap_command_waits_for_one_heavy_batch_however_many_clients_flood():
         server.iterate()
         assert light.replies() == [PONG] and statistics.keyspace_misses - before <= 1
     done = [len(client.replies()) - 1 for client in heavy]
-    assert min(done) > 0 and sum(done) >= 45, "cheap clients starve nobody"
+    assert min(done) > 0 and sum(done) >= 45, "cheap clients must not starve the heavy clients"
     assert done[-1] >= sum(done) / 3, "more connections give a user no more time"
     server.turn()
     assert statistics.keyspace_misses == 1000
