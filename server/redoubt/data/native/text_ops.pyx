@@ -10,6 +10,26 @@ from libc.stdint cimport int64_t, uint16_t, uint32_t
 from libc.string cimport memcpy
 
 cdef extern from *:
+    """
+    typedef uint32_t Words __attribute__((vector_size(16), aligned(4), may_alias));
+
+    /* Return the start of the first 8 words that have a 0 or one of four words, or of the last few words. */
+    static Py_ssize_t skip_others(
+        const uint32_t *words, Py_ssize_t at, Py_ssize_t count, const uint32_t *four
+    ) {
+        const uint32_t a = four[0], b = four[1], c = four[2], d = four[3];
+        for (; at + 8 <= count; at += 8) {
+            Words x = *(const Words *)(words + at), y = *(const Words *)(words + at + 4);
+            Words hits = (Words)((x == 0) | (x == a) | (x == b) | (x == c) | (x == d)
+                | (y == 0) | (y == a) | (y == b) | (y == c) | (y == d));
+            uint64_t halves[2];
+            memcpy(halves, &hits, 16);
+            if (halves[0] | halves[1]) break;
+        }
+        return at;
+    }
+    """
+    Py_ssize_t skip_others(const uint32_t *words, Py_ssize_t at, Py_ssize_t count, const uint32_t *four)
     void __builtin_prefetch(const void *address)
 
 cdef enum:
@@ -17,7 +37,7 @@ cdef enum:
     ROWS_MAX = 65535
     # A block with at least one of this many ids finds its rows in a table, instead of by binary search.
     TABLE_SPAN = 32
-    # The loops over a document first test this many words at once, which the C compiler vectorizes.
+    # As in `skip_others`.
     STRIDE = 8
 
 ROW_SHIFT = SHIFT
@@ -83,45 +103,30 @@ def positions(
     cdef Py_ssize_t row = -1, at = 0, found = 0, room = 0, past
     cdef int64_t gaps = 0
     cdef int64_t *places = NULL
-    if not wanted.shape[0]:
+    cdef Py_ssize_t last = wanted.shape[0] - 1
+    cdef uint32_t number
+    if last < 0:
         return b""
+    cdef uint32_t[4] four = [wanted[0], wanted[min(1, last)], wanted[min(2, last)], wanted[last]]
     try:
-        while (at := _skip(numbers, at, count, wanted)) < count:
+        while (at := skip_others(numbers, at, count, four) if last < 4 else at) < count:
             past = min(at + STRIDE, count)
             if found + STRIDE > room:
                 room = 2 * room + 1024
                 places = <int64_t *>_allocated(PyMem_Realloc(places, 8 * room))
             while at < past:
-                if _find(&wanted[0], wanted.shape[0], numbers[at]) >= 0:
+                number = numbers[at]
+                if number - four[0] <= four[3] - four[0] and _find(&wanted[0], last + 1, number) >= 0:
                     while row + 1 < rows and firsts[row + 1] <= at:
                         row += 1
                     places[found] = at + gaps + row * (<int64_t>1 << SHIFT)
                     found += 1
-                if not numbers[at]:
+                if not number:
                     gaps += boundary_gap
                 at += 1
         return PyBytes_FromStringAndSize(<char *>places, 8 * found)
     finally:
         PyMem_Free(places)
-
-
-cdef inline Py_ssize_t _skip(
-    const uint32_t *numbers, Py_ssize_t at, Py_ssize_t count, const uint32_t[::1] wanted
-) noexcept:
-    """Pass the strides that certainly have neither a boundary nor a wanted word."""
-    cdef Py_ssize_t last = wanted.shape[0] - 1
-    cdef uint32_t a = wanted[0], b = wanted[min(1, last)], c = wanted[min(2, last)], d = wanted[last]
-    cdef uint32_t number, hits
-    cdef int offset
-    while last < 4 and at + STRIDE <= count:
-        hits = 0
-        for offset in range(STRIDE):
-            number = numbers[at + offset]
-            hits |= (number == 0) | (number == a) | (number == b) | (number == c) | (number == d)
-        if hits:
-            break
-        at += STRIDE
-    return at
 
 
 cdef class Block:

@@ -56,15 +56,15 @@ class Column(Generic[V]):
         return list(map(values.__getitem__, (rows - (first - first % PAGE_ROWS)).tolist()))
 
     def put(self, row: int, value: V | None) -> None:
-        page = self.by_page.get(row // PAGE_ROWS)
+        page, at = self.by_page.get(row // PAGE_ROWS), row % PAGE_ROWS
         if page is None:
             if value is None:
                 return
             page = self.by_page[row // PAGE_ROWS] = [None] * PAGE_ROWS
             self.size_bytes += allocated_bytes(page)
-        if (old := page[row % PAGE_ROWS]) is not None:
+        if (old := page[at]) is not None:
             self.size_bytes -= self._size_of(old)
-        page[row % PAGE_ROWS] = value
+        page[at] = value
         if value is not None:
             self.size_bytes += self._size_of(value)
             if row >= self._length:

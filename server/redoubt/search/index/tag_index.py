@@ -61,13 +61,18 @@ class TagIndex(FieldIndex):
         return 0 if text is None or text is self._by_document.get(document_id) else allocated_bytes(text)
 
     def _store_tags(self, document_id: int, values: list[bytes]) -> Work[None]:
+        stored = self._by_document.get(document_id)
+        if (
+            stored is None and len(values) == 1 and (tag := self._only_tag(values[0]))
+        ):  # the usual new document
+            self._by_document.put(document_id, self._add(tag, document_id))
+            return
         new: list[bytes] = []
         for count, tag in enumerate(self._split(values), 1):
             if tag or b"INDEXEMPTY" in self.field.flags:
                 new.append(self.normalized(tag))
             if not count % VALUES_PER_STEP:
                 yield
-        stored = self._by_document.get(document_id)
         old = [stored] if isinstance(stored, bytes) else list(stored or ())
         if new == old:
             return
@@ -96,6 +101,12 @@ class TagIndex(FieldIndex):
         yield from self._by_document.free()
         while self.tags.free_block():
             yield
+
+    def _only_tag(self, value: bytes) -> bytes:
+        """Return the tag of a value that needs no splitting, or else an empty string."""
+        if not (separator := self.field.separator):
+            return self.normalized(value)
+        return b"" if separator in value else self.normalized(value.strip())
 
     def _split(self, values: list[bytes]) -> Iterator[bytes]:
         if not (separator := self.field.separator):

@@ -6,9 +6,9 @@ that they can travel between nodes. Ties are in the order of the IDs, which SORT
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from itertools import compress, islice, repeat
-from operator import gt, is_, is_not, lt
+from operator import gt, is_, lt
 from typing import Any, Final, TypeAlias
 
 import numpy as np
@@ -126,18 +126,17 @@ def _by_text(ids: BitMap, column: Column[bytes], is_descending: bool, count: int
     for _, chunk in _chunks(ids, step, sign):
         rows = as_array(chunk)
         values: list[Any] = column.many(rows)[::sign]
-        places = range(len(values))
-        present: Iterable[int] = places
-        texts, missing = values, []
-        if not all(values):
-            missing = list(islice(compress(places, map(is_, values, repeat(None))), count))
-            present = list(compress(places, map(is_not, values, repeat(None))))
-            texts = list(map(values.__getitem__, present))
-        if last is not None:
-            present = compress(present, map(beats, texts, repeat(last)))
-        chosen = (sorted(present, key=values.__getitem__, reverse=is_descending) + missing)[:count]
-        if chosen and len(chosen) == count and values[chosen[-1]] is not None:
+        texts = set(values)  # A tag has few distinct values, which a set finds without comparing them.
+        places, has_missing = range(len(values)), None in texts
+        texts.discard(None)
+        better = texts if last is None else compress(texts, map(beats, texts, repeat(last)))
+        leading = set(sorted(better, reverse=is_descending)[:count])
+        present = compress(places, map(leading.__contains__, values)) if leading else ()
+        chosen = sorted(present, key=values.__getitem__, reverse=is_descending)[:count]
+        if len(chosen) == count > 0:
             last = values[chosen[-1]]
+        elif has_missing and last is None:
+            chosen += islice(compress(places, map(is_, values, repeat(None))), count - len(chosen))
         keys = (sort_key(values[place], is_descending) for place in chosen)
         yield from _offer(best, keys, rows[::sign][chosen].tolist(), sign)
         if len(ids) > step:

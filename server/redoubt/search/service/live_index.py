@@ -47,6 +47,7 @@ RELIEVED_KEYS: Final = 224
 # indexes the oldest key. That bounds both the wait of a query and the memory that maxmemory has not seen yet.
 CHANGED_KEYS_MAX: Final = 512
 KEYS_PER_SCAN: Final = 64
+VERIFIED_PER_STEP: Final = 4
 # An index counts as built with this many vectors outside its graphs. Brute force searches them about as fast.
 PENDING_VECTORS_MAX: Final = 1024
 # A document that needs more memory can fail like an invalid one. The margins below the hard limit cover this
@@ -241,8 +242,13 @@ class LiveIndex:
         self._step(self._changed_key if self.changed else self._expired_key)
 
     def scan_step(self) -> None:
-        """Work on the next key of the scans."""
-        self._step(self._scanned_key)
+        """Work on the next key of the scans, or on several keys whose texts an image already has."""
+        corpus = self.index.corpus
+        position_count = corpus.position_count
+        for _ in range(VERIFIED_PER_STEP if self.index.unverified else 1):
+            self._step(self._scanned_key)
+            if self._update is not None or not self._scans or corpus.position_count != position_count:
+                break
 
     def leftover_step(self) -> None:
         """Work on the next leftover."""
