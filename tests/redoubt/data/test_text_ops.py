@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from redoubt.data.native import text_ops
 from tests.redoubt.twins import twin_of
 
-WORDS = st.lists(st.integers(0, 30) | st.integers(1, 2000), max_size=40).map(
+WORDS = st.lists(st.integers(0, 30) | st.integers(4090, 4130), max_size=40).map(
     lambda words: bytes(array("I", words))
 )
 PAGES = st.dictionaries(st.integers(0, 3), st.lists(st.none() | WORDS, min_size=2, max_size=2))
@@ -30,7 +30,7 @@ def test_the_positions_match_the_twin(columns: list[dict], ids: array, wanted: a
     twin = twin_of(text_ops)
     words, starts = text_ops.joined(columns, 2, ids)
     assert (words, starts) == twin.joined(columns, 2, ids)
-    for some in (wanted, wanted[:1], wanted[:4], wanted[:5]):
+    for some in (wanted, wanted[:1]):
         assert text_ops.positions(words, starts, some, 98) == twin.positions(words, starts, some, 98)
 
 

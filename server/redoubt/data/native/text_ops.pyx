@@ -6,30 +6,10 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_FromSt
 from cpython.list cimport PyList_CheckExact, PyList_GET_ITEM, PyList_GET_SIZE
 from cpython.mem cimport PyMem_Calloc, PyMem_Free, PyMem_Malloc, PyMem_Realloc
 from cpython.ref cimport PyObject
-from libc.stdint cimport int64_t, uint16_t, uint32_t
-from libc.string cimport memcpy
+from libc.stdint cimport int64_t, uint8_t, uint16_t, uint32_t
+from libc.string cimport memcpy, memset
 
 cdef extern from *:
-    """
-    typedef uint32_t Words __attribute__((vector_size(16), aligned(4), may_alias));
-
-    /* Return the start of the first 8 words that have a 0 or one of four words, or of the last few words. */
-    static Py_ssize_t skip_others(
-        const uint32_t *words, Py_ssize_t at, Py_ssize_t count, const uint32_t *four
-    ) {
-        const uint32_t a = four[0], b = four[1], c = four[2], d = four[3];
-        for (; at + 8 <= count; at += 8) {
-            Words x = *(const Words *)(words + at), y = *(const Words *)(words + at + 4);
-            Words hits = (Words)((x == 0) | (x == a) | (x == b) | (x == c) | (x == d)
-                | (y == 0) | (y == a) | (y == b) | (y == c) | (y == d));
-            uint64_t halves[2];
-            memcpy(halves, &hits, 16);
-            if (halves[0] | halves[1]) break;
-        }
-        return at;
-    }
-    """
-    Py_ssize_t skip_others(const uint32_t *words, Py_ssize_t at, Py_ssize_t count, const uint32_t *four)
     void __builtin_prefetch(const void *address)
 
 cdef enum:
@@ -37,8 +17,8 @@ cdef enum:
     ROWS_MAX = 65535
     # A block with at least one of this many ids finds its rows in a table, instead of by binary search.
     TABLE_SPAN = 32
-    # As in `skip_others`.
-    STRIDE = 8
+    # A table of this many marks rules out most words with one predictable branch.
+    MARKS = 4096
 
 ROW_SHIFT = SHIFT
 
@@ -100,30 +80,30 @@ def positions(
     cdef const uint32_t *numbers = <const uint32_t *>PyBytes_AS_STRING(words)
     cdef const int64_t *firsts = <const int64_t *>PyBytes_AS_STRING(starts)
     cdef Py_ssize_t count = len(words) // 4, rows = len(starts) // 8
-    cdef Py_ssize_t row = -1, at = 0, found = 0, room = 0, past
+    cdef Py_ssize_t row = -1, at, found = 0, room = 0
     cdef int64_t gaps = 0
     cdef int64_t *places = NULL
-    cdef Py_ssize_t last = wanted.shape[0] - 1
-    cdef uint32_t number
-    if last < 0:
+    cdef uint8_t[MARKS] marks
+    if not wanted.shape[0]:
         return b""
-    cdef uint32_t[4] four = [wanted[0], wanted[min(1, last)], wanted[min(2, last)], wanted[last]]
+    memset(marks, 0, MARKS)
+    marks[0] = 1
+    for at in range(wanted.shape[0]):
+        marks[wanted[at] & (MARKS - 1)] = 1
     try:
-        while (at := skip_others(numbers, at, count, four) if last < 4 else at) < count:
-            past = min(at + STRIDE, count)
-            if found + STRIDE > room:
-                room = 2 * room + 1024
-                places = <int64_t *>_allocated(PyMem_Realloc(places, 8 * room))
-            while at < past:
-                number = numbers[at]
-                if number - four[0] <= four[3] - four[0] and _find(&wanted[0], last + 1, number) >= 0:
-                    while row + 1 < rows and firsts[row + 1] <= at:
-                        row += 1
-                    places[found] = at + gaps + row * (<int64_t>1 << SHIFT)
-                    found += 1
-                if not number:
-                    gaps += boundary_gap
-                at += 1
+        for at in range(count):
+            if not marks[numbers[at] & (MARKS - 1)]:
+                continue
+            if _find(&wanted[0], wanted.shape[0], numbers[at]) >= 0:
+                if found == room:
+                    room = 2 * room + 1024
+                    places = <int64_t *>_allocated(PyMem_Realloc(places, 8 * room))
+                while row + 1 < rows and firsts[row + 1] <= at:
+                    row += 1
+                places[found] = at + gaps + row * (<int64_t>1 << SHIFT)
+                found += 1
+            if not numbers[at]:
+                gaps += boundary_gap
         return PyBytes_FromStringAndSize(<char *>places, 8 * found)
     finally:
         PyMem_Free(places)
