@@ -20,9 +20,11 @@ import redoubt.node  # noqa: F401 - imports, and so declares, every command of a
 from redoubt.command_table.declare import BLOCKING, Row, all_rows
 from redoubt.command_table.usage import BLOCK, KEY, ONEOF, PURE_TOKEN, Argument
 from redoubt.resp.replies import ErrorReply, encode_command
+from testbed import native_loader
 from testbed.ports import free_port
 from testbed.processes import ROOT, Connection, ServerProcess, as_bytes, environment, server_command
 from tests.redoubt.commands.count_steps import STEPS_MAX
+from tests.redoubt.twins import needs_system_allocator
 
 pytestmark = [
     pytest.mark.process,
@@ -84,7 +86,9 @@ class CappedServer(ServerProcess):
     """A server that the system refuses more memory than `MEMORY_MAX`."""
 
     def __init__(self) -> None:
-        super().__init__(["prlimit", f"--as={MEMORY_MAX}", *server_command()], (), free_port())
+        # ASan reserves terabytes of addresses, and limits the resident memory itself.
+        cap = [] if native_loader.is_sanitized() else ["prlimit", f"--as={MEMORY_MAX}"]
+        super().__init__([*cap, *server_command()], (), free_port())
 
     def leave_room(self, size_bytes: int) -> None:
         """Let the process grow by so much and no more."""
@@ -246,6 +250,7 @@ def test_a_reply_is_no_larger_than_the_dataset(
     assert b"ERR the reply would exceed 536870912 bytes" in client.ask(*call).text
 
 
+@needs_system_allocator
 def test_who_finds_no_memory_fails_alone() -> None:
     server = CappedServer()
     try:

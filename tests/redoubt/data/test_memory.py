@@ -13,6 +13,7 @@ from redoubt.data.keyspace.memory import parts_of, usage_of, used_memory
 from redoubt.data.storage.sizes import PACKED
 from testbed.processes import ROOT, environment
 from tests.redoubt.harness import Harness
+from tests.redoubt.twins import needs_system_allocator
 
 # Fills a keyspace in a fresh process and prints: growth of the resident memory, used_memory.
 PROGRAM = """
@@ -116,6 +117,7 @@ def test_an_empty_keyspace_holds_nothing() -> None:
         "streams of 10 entries",
     ],
 )
+@needs_system_allocator
 def test_structures_are_counted_within_15_percent_of_the_growth_of_the_process(shape: str) -> None:
     words = [sys.executable, "-m", "bench.memory_accuracy", "--shape", shape, "--turns", "1"]
     output = subprocess.run(words, capture_output=True, check=True, env=environment(), cwd=ROOT).stdout

@@ -16,6 +16,7 @@ from redoubt.data.vectors.segments import MASKED, NO_LINK
 from redoubt.data.vectors.store import EXACT
 from redoubt.data.work import finish
 from tests.redoubt.data.test_vector_store import Bed
+from tests.redoubt.twins import needs_system_allocator
 
 on_linux = pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
 
@@ -95,6 +96,7 @@ def test_writers_free_masked_rows_without_any_tick():
 
 
 @on_linux
+@needs_system_allocator
 def test_building_replacing_and_dissolving_need_no_second_copy_of_the_vectors():
     warm = Bed(1100, dimensions=4096)  # the first use of a library allocates its buffers
     warm.store.ef_construction = 1

@@ -59,7 +59,7 @@ class LiveIndex:
     """An index, and the keys that it has yet to read."""
 
     def __init__(
-        self, state: ServerState, record: Record, definition: Definition, image: Index | None
+        self, state: ServerState, record: Record, definition: Definition, image: Index | None = None
     ) -> None:
         self.state = state
         self.record = record
