@@ -33,6 +33,8 @@ _QUANTIZERS: Final = {
 }
 _ONE: Final = np.ones((), np.float32)
 _FLOAT32_MAX: Final = np.finfo(np.float32).max
+# Rounding a unit vector to FLOAT16 changes its squared length by less than this.
+FLOAT16_ERROR_MAX: Final = 0.001
 # Stores with equal options share a codec. An application has only a few kinds of vectors.
 SHARED_CODECS_MAX: Final = 64
 
@@ -124,9 +126,6 @@ class ScalarCodec(Codec):
     the squared Euclidean distance is insensitive to that, and equals the cosine distance of unit vectors.
     """
 
-    # Rounding a unit vector changes its squared length by less than this.
-    length_error_max = 0.001
-
     def __init__(self, options: VectorOptions) -> None:
         super().__init__(options)
         self.quantizer = self._new_quantizer()
@@ -159,7 +158,7 @@ class ScalarCodec(Codec):
         raw[positions] = heap
         distances = self.distances(raw[:count])
         if self.is_cosine:
-            self._correct_zero_vectors(distances, query, chosen)
+            _correct_zero_vectors(distances, query, chosen)
         return distances
 
     def new_storage(self) -> tuple[Any, Any]:
@@ -176,20 +175,18 @@ class ScalarCodec(Codec):
         self.quantizer.compute_codes_c(pointer(vector), pointer(code), 1)
         return code
 
-    def _correct_zero_vectors(self, distances: Distances, query: Operand, codes: Codes) -> None:
-        """Give zero vectors the cosine distance 1. The Euclidean formula gives about 0.5 instead."""
-        if query.any():
-            suspects = np.flatnonzero(abs(distances - 0.5) < self.length_error_max)
-            is_zero = (codes[suspects] == np.frombuffer(self.zero_code, np.uint8)).all(axis=1)
-            distances[suspects[is_zero]] = 1
-        else:
-            distances.fill(1)
+
+def _correct_zero_vectors(distances: Distances, query: Operand, codes: Codes) -> None:
+    """Give zero vectors the cosine distance 1. The Euclidean formula gives about 0.5 instead."""
+    if query.any():
+        suspects = np.flatnonzero(abs(distances - 0.5) < FLOAT16_ERROR_MAX)
+        distances[suspects[~codes[suspects].any(axis=1)]] = 1
+    else:
+        distances.fill(1)
 
 
 class RangeCodec(ScalarCodec):
     """Divides the range of each dimension into 256 levels. A component outside its range takes the limit."""
-
-    length_error_max = 0.05
 
     def query(self, vector: Vector) -> Operand:
         return Codec.query(self, vector)

@@ -121,6 +121,8 @@ class Budget(MemoryBudget):
         return max(levels.work, min(self.real_bytes - readers + levels.margin, levels.short))
 
     def growth_room(self) -> int:
+        if not self.limit_bytes:
+            return UNLIMITED_BYTES
         # A new Bloom filter counts as data at once, but becomes real memory only as its pages are written.
         promised = used_memory(self.state.keyspaces) + self.reserved_bytes
         return self.levels.writes - max(self.measure(), promised)

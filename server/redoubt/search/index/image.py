@@ -61,7 +61,10 @@ def records_of(index: Index) -> Generator[list[Any] | None, None, None]:
         yield [CHANGED, list(ids)]
     for name, field in index.fields.items():
         if isinstance(field, VectorIndex):
-            yield from _graphs(name, field.stores[0])
+            yield from _graphs(name, field.exact)
+            if field.compressed is not None:
+                yield [RANGES, name, field.compressed.options.ranges]
+                yield from _graphs(name, field.compressed)
 
 
 def _documents(index: Index, ids: BitMap) -> list[Any]:
@@ -106,8 +109,6 @@ def _unpacked(packed: int | bytes | None) -> Postings:
 
 def _graphs(name: bytes, store: VectorStore) -> Iterator[list[Any] | None]:
     """Yield each graph as nodes. Only a graph that ends with a true GRAPH record is complete."""
-    if store.options.ranges:
-        yield [RANGES, name, store.options.ranges]
     for draft in list(store.drafts) if store.awaits_vectors else ():
         for nodes in draft.nodes():
             yield [NODES, name, *nodes]
@@ -166,9 +167,9 @@ class ImageReader:
         if kind not in (RANGES, NODES, GRAPH) or not isinstance(field, VectorIndex):
             raise ValueError("a record has an unknown kind")
         if kind == RANGES:
-            field.stores = field.compressed_stores(values[0])
+            field.begin_compression(values[0])
             return
-        store = field.stores[0]
+        store = field.exact if field.compressed is None else field.compressed
         if kind == NODES:
             self._draft = self._draft or Draft(store.table)
             self._draft.add(Nodes(*values))

@@ -3,8 +3,9 @@
 The first vector of a document has the document's id. A JSONPath can select further vectors, which go into a
 second store under ids of their own. The distance of a document is that of its nearest vector.
 
-A field with COMPRESSION starts with exact vectors and no graph. At its training threshold, the field learns
-the range of each dimension, and replaces its stores with 8-bit stores.
+At its training threshold, a field with COMPRESSION learns the range of each dimension, and adds an 8-bit
+store. That store takes only the first vectors that it represents well, and the others stay exact. Training on
+placeholders or outliers, and a later change of the data, therefore cost memory but not recall.
 """
 
 from __future__ import annotations
@@ -12,12 +13,12 @@ from __future__ import annotations
 from array import array
 from dataclasses import replace
 from math import inf
-from typing import Any
+from typing import Any, Final
 
 from pyroaring import BitMap
 
 from redoubt.data.json.path_parser import parse_path
-from redoubt.data.vectors.compression import copy_vectors, learn_ranges
+from redoubt.data.vectors.compression import is_represented, learn_ranges
 from redoubt.data.vectors.decoding import InvalidVector, Vector, from_blob, from_numbers
 from redoubt.data.vectors.neighbors import Neighbors
 from redoubt.data.vectors.options import Algorithm, ElementType, Metric, VectorOptions
@@ -29,6 +30,8 @@ from redoubt.search.index.field_index import FieldIndex, batches
 from redoubt.search.languages import shown
 from redoubt.search.schema import Field
 from redoubt.search.vector_schema import FLAT
+
+_MOVED_PER_STEP: Final = 4
 
 
 class VectorIndex(FieldIndex):
@@ -42,16 +45,27 @@ class VectorIndex(FieldIndex):
             schema.dimensions,
             ElementType(schema.element_type.decode()),
             Metric(schema.metric.decode()),
-            Algorithm.FLAT if schema.algorithm == FLAT or schema.training_threshold else Algorithm.HNSW,
+            Algorithm.FLAT if schema.algorithm == FLAT else Algorithm.HNSW,
             schema.degree // 2,
             schema.ef_construction,
         )
-        self.stores = [VectorStore(self.options)]
-        if is_json and not parse_path(field.path).is_static():
-            self.stores.append(VectorStore(self.options))
+        self.exact = VectorStore(self.options)
+        self.compressed: VectorStore | None = None
+        has_further = is_json and not parse_path(field.path).is_static()
+        self._further = VectorStore(self.options) if has_further else None
         # A further id stays with its document id, so a paused search cannot credit another document.
         self._further_ids: Column[array[int]] = Column()
         self._owners = array("I")
+
+    @property
+    def stores(self) -> list[VectorStore]:
+        return [store for store in (self.exact, self.compressed, self._further) if store is not None]
+
+    def begin_compression(self, ranges: bytes) -> VectorStore:
+        """Add the 8-bit store. Raise ValueError if the ranges are invalid."""
+        self.compressed = VectorStore(replace(self.options, ranges=ranges))
+        self.compressed.builder = self.exact.builder
+        return self.compressed
 
     def parse(self, values: list[Any]) -> list[Vector]:
         try:
@@ -65,58 +79,49 @@ class VectorIndex(FieldIndex):
             raise CommandError(b"Could not add vector `%b`: %b" % (shown(self.field.name), reason)) from None
 
     def store(self, document_id: int, values: list[Vector]) -> Work[None]:
-        if values:
-            self.stores[0].put(document_id, values[0])
-        else:
-            self.stores[0].remove(document_id)
-        ids = array("I", self._further_ids.get(document_id) or ())
-        while len(ids) < len(values) - 1:
-            ids.append(len(self._owners))
-            self._owners.append(document_id)
-        self._further_ids.put(document_id, ids or None)
-        for position, vector_id in enumerate(ids, 1):
-            if position < len(values):
-                self.stores[1].put(vector_id, values[position])
-            else:
-                self.stores[1].remove(vector_id)
-            if not position % 16:
+        self._place(document_id, values[0] if values else None)
+        if self._further is not None:
+            yield from self._store_further(self._further, document_id, values)
+        if self.compressed is None and 0 < self.schema.training_threshold <= len(self.exact):
+            compressed = self.begin_compression((yield from learn_ranges(self.exact)))
+            for batch in batches(self.exact.ids().copy(), _MOVED_PER_STEP):
+                for moved_id in batch:
+                    if (vector := self.exact.get(moved_id)) is not None and is_represented(
+                        compressed, vector
+                    ):
+                        self._place(moved_id, vector)
                 yield
-        if 0 < self.schema.training_threshold <= self.record_count() and not self.stores[0].options.ranges:
-            stores = self.compressed_stores((yield from learn_ranges(self.stores)))
-            for source, target in zip(self.stores, stores, strict=True):
-                yield from copy_vectors(source, target)
-            self.stores = stores  # A paused search continues in the old stores.
-
-    def compressed_stores(self, ranges: bytes) -> list[VectorStore]:
-        """Return empty stores for 8-bit vectors. Raise ValueError if the ranges are invalid."""
-        options = replace(self.options, algorithm=Algorithm.HNSW, ranges=ranges)
-        return [VectorStore(options) for _ in self.stores]
 
     def nearest(self, vector: Vector, count: int, allowed: BitMap | None, ef: int) -> Work[dict[int, float]]:
         """Return the distances of the nearest `count` documents, in ascending order."""
-        ids, distances = yield from self.stores[0].nearest(vector, count, allowed, ef)
-        found = dict(zip(ids, distances, strict=True))
-        if not self._owners:
+        found = dict(zip(*(yield from self.exact.nearest(vector, count, allowed, ef)), strict=True))
+        if self.compressed is None and not self._owners:
             return found
-        allowed = yield from self._further_of(allowed)
-        wanted = count
-        while True:
-            further = yield from self.stores[1].nearest(vector, wanted, allowed, ef)
-            if len(further[0]) < wanted or len({self._owners[each] for each in further[0]}) >= count:
-                break
-            wanted *= 4
-        self._merge(found, further)
+        # The training moves vectors out of the exact store, so a search that pauses must start there.
+        if self.compressed is not None:
+            found.update(zip(*(yield from self.compressed.nearest(vector, count, allowed, ef)), strict=True))
+        if self._further is not None and self._owners:
+            allowed = yield from self._further_of(allowed)
+            wanted = count
+            while True:
+                further = yield from self._further.nearest(vector, wanted, allowed, ef)
+                if len(further[0]) < wanted or len({self._owners[each] for each in further[0]}) >= count:
+                    break
+                wanted *= 4
+            self._merge(found, further)
         return dict(sorted(found.items(), key=lambda pair: pair[::-1])[:count])
 
     def within(
         self, vector: Vector, radius: float, allowed: BitMap | None, epsilon: float
     ) -> Work[dict[int, float]]:
         """Return the distances of the documents up to a radius."""
-        ids, distances = yield from self.stores[0].within(vector, radius, allowed, epsilon)
-        found = dict(zip(ids, distances, strict=True))
-        if self._owners:
+        found = dict(zip(*(yield from self.exact.within(vector, radius, allowed, epsilon)), strict=True))
+        if self.compressed is not None:
+            near = yield from self.compressed.within(vector, radius, allowed, epsilon)
+            found.update(zip(*near, strict=True))
+        if self._further is not None and self._owners:
             allowed = yield from self._further_of(allowed)
-            self._merge(found, (yield from self.stores[1].within(vector, radius, allowed, epsilon)))
+            self._merge(found, (yield from self._further.within(vector, radius, allowed, epsilon)))
         return found
 
     def record_count(self) -> int:
@@ -125,6 +130,32 @@ class VectorIndex(FieldIndex):
     def size_bytes(self) -> int:
         further = self._further_ids.size_bytes + self._owners.__sizeof__()
         return further + sum(store.size_bytes() for store in self.stores)
+
+    def _place(self, document_id: int, vector: Vector | None) -> None:
+        """Put a first vector into the store that suits it, and remove the document from the other store."""
+        target, other = self.exact, self.compressed
+        if vector is not None and other is not None and is_represented(other, vector):
+            target, other = other, target
+        if vector is None:
+            target.remove(document_id)
+        else:
+            target.put(document_id, vector)
+        if other is not None:
+            other.remove(document_id)
+
+    def _store_further(self, store: VectorStore, document_id: int, values: list[Vector]) -> Work[None]:
+        ids = array("I", self._further_ids.get(document_id) or ())
+        while len(ids) < len(values) - 1:
+            ids.append(len(self._owners))
+            self._owners.append(document_id)
+        self._further_ids.put(document_id, ids or None)
+        for position, vector_id in enumerate(ids, 1):
+            if position < len(values):
+                store.put(vector_id, values[position])
+            else:
+                store.remove(vector_id)
+            if not position % 16:
+                yield
 
     def _further_of(self, allowed: BitMap | None) -> Work[BitMap | None]:
         if allowed is None:

@@ -111,7 +111,10 @@ class BackfillMemory:
         return used_memory(self._state.keyspaces)
 
     def _has_budget(self) -> bool:
-        return self._state.memory.available_bytes() > UNCHECKED_BYTES
+        """A rebuild may use as much memory as the writes that once built its index."""
+        memory = self._state.memory
+        has_rebuild = any(live.is_backfilling and not is_new for live, is_new in self._is_new.items())
+        return (memory.growth_room() if has_rebuild else memory.available_bytes()) > UNCHECKED_BYTES
 
     def _can_evict(self) -> bool:
         """Return whether this server, or its master with the same policy, makes room by itself."""

@@ -21,6 +21,7 @@ from contextlib import closing
 from typing import TYPE_CHECKING, Any, Final
 from zlib import crc32
 
+from redoubt.command_table.gates import GATE_LOADING
 from redoubt.resp.replies import CommandError
 from redoubt.search.schema import parse_definition
 from redoubt.search.service.backfill_memory import BACKFILL_MEMORY_MAX
@@ -40,7 +41,8 @@ BEGIN, RECORD, END = range(3)
 PIECE_BYTES: Final = 128 << 10
 _CONTINUED: Final = b"+"
 _LAST: Final = b"."
-# An image gives way this far below the level at which a full sync would drop the replica's old dataset.
+# An image gives way this far below the limit of the dataset. While a replica still serves its old dataset,
+# the limit is the level at which the full sync would drop that dataset.
 FREE_BYTES_MIN: Final = 4 << 20
 
 Identity = tuple[int, bytes, tuple[bytes, ...]]
@@ -152,7 +154,9 @@ class StoredIndexes:
         used_bytes = dataset_bytes + self._complete_bytes + self._reading[1].size_bytes()
         if 0 < BACKFILL_MEMORY_MAX * self._state.config.maxmemory < used_bytes:
             raise MemoryError("the image does not fit in maxmemory")
-        if self._state.memory.available_bytes() < FREE_BYTES_MIN + 4 * PIECE_BYTES * len(self._pieces):
+        memory = self._state.memory
+        room_bytes = memory.growth_room() if self._state.gates & GATE_LOADING else memory.available_bytes()
+        if room_bytes < FREE_BYTES_MIN + 4 * PIECE_BYTES * len(self._pieces):
             raise MemoryError("the image does not fit in the memory limit")
 
     def _drop(self, reason: str) -> None:

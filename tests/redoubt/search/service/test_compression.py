@@ -32,7 +32,7 @@ def test_a_compressed_field_is_small_and_nearly_exact(metric: str) -> None:
         if number == 1000:
             assert nearest(client, "small", VECTORS[-1]) == nearest(client, "exact", VECTORS[-1])
     client.harness.advance(500)
-    (store,) = service_of(client.session.state).find(0, b"small").index.vector_stores()
+    _, store = service_of(client.session.state).find(0, b"small").index.vector_stores()
     assert (store.table.codec.code_bytes, len(store.table.graphs[0].members)) == (DIMENSIONS, COUNT - 1)
     assert b"GlobalSQ8" in described(client, "small")[b"attributes"][0]
     found = [nearest(client, "small", query) for query in VECTORS[COUNT:]]
@@ -45,3 +45,18 @@ def test_a_compressed_field_is_small_and_nearly_exact(metric: str) -> None:
     restarted = client_of(Harness(files=client.harness.files))
     restarted.harness.advance(1000)
     assert [nearest(restarted, "small", query) for query in VECTORS[COUNT:]] == found
+
+
+@pytest.mark.parametrize("sample", ["zeros", "one placeholder", "an outlier"])
+def test_a_poor_sample_costs_no_recall(sample: str) -> None:
+    client, common = client_of(Harness()), f"TYPE FLOAT32 DIM {DIMENSIONS} DISTANCE_METRIC L2"
+    options = "COMPRESSION LVQ8 TRAINING_THRESHOLD 1024 CONSTRUCTION_WINDOW_SIZE 4"
+    client.run(f"FT.CREATE exact SCHEMA v VECTOR FLAT 6 {common}")
+    client.run(f"FT.CREATE small SCHEMA v VECTOR SVS-VAMANA 12 {common} {options}")
+    samples = VECTORS[:COUNT].copy()
+    samples[:] = {"zeros": 0, "one placeholder": 1}.get(sample, samples)
+    samples[1] *= 1000
+    for number, vector in [*enumerate(samples), *enumerate(VECTORS[:50])]:
+        client.ask("HSET", number, "v", vector.tobytes())
+    client.ask("DEL", *range(50, COUNT))
+    assert nearest(client, "small", VECTORS[7], 20) == nearest(client, "exact", VECTORS[7], 20)

@@ -230,3 +230,13 @@ def test_a_backfill_waits_for_the_budget_and_then_fails(monkeypatch) -> None:
         assert names_the_limit(client.run("FT.SEARCH items *"))
     client.harness.advance(backfill_memory.RETRY_MS)
     assert len(client.found("items")) == 100
+
+
+def test_a_rebuild_may_use_the_memory_that_writes_may_use() -> None:
+    client = client_of(Harness())
+    client.run(CREATE)
+    fill(client, 100)
+    with budget_of(client, 0):
+        client.pipeline("SWAPDB 0 1", "SWAPDB 0 1")
+        assert client.session.state.memory.available_bytes() < MIB
+        assert len(client.found("items")) == 100
