@@ -73,7 +73,7 @@ class KeySample:
         sample: dict[bytes, float] = {}
         for key, weight in sample_keys(keyspace, budget):  # can repeat a key
             sample[key] = sample.get(key, 0.0) + weight
-        weights = sum(sample.values())
+        weights = sum(sample.values(), 0.0)
         for key, weight in sample.items():
             value = keyspace.get(key)
             if value is not None:
@@ -84,7 +84,7 @@ class KeySample:
 
     def _remove_excess(self) -> None:
         """Shrink an estimate above the exact total. The largest keys are the likely cause."""
-        excess = sum([key.size_bytes for key in self.keys]) - self.total_bytes
+        excess = self._estimated_bytes() - self.total_bytes
         for key in sorted(self.keys, key=_size_of, reverse=True):
             if excess <= 0:
                 break
@@ -93,7 +93,10 @@ class KeySample:
             excess -= removed
 
     def unattributed_bytes(self) -> int:
-        return max(round(self.total_bytes - sum([key.size_bytes for key in self.keys])), 0)
+        return max(self.total_bytes - round(self._estimated_bytes()), 0)
+
+    def _estimated_bytes(self) -> float:
+        return sum([key.size_bytes for key in self.keys], 0.0)
 
     def grouped(self, prefixes: list[bytes], count_max: int) -> list[Usage]:
         """Sum the keys by prefix, largest first. `prefixes` has one item for each key, which can be OTHER."""
