@@ -375,3 +375,13 @@ def test_a_standby_keeps_the_writes_that_its_primary_lost_in_a_crash(has_unsaved
     group.wait_settled(eu)
     group.wait_equal()
     assert get(us) == b"old"
+
+
+def test_a_standby_does_not_take_its_own_stall_for_a_silent_primary(caplog):
+    group = filled().join()
+    node = group.us.cluster(group.us.master_of(0)).state
+    node.sites.tick(node.now_ms + 5_000)  # The timer fires before the process reads its sockets.
+    assert "has sent nothing" not in caplog.text
+    group.isolate(group.us)
+    group.world.run(10_000)
+    assert "has sent nothing" in caplog.text

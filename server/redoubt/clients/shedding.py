@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 
 # Disconnecting a smaller client would gain nothing.
 LARGE_CLIENT_BYTES: Final = 32 * 1024
+# The rest of an interrupted pipeline is not the client's fault, and counts only beyond this total.
+DELAYED_BYTES_MAX: Final = 2 * 1024 * 1024
 # A watched key or a channel has entries in two tables. A pattern is also compiled.
 NAME_BYTES: Final = 512
 PATTERN_BYTES: Final = 2048
@@ -42,8 +44,11 @@ def sheddable_bytes(state: ServerState, spares_waiting: bool, spared_id: int = 0
 def _large_clients(state: ServerState, spares_waiting: bool, spared_id: int) -> list[tuple[int, int]]:
     """Return the size and the ID of each client that is worth closing."""
     clients: list[tuple[int, int]] = []
+    spares_delayed = sum([_delayed_bytes(session) for session in state.sessions.values()]) < DELAYED_BYTES_MAX
     for session in state.sessions.values():
         size = session.occupied_bytes() + _registered_bytes(session)
+        if spares_delayed:
+            size -= _delayed_bytes(session)
         is_spared = session.session_id == spared_id or (spares_waiting and is_waiting_to_write(session))
         if size > LARGE_CLIENT_BYTES and may_be_evicted(session) and not is_spared:
             clients.append((size, session.session_id))
@@ -66,6 +71,11 @@ def is_waiting_to_write(session: Session) -> bool:
     if session.postponed is None or session.unsent_bytes > LARGE_CLIENT_BYTES:
         return False
     return session.transaction is None or session.transaction.size_bytes <= LARGE_CLIENT_BYTES
+
+
+def _delayed_bytes(session: Session) -> int:
+    """Return the input that waits only because the server has ended the client's turn."""
+    return session.input_bytes() if session.is_interrupted else 0
 
 
 def _registered_bytes(session: Session) -> int:

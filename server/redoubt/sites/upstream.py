@@ -70,6 +70,7 @@ class Upstream(LinkOwner):
         # The offset at which the previous stream stopped, and the end of the last write before that offset.
         self._last_offsets = (-1, -1)
         self._attempts = self._pause_ms = self._retry_ms = self._received_ms = self._sent_ms = 0
+        self._ticked_ms = self._resumed_ms = 0
         self._backoff = ResyncBackoff()
 
     def stage(self) -> str:
@@ -102,6 +103,10 @@ class Upstream(LinkOwner):
 
     def tick(self, now_ms: int) -> None:
         """Load, acknowledge or time out."""
+        # A process that has itself been stalled, as by loading the search libraries, has not read its link.
+        if now_ms - self._ticked_ms > SILENT_MS_MAX // 2:
+            self._resumed_ms = now_ms
+        self._ticked_ms = now_ms
         if self._call is not None:
             self._call.tick(now_ms)
         if self._link is not None and self.sync is not None:
@@ -110,7 +115,7 @@ class Upstream(LinkOwner):
             self._give_up_if_abandoned(now_ms)
             return
         limit_ms = SILENT_MS_MAX if self.stream is not None else self.site.config.repl_timeout * 1000
-        if now_ms - self._received_ms > limit_ms and not self._link.is_paused:
+        if now_ms - max(self._received_ms, self._resumed_ms) > limit_ms and not self._link.is_paused:
             self._fail(Reason.UNREACHABLE, f"site {self._source_site} has sent nothing for {limit_ms} ms")
         elif now_ms - self._sent_ms >= ACKNOWLEDGE_MS:
             self._acknowledge()

@@ -100,7 +100,7 @@ def test_every_value_function_and_index_survives_a_sync_a_switchover_and_a_failb
         until(lambda: status(primary)["site_role"] == "primary", "the switchover")  # noqa: B023
         write(primary, f"{name}:")
         wait_equal(primary, standby)
-    assert [status(one)["site_full_syncs"] for one in sites] == ["0", "1"]
+    assert [status(one)["site_full_syncs"] for one in sites] == ["0", "1"], eu.log() + us.log()
     assert b"user=site" in ask(eu, "CLIENT", "LIST", "TYPE", "replica")
 
 
