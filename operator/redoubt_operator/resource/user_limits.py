@@ -34,8 +34,8 @@ class Limits:
     @property
     def values(self) -> LimitValues:
         return LimitValues(
-            self.connections or 0,
-            self.commands_per_second or 0,
+            _accepted(self.connections),
+            _accepted(self.commands_per_second),
             _whole(self.cpu, 1000),
             _whole(self.bandwidth, 1),
         )
@@ -62,4 +62,9 @@ def limits_status(values: LimitValues) -> dict[str, int | str]:
 
 def _whole(text: str | None, factor: int) -> int:
     number = None if text is None else quantity.parse(text)
-    return 0 if number is None else min(max(int(number * factor), 1), VALUE_MAX)
+    return _accepted(None if number is None else int(number * factor))
+
+
+def _accepted(value: int | None) -> int:
+    """Return the closest limit that a server accepts, or 0 if there is no limit."""
+    return 0 if value is None else min(max(value, 1), VALUE_MAX)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from hypothesis import example, given
+from hypothesis import strategies as st
 
 from redoubt.config import file
 from redoubt.config.config import Config
@@ -12,7 +14,7 @@ from redoubt_operator.model.user_limits import DIRECTIVE, LimitValues
 from redoubt_operator.model.user_requests import UserDecision
 from redoubt_operator.plan.manifests.objects import CONFIG_FILE
 from redoubt_operator.plan.status.requested_user_status import requested_user_status
-from redoubt_operator.resource.user_limits import Limits, granted_limits
+from redoubt_operator.resource.user_limits import BANDWIDTH_PATTERN, CPU_PATTERN, Limits, granted_limits
 from tests.redoubt_operator.plan.auth.test_requested_users import NAME, SHOP, request
 from tests.redoubt_operator.world import World, running
 
@@ -92,3 +94,23 @@ def test_no_request_escapes_a_maximum() -> None:
     maximum = Limits(connections=5, cpu="100m")
     assert granted_limits(LimitValues(), Limits(cpu="2"), maximum) == LimitValues(connections=5, cpu=100)
     assert granted_limits(LimitValues(connections=4), Limits(connections=1), maximum).connections == 4
+
+
+COUNTS = st.none() | st.integers() | st.integers(10**12 - 1, 1 << 64)
+QUANTITIES = st.one_of(
+    st.none(),
+    st.from_regex(CPU_PATTERN),
+    st.from_regex(BANDWIDTH_PATTERN),
+    st.sampled_from(["0", "-1", "1n", "1e999", "8Ei", "many"]),
+)
+ANY_LIMITS = st.builds(Limits, COUNTS, COUNTS, QUANTITIES, QUANTITIES)
+
+
+@given(ANY_LIMITS, ANY_LIMITS, ANY_LIMITS)
+@example(Limits(commands_per_second=99999999999999999, bandwidth="1000000Gi"), Limits(), Limits())
+def test_a_server_accepts_the_limits_of_any_resource(own: Limits, default: Limits, maximum: Limits) -> None:
+    for values in (own.values, granted_limits(own.values, default, maximum)):
+        words = ["shop", values.text] if values.text else [""]
+        config = Config()
+        config.assign([(DIRECTIVE, words)])
+        assert config.show(DIRECTIVE) == " ".join(words)
