@@ -94,7 +94,7 @@ def rewrite_config(text: str, config: Config, master: tuple[str, int], users: Se
         for line, is_forced in _lines(directive, value, getattr(defaults, directive.attribute)):
             file.write(name, line, is_forced)
     for line in users:
-        file.write("user", line, True)
+        file.write("user", _loadable(line), True)
     return file.text()
 
 
@@ -120,8 +120,18 @@ def _lines(directive: Directive, value: Any, default: Any) -> list[tuple[str, bo
     if isinstance(kind, Memory):
         return [(f"{name} {format_memory_size(value)}", is_forced)]
     if isinstance(kind, Words):
-        shown = shown or '""'
-    return [(f"{name} {shown}", is_forced)] if shown else []
+        return [(" ".join([name, *[_word(word) for word in value or [""]]]), is_forced)]
+    return [(f"{name} {_loadable(shown)}", is_forced)] if shown else []
+
+
+def _loadable(text: str) -> str:
+    return " ".join([_word(word) for word in text.split(" ")])
+
+
+def _word(word: str) -> str:
+    """Quote a word if the loader would otherwise read something else."""
+    data = word.encode("utf-8", "surrogateescape")
+    return word if b"\n" not in data and split_words(data) == [data] else quoted(data)
 
 
 def _limits(name: str, value: Any) -> list[str]:

@@ -212,3 +212,14 @@ def test_a_real_redis_rewrites_the_same_file_in_the_same_way(tmp_path: Path) -> 
             texts.append([*kept.splitlines(), *sorted(known)])
     assert texts[0] == texts[2]
     assert texts[1] == texts[3]
+
+
+@pytest.mark.parametrize("word", ["o'b", 'o"b', '"b"', "'b'", "a\\'b", "é'\udcff"])
+def test_a_word_with_a_quote_survives_a_rewrite(word: str) -> None:
+    words = [word, "on", f"~{word}:*", f"cert=spiffe://t/{word}", f"(&{word}", "+get)"]
+    before = Config()
+    before.assign([("bind", ["127.0.0.1", word])])
+    text = rewrite_config("", before, ("", 0), [" ".join(["user", *words])])
+    after = Config(lambda path: text)
+    config_file.load(after, ["redis.conf"])
+    assert (after.users, after.bind) == ([words], before.bind)
