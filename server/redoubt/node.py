@@ -303,6 +303,11 @@ class Node(LifecycleHook):
         if not link.is_closed:
             link.owner.drained(link, now_ms)
 
+    def hung_up(self, link: Link) -> None:
+        """Note that a paused client has closed or half-closed its connection. Its input has yet to run."""
+        if isinstance(link, Session) and not link.is_closed:
+            user_limits.note_hangup(link)
+
     def closed(self, link: Link, now_ms: int) -> None:
         self.state.now_ms = now_ms
         link.is_closed = True

@@ -43,15 +43,24 @@ def record_login(ctx: Session, method: str) -> None:
         _record(ctx, LOGIN, ctx.user.name, {"method": method})
 
 
-def record_failed_login(ctx: Session, method: str, name: bytes) -> None:
+def record_failed_login(ctx: Session, method: str, name: bytes, reason: str) -> None:
     """Record a refused user name, or the refused name in a certificate."""
     if not _is_recorded(ctx.state, FAILED_LOGIN):
         return
+    details: dict[str, object] = {"method": method, "reason": reason}
     if method == "certificate":
-        _record(ctx, FAILED_LOGIN, None, {"method": method, "certificate": _text(name)})
+        details["certificate"] = _text(name)
+        _record(ctx, FAILED_LOGIN, None, details)
     else:
         # A client that swaps its arguments sends the password as an unknown user name.
-        _record(ctx, FAILED_LOGIN, name if name in ctx.state.users.by_name else None, {"method": method})
+        _record(ctx, FAILED_LOGIN, name if name in ctx.state.users.by_name else None, details)
+
+
+def record_refused_password(ctx: Session, name: bytes) -> None:
+    """Record why a password failed. The client gets the same error for each reason."""
+    user = ctx.state.users.by_name.get(name)
+    reason = "unknown-user" if user is None else "wrong-password" if user.is_enabled else "disabled-user"
+    record_failed_login(ctx, "password", name, reason)
 
 
 def record_denial(ctx: Session, row: Row | None, reason: bytes, subject: bytes) -> None:

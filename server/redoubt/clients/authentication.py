@@ -37,7 +37,7 @@ def log_in(ctx: Session, name: bytes, password: bytes, command: bytes) -> bool:
         log_denial(ctx, DENIED_AUTH, command, name)
         return False
     if user_limits.refuses_login(ctx, name):
-        audit.record_failed_login(ctx, "password", name)
+        audit.record_failed_login(ctx, "password", name, "connection-limit")
         raise CommandError(user_limits.TOO_MANY)
     _log_in_as(ctx, user)
     audit.record_login(ctx, "password")
@@ -48,22 +48,26 @@ def log_in_by_certificate(ctx: Session, names: list[bytes], uris: list[bytes]) -
     """Log in as the user with a `cert=` rule for one of the URIs, or as the first enabled user in `names`.
 
     If nothing matches, the client stays `default` and can use AUTH, as in Valkey 9. That also applies if the
-    URIs match several users, so that a rule can never capture the clients of another user.
+    URIs match several enabled users, so that a rule can never capture the clients of another user.
     """
     holders = ctx.state.users.certificate_holders() if uris else []
-    owners = [user.name for user in holders if any(uri in user.certificates for uri in uris)]
-    for name in [] if len(owners) > 1 else owners or names:
-        user = ctx.state.users.by_name.get(name)
-        if user is not None and user.is_enabled:
-            if user_limits.refuses_connection(ctx, name):
-                audit.record_failed_login(ctx, "certificate", (uris if owners else [name])[0])
-                return
+    owners = [user for user in holders if any(uri in user.certificates for uri in uris)]
+    by_name = ctx.state.users.by_name
+    matches = owners or [by_name[name] for name in names if name in by_name]
+    enabled = [user for user in matches if user.is_enabled]
+    if len(enabled) == 1 or (enabled and not owners):
+        user = enabled[0]
+        if user_limits.refuses_connection(ctx, user.name):
+            audit.record_failed_login(
+                ctx, "certificate", uris[0] if owners else user.name, "connection-limit"
+            )
+        else:
             _log_in_as(ctx, user)
             audit.record_login(ctx, "certificate")
-            return
-    if names or holders:
+    elif names or holders:
+        reason = "several-users" if enabled else "disabled-user" if matches else "unknown-user"
         ctx.state.statistics.acl_certificates_denied += 1
-        audit.record_failed_login(ctx, "certificate", (names or uris)[0])
+        audit.record_failed_login(ctx, "certificate", (names or uris)[0], reason)
 
 
 def update_gates(ctx: Session) -> None:

@@ -63,7 +63,7 @@ def log_denial(
     context = context or (IN_MULTI if ctx.own_gates & GATE_MULTI else TOP_LEVEL)
     state.users.log.add(reason, context, subject, username, state.now_ms, client_line(ctx))
     if reason == DENIED_AUTH:
-        audit.record_failed_login(ctx, "password", attempted)
+        audit.record_refused_password(ctx, attempted)
     else:
         audit.record_denial(ctx, ctx.row, REASONS[reason], subject)
 

@@ -8,6 +8,8 @@ Redis's error. A candidate takes a reserved connection only after it has logged 
 replicate or manage the server. Candidates have a limit of their own, and a new one displaces the oldest, so
 connections that never log in cannot keep the control plane out.
 
+A connection above the limit of a `default` user without a password is a candidate too.
+
 `priority-subnets` and `maxclients-reserved` divide `maxclients` itself, as in Valkey 9.2.
 """
 
@@ -16,6 +18,7 @@ from __future__ import annotations
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients import user_limits
 from redoubt.clients.control_sessions import is_control
 from redoubt.clients.replies import send_reply
 from redoubt.command_table.declare import Row, find
@@ -59,17 +62,18 @@ class Reserve(LinkOwner):
         if self._take_free_place(ctx):
             return
         if not may_wait:
-            self.refuse(ctx, TOO_MANY)
+            self._refuse_candidate(ctx)
             return
         ctx.owner = self
         if len(self.candidates) > CANDIDATES_MAX:
             earlier = list(self.candidates.values())[:-1]
             silent = [one for one in earlier if not one.claims_reserve]
-            self.refuse((silent or earlier)[0], TOO_MANY)
+            self._refuse_candidate((silent or earlier)[0])
 
     def refuse(self, ctx: Session, error: bytes) -> None:
         """Send an error to a new session, and close its connection."""
         self.forget(ctx)
+        user_limits.leave(ctx)
         self.state.statistics.connections_rejected += 1
         self.state.send(ctx, error)
         ctx.closes_after_flush = True
@@ -90,7 +94,7 @@ class Reserve(LinkOwner):
         """Refuse the candidates that have not logged in within the time limit."""
         for ctx in list(self.candidates.values()):
             if now_ms - ctx.created_ms >= CANDIDATE_MS_MAX and not self._take_free_place(ctx):
-                self.refuse(ctx, TOO_MANY)
+                self._refuse_candidate(ctx)
 
     def follow_subnets(self) -> str:
         """Apply `priority-subnets`, also to the connected clients."""
@@ -119,7 +123,7 @@ class Reserve(LinkOwner):
         except ProtocolError:
             is_refused = True
         if is_refused:
-            self.refuse(link, TOO_MANY)
+            self._refuse_candidate(link)
         elif link.owner is not self:
             link.owner.received(link, b"", now_ms)
 
@@ -149,10 +153,10 @@ class Reserve(LinkOwner):
         return True
 
     def _take_free_place(self, ctx: Session) -> bool:
-        """Turn a candidate into a client if `maxclients` allows that. Return whether it did."""
+        """Turn a candidate into a client if the limits allow that. Return whether it did."""
         state, config = self.state, self.state.config
         clients = len(state.sessions) - len(self.candidates) - len(self.refused) - len(state.reserved_ids)
-        if clients >= config.maxclients:
+        if clients >= config.maxclients or self._is_user_full(ctx):
             return False
         if self._has_priority(ctx):
             self.priority_ids.add(ctx.session_id)
@@ -164,6 +168,22 @@ class Reserve(LinkOwner):
         del self.candidates[ctx.session_id]
         ctx.owner = state.client_owner
         return True
+
+    def _refuse_candidate(self, ctx: Session) -> None:
+        if self._is_user_full(ctx):
+            ctx.account.rejected_connections += 1
+            self.refuse(ctx, b"-" + user_limits.TOO_MANY + b"\r\n")
+        else:
+            self.refuse(ctx, TOO_MANY)
+
+    def _is_user_full(self, ctx: Session) -> bool:
+        """Return whether the admitted clients of a candidate's user have reached the user's limit."""
+        account = ctx.account
+        limit = account.limits.get("connections", 0)
+        if not 0 < limit < account.connections:
+            return False
+        waiting = [one for one in self.candidates.values() if one.account is account]
+        return account.connections - len(waiting) >= limit
 
     def _has_priority(self, ctx: Session) -> bool:
         if not self.subnets:

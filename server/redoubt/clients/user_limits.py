@@ -11,6 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.control_sessions import is_control, may_use_reserve
+from redoubt.command_table.gates import GATE_HUNG_UP
 from redoubt.state.server import CLASS_NORMAL
 from redoubt.statistics.accounts import ACCOUNTS_MAX, NO_LIMITS, Account
 
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
 
 # Client libraries recognize the beginning of this text, which is the error of maxclients.
 TOO_MANY: Final = b"ERR max number of clients reached for this user"
+# Further closed connections with delayed commands count as open. Otherwise one user could fill `maxclients`.
+HUNG_UP_MAX: Final = 128
 
 
 def follow_config(state: ServerState) -> None:
@@ -44,7 +47,7 @@ def refuses_login(ctx: Session, name: bytes) -> bool:
 
 
 def refuses_connection(ctx: Session, name: bytes) -> bool:
-    """Like `refuses_login`, for a login without a command. Sends the error."""
+    """Like `refuses_login`, for a login by certificate. Sends the error."""
     is_refused = refuses_login(ctx, name)
     if is_refused:
         ctx.out.append(b"-" + TOO_MANY + b"\r\n")
@@ -75,10 +78,26 @@ def follow_login(ctx: Session) -> None:
 def leave(ctx: Session) -> None:
     """Remove a session from its account."""
     settle_bytes(ctx)
-    internal = ctx.state.accounts.internal
-    if ctx.account is not internal:
-        ctx.account.connections -= 1
-        ctx.account = internal
+    account, internal = ctx.account, ctx.state.accounts.internal
+    if ctx.session_id in account.hung_up_ids:
+        account.hung_up_ids.remove(ctx.session_id)
+    elif account is not internal:
+        account.connections -= 1
+    ctx.account = internal
+
+
+def note_hangup(ctx: Session) -> None:
+    """Free the connection of a delayed client that has disconnected, and refuse its blocking commands.
+
+    Its other commands still run, because the client may only have half-closed the connection.
+    """
+    if ctx.own_gates & GATE_HUNG_UP or not is_rate_limited(ctx):
+        return
+    ctx.set_own_gate(GATE_HUNG_UP, True)
+    account = ctx.account
+    if len(account.hung_up_ids) < HUNG_UP_MAX:
+        account.hung_up_ids.add(ctx.session_id)
+        account.connections -= 1
 
 
 def settle_bytes(ctx: Session) -> None:

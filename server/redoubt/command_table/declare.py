@@ -427,8 +427,7 @@ def _set_legacy_range(row: Row) -> None:
 def _gates(row: Row) -> int:
     """Return the gates that apply to a command."""
     flags = row.flags
-    gates = gate.GATE_PAUSED | gate.GATE_ASKING | gate.GATE_PUSHES
-    gates |= gate.GATE_TRACKING | gate.GATE_NO_TOUCH
+    gates = gate.GATES_OF_EVERY_COMMAND | gates_of_flags(flags) | memory_use.gates_of(row.name)
     if not flags & NO_AUTH:
         gates |= gate.GATE_AUTH | gate.GATE_ACL
     if not flags & UNQUEUED or row.name == "exec":
@@ -437,7 +436,6 @@ def _gates(row: Row) -> int:
         gates |= gate.GATE_CLUSTER
     if (gates & gate.GATE_CLUSTER or flags & (WRITE | READONLY)) and not flags & PUBSUB:
         gates |= gate.GATE_SYNCHRONOUS | gate.GATE_NO_QUORUM
-    gates |= gates_of_flags(flags) | memory_use.gates_of(row.name)
     if flags & STOPS_ON_DISK_ERROR:
         gates |= gate.GATE_DISK
     if flags & MAY_REPLICATE and row.key_specs:
@@ -450,6 +448,8 @@ def _gates(row: Row) -> int:
         gates |= gate.GATE_AWAITING
     if flags & (WRITE | READONLY):
         gates |= gate.GATE_REDIRECT
+    if flags & BLOCKING and flags & WRITE:
+        gates |= gate.GATE_HUNG_UP
     if not flags & SUBSCRIBED:
         gates |= gate.GATE_SUBSCRIBER
     if not flags & (SKIP_MONITOR | ADMIN):

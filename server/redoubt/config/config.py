@@ -19,6 +19,7 @@ from typing import Any, Final
 from redoubt.config.directives.directive import Directive
 from redoubt.config.directives.table import DIRECTIVES
 from redoubt.config.kinds import OutputLimit
+from redoubt.config.user_limits import merged_limits
 from redoubt.version import REDIS_VERSION
 
 __all__ = ["DIRECTIVES", "SECRET_FILES", "Config", "ConfigError", "Directive"]
@@ -481,8 +482,8 @@ class Config:
             raise ConfigError(name, str(error)) from None
         if name == "client-output-buffer-limit":
             return {**self.client_output_buffer_limit, **value}
-        if name == "user-limits" and is_start and value:  # A file can have one line for each user.
-            return {**self.user_limits, **value}
+        if name == "user-limits":  # The lines of a file add up.
+            return merged_limits(self.user_limits if is_start and value else {}, value)
         return value
 
     def _secrets(self, values: list[tuple[Directive, Any]]) -> list[tuple[Directive, Any]]:

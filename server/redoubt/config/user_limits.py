@@ -18,7 +18,7 @@ LIMIT_NAMES: Final = ("connections", "commands", "cpu", "bandwidth")
 
 
 class UserLimits(Text):
-    """Parses to the limits by user and by limit name. `cpu` is in millicores. A limit of 0 is omitted."""
+    """Parses to the limits by user and by limit name. `cpu` is in millicores."""
 
     form = "user limit=value,... ..."
 
@@ -43,6 +43,17 @@ class UserLimits(Text):
         return [word for word in text.split(" ") if word] or [""]
 
 
+def merged_limits(
+    earlier: dict[str, dict[str, int]], later: dict[str, dict[str, int]]
+) -> dict[str, dict[str, int]]:
+    """Combine two parsed values. A later limit replaces the same limit of the same user, and 0 removes it."""
+    users = dict(earlier)
+    for user, added in later.items():
+        limits = {**earlier.get(user, {}), **added}
+        users[user] = {name: limits[name] for name in LIMIT_NAMES if limits.get(name)}
+    return users
+
+
 def _parse_limits(text: str) -> dict[str, int]:
     limits: dict[str, int] = {}
     for item in text.lower().split(","):
@@ -51,7 +62,7 @@ def _parse_limits(text: str) -> dict[str, int]:
         if value is None or value > LIMIT_MAX or name in limits:
             raise ValueError(f"the limit {item!r} is invalid or repeated. Write limits as in {EXAMPLE}")
         limits[name] = value
-    return {name: limits[name] for name in LIMIT_NAMES if limits.get(name)}
+    return limits
 
 
 def _parse_value(name: str, word: str) -> int | None:

@@ -34,6 +34,7 @@ from redoubt.command_table.gates import (
     GATE_CLUSTER,
     GATE_DISK,
     GATE_HELD,
+    GATE_HUNG_UP,
     GATE_LOADING,
     GATE_MEMORY,
     GATE_MIN_REPLICAS,
@@ -74,6 +75,9 @@ DISK: Final = ErrorReply(
     b"Commands that may modify the data set are disabled, because this instance is configured to report "
     b"errors during writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please check "
     b"the Redis logs for details about the RDB error."
+)
+HUNG_UP: Final = ErrorReply(
+    b"UNBLOCKED the client closed its connection while a rate limit delayed the command"
 )
 
 
@@ -118,7 +122,8 @@ def admit(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
 def admit_as(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: int) -> Reply:
     """Check the conditions behind `gates` for a command with these flags."""
     if gates & GATE_AUTH:
-        audit.record_denial(ctx, row, b"unauthenticated", row.name.encode())
+        if row.name != "ping":  # A replica's handshake and health checks send PING before any login.
+            audit.record_denial(ctx, row, b"unauthenticated", row.name.encode())
         return NOAUTH
     if gates & GATE_ACL:
         refusal: Reply = permissions.refusal(ctx, row, argv)
@@ -155,6 +160,8 @@ def admit_as(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: int) 
         return LOADING
     if gates & GATE_BUSY:
         return ctx.state.scripting.busy_refusal()
+    if gates & GATE_HUNG_UP and may_block(ctx, row, argv):
+        return HUNG_UP  # The command would take an element that nobody receives.
     if gates & GATE_PAUSED and is_paused(ctx, row, argv, flags):
         pauses.postpone(ctx, argv)
         return NO_REPLY
@@ -271,6 +278,15 @@ def subscriber_refusal(name: bytes) -> ErrorReply:
         b"ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
         b"in this context" % name
     )
+
+
+def may_block(ctx: Session, row: Row, argv: list[bytes]) -> bool:
+    """Return whether this call of a blocking write would wait for an element if there were none."""
+    if ctx.transaction is not None or ctx.is_atomic:
+        return False
+    if row.name != "xreadgroup":
+        return True
+    return b"BLOCK" in [word.upper() for word in argv[1 : len(argv) - 2 * len(keys_of(row, argv) or [])]]
 
 
 def is_paused(ctx: Session, row: Row, argv: list[bytes], flags: int) -> bool:

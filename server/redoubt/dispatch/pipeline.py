@@ -95,8 +95,6 @@ class ClientConnections(LinkOwner):
         state.session_id_next += 1
         state.sessions[session.session_id] = session
         state.statistics.connections_received += 1
-        if not state.users.needs_login():
-            user_limits.refuses_connection(session, state.users.default.name)
         authentication.reset_login(session)
         return session
 

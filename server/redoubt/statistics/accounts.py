@@ -51,6 +51,7 @@ class Account:
     def __init__(self, name: bytes) -> None:
         self.name = name
         self.connections = 0
+        self.hung_up_ids: set[int] = set()  # sessions with delayed commands that `connections` omits
         self.rejected_connections = 0
         self.commands = 0
         self.cpu_us = 0

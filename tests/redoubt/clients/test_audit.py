@@ -65,14 +65,16 @@ def test_a_record_has_the_user_the_address_and_the_time() -> None:
 def test_logins_and_denials_are_recorded_and_ordinary_commands_are_not() -> None:
     server, sink = audited("--requirepass", "admin", user="app on >pw ~app:* +@all -@admin")
     client = server.connect("10.0.0.7:4000")
-    client.pipeline("GET a", "AUTH app no", "AUTH pw app", "HELLO 2 AUTH app pw", "SET app:1 x", "GET other")
+    client.pipeline(
+        "PING", "GET a", "AUTH app no", "AUTH pw app", "HELLO 2 AUTH app pw", "SET app:1 x", "GET other"
+    )
     client.pipeline("SAVE", "MULTI", "FLUSHDB", "EXEC")
     client.ask("EVAL", "redis.call('FLUSHALL') redis.call('GET', 'hidden')", 0)
     assert all(b'"address":"10.0.0.7:4000"' in line for line in sink.lines)
     assert sink.take("audit", "user", "command", "reason", "object") == [
         ("denial", None, "get", "unauthenticated", "get"),
-        ("failed-login", "app", None, None, None),
-        ("failed-login", None, None, None, None),
+        ("failed-login", "app", None, "wrong-password", None),
+        ("failed-login", None, None, "unknown-user", None),
         ("login", "app", None, None, None),
         ("denial", "app", "get", "key", "other"),
         ("denial", "app", "save", "command", "save"),
@@ -188,3 +190,20 @@ def test_a_stalled_reader_loses_denials_but_no_administrative_command(tmp_path: 
         records = [json.loads(reader.readline()) for _ in range(count + 3 - dropped)]
     assert 0 < dropped < count
     assert (records[-1]["command"], records[-1]["seq"]) == ("flushall", count + 3)
+
+
+def test_a_failed_login_has_a_reason_and_a_disabled_user_blocks_no_certificate() -> None:
+    server, sink = audited("--user-limits", "b", "connections=1", "--audit-log-events", "failed-login")
+    admin = server.connect()
+    admin.pipeline("ACL SETUSER a off >pw cert=x://a", "ACL SETUSER c on cert=x://c")
+    admin.pipeline("ACL SETUSER b on >pw cert=x://b")
+    clients = []
+    for letters in ("ab", "a", "bc", "d", "b"):
+        clients.append(server.connect())
+        server.node.certificate_verified(clients[-1].link, [], [f"x://{one}".encode() for one in letters])
+    assert [client.session.user.name for client in clients] == [b"b", *[b"default"] * 4]
+    admin.pipeline("AUTH a pw", "AUTH b pw")
+    assert [reason for (reason,) in sink.take("reason")] == [
+        *("disabled-user", "several-users", "unknown-user", "connection-limit"),
+        *("disabled-user", "connection-limit"),
+    ]

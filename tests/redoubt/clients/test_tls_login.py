@@ -92,4 +92,4 @@ def test_only_a_cert_rule_turns_a_uri_into_a_user(tmp_path: Path) -> None:
         for rule in ("off", "resetcerts", "reset"):
             assert admin.ask("ACL", "SETUSER", "app", "cert=spiffe://shop/web", "on", rule) == OK
             assert user_of("web") == b"NOAUTH"
-        until(lambda: '"method":"certificate","certificate":"admin"' in process.log())
+        until(lambda: '"method":"certificate","reason":"unknown-user","certificate":"admin"' in process.log())

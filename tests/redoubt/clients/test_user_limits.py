@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import socket
 from random import Random
 
 import pytest
 
+from redoubt.clients.user_limits import HUNG_UP_MAX
 from redoubt.config import file
 from redoubt.config.config import Config
 from redoubt.config.rewrite import rewrite_config
 from redoubt.data.work import Work
+from redoubt.dispatch.admission import HUNG_UP
 from redoubt.node import Node
 from redoubt.reports import metrics
 from redoubt.resp.replies import NO_REPLY, OK, PONG, ErrorReply, Reply, encode_command
 from redoubt.search.loader import service_of
 from redoubt.statistics.accounts import ACCOUNTS_MAX
+from testbed.processes import server_process, until
 from tests.redoubt.harness import Client, Harness
 from tests.test_tidy import ROOT
 
@@ -154,9 +158,70 @@ def test_the_connection_limit_refuses_every_kind_of_login():
 
 def test_the_connection_limit_applies_to_default_without_a_password():
     server = Server("default connections=1")
-    refused = server.connect()
-    assert refused.replies() == [TOO_MANY] and refused.is_closed
+    refused, silent = server.connect(), server.connect()
+    assert refused.pipeline("SET k v") == [TOO_MANY] and refused.is_closed
+    server.advance(3000)
+    assert silent.replies() == [TOO_MANY] and silent.is_closed
     assert server.metric("connections", "default") == 1
+    assert server.metric("rejected_connections_total", "default") == 2
+    first, second = server.connect(), server.connect()
+    server.admin.close()
+    assert (first.ask("PING"), second.ask("PING")) == (PONG, TOO_MANY)
+
+
+@pytest.mark.parametrize("rule", ["+@all", "-@all"])
+def test_the_connection_limit_of_default_admits_the_control_plane(rule):
+    server = Server("default connections=1")
+    server.admin.ask("ACL", "SETUSER", "default", rule)
+    assert server.connect().pipeline("REDOUBT RESERVE", "AUTH web secret", "DBSIZE") == [OK, OK, 0]
+
+
+def test_a_disconnected_client_runs_all_but_its_blocking_commands():
+    server = Server("shop commands=10")
+    server.admin.pipeline("RPUSH l a b", "ZADD z 1 a", "XGROUP CREATE s g 0 MKSTREAM", "XADD s 1 f v")
+    client, read = server.log_in(), "XREADGROUP GROUP g c {} STREAMS s >"
+    blocking = ["BLPOP l 0", "BLMOVE l m LEFT LEFT 0", "BZMPOP 0 1 z MIN", read.format("BLOCK 0")]
+    client.pipeline(*["PING"] * 10, *blocking, read.format(""), "MULTI", "BLPOP l 0", "EXEC", "ZCARD z")
+    server.node.hung_up(client.link)
+    server.advance(2000)
+    replies = client.replies()
+    assert replies[:5] == [*[HUNG_UP] * 4, [[b"s", [[b"1-0", [b"f", b"v"]]]]]]
+    assert replies[-2:] == [[[b"l", b"a"]], 1]
+
+
+def test_a_bounded_number_of_closed_connections_does_not_count():
+    server = Server("shop commands=1,connections=1")
+    server.log_in().pipeline("PING", "QUIT")
+    server.advance(1000)
+    for _ in range(HUNG_UP_MAX + 1):
+        client = server.log_in()
+        assert client.pipeline("INCR n") == []
+        server.node.hung_up(client.link)
+    assert server.connect().ask("AUTH", "shop", "secret") == TOO_MANY
+    server.admin.ask("CLIENT", "KILL", "USER", "shop")
+    assert server.metric("connections") == 0
+
+
+@pytest.mark.process
+def test_a_server_notices_that_a_delayed_client_has_closed_its_connection():
+    with server_process("--user-limits", "shop", "commands=1,connections=1") as process:
+        admin, worker = process.connect(), process.connect()
+        admin.ask("ACL", "SETUSER", "shop", "on", "nopass", "~*", "+@all")
+        assert worker.ask("AUTH", "shop", "any") == OK
+        worker.send(b"MULTI\r\n" + PING * 60 + b"EXEC\r\nBLPOP jobs 0\r\nINCR n\r\n")
+        assert [worker.read() for _ in range(62)][-1] == [PONG] * 60
+        worker.socket.shutdown(socket.SHUT_WR)
+        until(lambda: process.connect().ask("AUTH", "shop", "any") == OK)
+        admin.ask("RPUSH", "jobs", "job")
+        admin.ask("CONFIG", "SET", "user-limits", "")
+        assert [worker.read(), worker.read(), worker.read_to_end()] == [HUNG_UP, 1, b""]
+        assert admin.ask("LLEN", "jobs") == 1
+
+
+def test_the_lines_of_one_user_add_up():
+    config = Config(lambda path: "user-limits a commands=9,cpu=1m\nuser-limits a connections=2,cpu=0")
+    file.load(config, ["redis.conf"])
+    assert config.show("user-limits") == "a connections=2,commands=9"
 
 
 def test_a_cheap_command_waits_for_one_heavy_batch_however_many_clients_flood():
@@ -250,3 +315,7 @@ def test_a_server_starts_with_the_example_of_the_guide():
     file.load(config, ["redis.conf"])
     account = Node(config, Random(1), 0).state.accounts.by_name[b"shop"]
     assert account.limits == {"connections": 200, "commands": 20000, "cpu": 250, "bandwidth": 50 << 20}
+    server = Server()
+    server.admin.ask("ACL", "SETUSER", "shop", "reset", *config.users[0][1:])
+    for command in ("FUNCTION FLUSH", "SCRIPT FLUSH", "MEMORY PURGE"):
+        assert b"no permissions" in server.admin.ask("ACL", "DRYRUN", "shop", *command.split())

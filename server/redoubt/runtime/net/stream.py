@@ -16,8 +16,11 @@ from termios import FIONREAD
 from typing import Any, Final
 
 from redoubt.clients.reserve import TOO_MANY
+from redoubt.clients.user_limits import is_rate_limited
+from redoubt.command_table.gates import GATE_HUNG_UP
 from redoubt.interfaces import LANE_CLIENT, LANE_REPLICA, Link
 from redoubt.resp.bulks import take_joined
+from redoubt.runtime.net.hangups import Hangups
 from redoubt.runtime.net.priority import PriorityLinks
 from redoubt.runtime.net.sending import queued_bytes, send, send_large
 from redoubt.runtime.reactor import Reactor
@@ -50,16 +53,21 @@ class Network:
         self.streams: dict[int, Stream] = {}  # by descriptor
         self.paused: dict[int, Stream] = {}
         self.priority = PriorityLinks()
+        self.hangups = Hangups(reactor.loop)
         self.credentials = Credentials(reactor.config, reactor.loop)
         self.handshakes = Handshakes(reactor.config, reactor.loop)
 
     def resume_reading(self) -> None:
-        """Resume the streams whose links are no longer paused."""
+        """Resume the streams whose links are no longer paused, and watch those that a rate limit delays."""
         for descriptor, stream in list(self.paused.items()):
             link = stream.link
             if link is not None and not link.is_paused:
                 del self.paused[descriptor]
                 stream.resume_reading()
+            elif isinstance(link, Session) and link.is_queued and not self.hangups.is_watched(descriptor):
+                is_reported = link.own_gates & GATE_HUNG_UP
+                if is_rate_limited(link) and not is_reported:
+                    self.hangups.watch(descriptor, stream.on_hangup)
 
     def reject(self, client: socket.socket) -> None:
         """Reject a new connection that has taken a reserved descriptor."""
@@ -204,17 +212,26 @@ class Stream:
         if isinstance(link, Session) and link.lane == LANE_CLIENT and link.is_paused and not link.is_blocked:
             self.pause_reading()  # the input that arrived while the client was blocked is still running
             self.is_eof_deferred = True
-        if link is not None and not link.is_closed and not self.is_eof_deferred:
+        if self.is_eof_deferred:
+            self.on_hangup()
+        elif link is not None and not link.is_closed:
             self.reactor.begin_iteration()
             link.closes_after_flush = True
             self.reactor.node.state.mark_dirty(link)
         return True
+
+    def on_hangup(self) -> None:
+        """Report the end of a paused client's input. A stream that is reading finds the end by itself."""
+        link = self.link
+        if link is not None and link.is_paused:
+            self.reactor.node.hung_up(link)
 
     def connection_lost(self, error: Exception | None) -> None:
         reactor = self.reactor
         self.network.streams.pop(self.descriptor, None)
         self.network.paused.pop(self.descriptor, None)
         self.network.priority.remove(self.descriptor)
+        self.network.hangups.forget(self.descriptor)
         self.descriptor = -1
         link = self.link
         self.link = None
