@@ -14,7 +14,7 @@ from hmac import compare_digest
 from typing import Final
 
 from redoubt.access.selector import SYNTAX, RuleError, Selector
-from redoubt.resp.inline import split_words
+from redoubt.resp.inline import loadable, split_words
 
 DIGEST_DIGITS: Final = 64
 NO_SUCH_PASSWORD: Final = b"The password you are trying to remove from the user does not exist"
@@ -159,7 +159,10 @@ class User:
         """Return the rules that recreate this user. See `Selector.describe` for `for_file`."""
         passwords = [b"#" + digits for digits in self.digests]
         passwords += [CERTIFICATE_RULE + uri for uri in self.certificates]
-        others = [b"(%s)" % selector.describe(for_file) for selector in self.others]
+        texts = [selector.describe(for_file) for selector in self.others]
+        if for_file:  # `_selector` interprets the quotes inside the parentheses.
+            texts = [b" ".join([loadable(word) for word in text.split()]) for text in texts]
+        others = [b"(%s)" % text for text in texts]
         return b" ".join([*self.flags(), *passwords, self.root.describe(for_file), *others])
 
 

@@ -100,6 +100,11 @@ def quoted(word: bytes) -> str:
     return f'"{_escaped(word)}"'
 
 
+def loadable(word: bytes) -> bytes:
+    """Quote a word only if `split_words` would otherwise read something else."""
+    return word if b"\n" not in word and split_words(word) == [word] else quoted(word).encode()
+
+
 def _escaped(word: bytes) -> str:
     """Escape as Redis does, which differs from Python's `repr` only for quotes, bell and backspace."""
     for byte, escaped in ((b"\a", "\\a"), (b"\b", "\\b")):

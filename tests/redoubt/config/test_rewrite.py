@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from random import Random
 
 import pytest
 from hypothesis import given
@@ -11,6 +12,7 @@ from hypothesis import strategies as st
 from redoubt.config import file as config_file
 from redoubt.config.config import DIRECTIVES, Config
 from redoubt.config.rewrite import SIGNATURE, format_memory_size, rewrite_config
+from redoubt.node import Node
 from redoubt.resp.replies import OK, ErrorReply
 from testbed.processes import redis_process, server_process
 from tests.redoubt.harness import Harness
@@ -223,3 +225,12 @@ def test_a_word_with_a_quote_survives_a_rewrite(word: str) -> None:
     after = Config(lambda path: text)
     config_file.load(after, ["redis.conf"])
     assert (after.users, after.bind) == ([words], before.bind)
+
+
+def test_a_selector_with_a_quote_survives_a_rewrite() -> None:
+    server = Harness()
+    assert server.connect().ask("ACL", "SETUSER", "a", """("~o'b:*" +get)""") == OK
+    users = server.node.state.users
+    config = Config(lambda path: rewrite_config("", Config(), ("", 0), users.configured_lines()))
+    config_file.load(config, ["redis.conf"])
+    assert Node(config, Random(1), 0).state.users.by_name[b"a"].describe() == users.by_name[b"a"].describe()
