@@ -61,7 +61,8 @@ def evict_unless_fitting(session: Session) -> None:
     One iteration can have output for thousands of subscribers. Closing the largest clients afterwards would
     be too late, because a connection frees its buffer only in the next iteration.
     """
-    is_large = session.occupied_bytes() > LARGE_CLIENT_BYTES and may_be_evicted(session)
+    size = session.occupied_bytes() - _delayed_bytes(session)
+    is_large = size > LARGE_CLIENT_BYTES and may_be_evicted(session)
     if is_large and not session.state.memory.fits_copy(sum([len(piece) for piece in session.out])):
         evict(session)
 
@@ -74,8 +75,9 @@ def is_waiting_to_write(session: Session) -> bool:
 
 
 def _delayed_bytes(session: Session) -> int:
-    """Return the input that waits only because the server has ended the client's turn."""
-    return session.input_bytes() if session.is_interrupted else 0
+    """Return the input that waits only for the client's next turn, or for the rest of this turn."""
+    is_delayed = session.is_interrupted or session is session.state.current
+    return session.input_bytes() if is_delayed and not session.parser.big_missing else 0
 
 
 def _registered_bytes(session: Session) -> int:
