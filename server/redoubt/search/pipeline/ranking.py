@@ -105,8 +105,10 @@ def _by_number(
             found = numbers[places]
             places = places[~(found > np.partition(found, count - 1)[count - 1])]  # NaN sorts last
         places = places[numbers[places].argsort(kind="stable")[:count]]
-        chosen = as_array(chunk)[::tie_sign][places].tolist()
-        yield from _offer(best, map(sort_key, numbers[places].tolist()), chosen, tie_sign)
+        chosen, keys = as_array(chunk)[::tie_sign][places].tolist(), map(sort_key, numbers[places].tolist())
+        if len(ids) <= step and count <= ENTRIES_PER_STEP:  # the only chunk is already in order
+            return [((*key, tie_sign * found), found) for key, found in zip(keys, chosen, strict=True)]
+        yield from _offer(best, keys, chosen, tie_sign)
         if len(ids) > step:
             yield
     yield from best.prune()

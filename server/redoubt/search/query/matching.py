@@ -77,13 +77,15 @@ class Matches:
         heading = b"Final %b : %.2f" % (self._options.scorer.upper(), finish(self.scores(scorer.ids))[0])
         return [heading, [_shares(scorer, self.root)]]
 
+    def _has_text(self) -> bool:
+        """Return whether any clause adds to a BM25 score. `*` does, unless it only stands before KNN."""
+        if isinstance(self.root, Wildcard):
+            return self.knn_count is None
+        return any(isinstance(leaf, Words | Wildcard) for leaf in self.root.leaves())
+
     def _plain_scores(self, ids: BitMap) -> Work[Floats]:
         scores = np.zeros(len(ids))
-        if (
-            self.knn_count is not None
-            and isinstance(self.root, Wildcard)
-            and self._options.scorer == b"BM25STD"
-        ):
+        if self._options.scorer == b"BM25STD" and not self._has_text():
             return scores
         first = 0
         for block in blocks(ids, SCORES_PER_BLOCK):
