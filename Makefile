@@ -83,12 +83,14 @@ bench-server: $(VENV)/.installed $(COMPILED_MARK)
 	@$(BIN)/python -u -m bench.server --only compiled --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.server --only compiled --form one --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.commands --write docs/reference/benchmarks.md
+	@$(BIN)/python -u -m bench.unpipelined --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.applications --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.json_documents --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.bloom --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.vectors --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.search --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.latency --write docs/reference/benchmarks.md
+	@$(BIN)/python -u -m bench.latency --unpipelined --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.sharing --write docs/reference/benchmarks.md
 	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.pauses --write docs/reference/benchmarks.md
 	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.large_values --write docs/reference/benchmarks.md

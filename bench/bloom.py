@@ -12,11 +12,11 @@ from contextlib import closing
 from statistics import median
 from typing import Final
 
-from bench.commands import SocketClients, measure_row, pinned
+from bench.commands import SocketClients, measure_row
 from bench.support.command_rows import bloom, sets
 from bench.support.command_rows.row import Row
 from bench.support.command_rows.runner import Requests
-from bench.support.masters import STANDALONE, programs, running_master
+from bench.support.masters import STANDALONE, pinned, programs, running_master
 from bench.support.report import MEASURED_WITH, describe_run, machine, run, table_of
 from bench.support.servers import BUILDS
 

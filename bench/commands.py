@@ -14,12 +14,11 @@ from __future__ import annotations
 
 import argparse
 import json
-import os
 import re
 import sys
 import time
-from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, closing, contextmanager
+from collections.abc import Mapping
+from contextlib import ExitStack, closing
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from statistics import geometric_mean, median
@@ -29,7 +28,7 @@ from bench.support.command_rows.catalog import FAMILIES
 from bench.support.command_rows.replies import RowFailure, comparable
 from bench.support.command_rows.row import Row
 from bench.support.command_rows.runner import END_REPLY, END_REQUEST, Requests, RowRun, ask, prepared
-from bench.support.masters import MODES, REFERENCES, STANDALONE, Master, programs, running_masters
+from bench.support.masters import MODES, REFERENCES, STANDALONE, Master, pinned, programs, running_masters
 from bench.support.report import (
     MEASURED_WITH,
     WRITE_HELP,
@@ -157,21 +156,6 @@ def measure(
     return sorted(results, key=lambda result: result.ratio)
 
 
-@contextmanager
-def pinned(masters: list[Master]) -> Iterator[None]:
-    """Run the main threads of the masters on one core, and this process and the replicas on another."""
-    cores = sorted(os.sched_getaffinity(0))
-    for master in masters:
-        os.sched_setaffinity(master.pid, cores[:1])
-        if master.replica is not None:
-            os.sched_setaffinity(master.replica.process.pid, cores[-1:])
-    os.sched_setaffinity(0, cores[-1:])
-    try:
-        yield
-    finally:
-        os.sched_setaffinity(0, cores)
-
-
 def measure_row(requests: Requests, servers: list[SocketClients]) -> Round:
     """Run one round of a row, and check the replies to every burst."""
     checker = ReplyChecker(requests.row)
@@ -261,16 +245,21 @@ def result_of(family: str, row: Row, rounds: list[Round]) -> Result:
     [build] = [name for name in rounds[0] if name not in REFERENCES]
 
     def ratio_to(reference: str) -> float:
-        return median(
-            median(theirs / ours for theirs, ours in zip(times[reference], times[build], strict=True))
-            for times in rounds
-        )
+        return paired_ratio(rounds, reference, build)
 
     def cpu_us(name: str) -> float:
         return median(median(times[name]) for times in rounds)
 
     faster = min(references_of(row), key=ratio_to)
     return Result(family, row.name, row.is_held_out, cpu_us(build), faster, cpu_us(faster), ratio_to(faster))
+
+
+def paired_ratio(rounds: list[Round], reference: str, build: str) -> float:
+    """Return the median ratio of a reference server's bursts to the bursts of a build."""
+    return median(
+        median(theirs / ours for theirs, ours in zip(times[reference], times[build], strict=True))
+        for times in rounds
+    )
 
 
 def summary_of(results: list[Result]) -> Summary:

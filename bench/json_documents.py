@@ -18,12 +18,12 @@ from pathlib import Path
 from statistics import median
 from typing import Final
 
-from bench.commands import SocketClients, pinned
+from bench.commands import SocketClients
 from bench.support.command_rows.json_documents import ROWS, order
 from bench.support.command_rows.replies import check_no_error, comparable
 from bench.support.command_rows.row import Row
 from bench.support.command_rows.runner import Requests, prepared
-from bench.support.masters import STANDALONE, running_master
+from bench.support.masters import STANDALONE, pinned, running_master
 from bench.support.report import MEASURED_WITH, describe_run, machine, row_of, run, table_of
 from bench.support.servers import BUILDS
 

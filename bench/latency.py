@@ -1,11 +1,15 @@
 """Compare latency with redis-server at half of its peak throughput without pipelining.
 
     python -m bench.latency [--seconds 10] [--rounds 5] [--only compiled] [--write FILE]
+    python -m bench.latency --unpipelined [--rate 5000] [--server PATH] [--seconds 2] [--rounds 5]
 
 The client sends on a fixed schedule and measures from the scheduled time, which avoids coordinated omission.
 The workload keeps background tasks busy: a quarter of the commands create keys, and a quarter set TTLs below
 two seconds. /metrics, or INFO for redis-server, is fetched twice per second. The Python client's own send
 delay is reported separately.
+
+`--unpipelined` sends single GET and SET commands at a fixed rate instead, with and without TLS, and compares
+p50 and p99 with Redis 8.8 and Valkey 9.1.
 """
 
 from __future__ import annotations
@@ -22,12 +26,15 @@ from statistics import median
 from typing import Final
 
 from bench.server import compared, measure
+from bench.support import fixed_rate
+from bench.support.masters import REFERENCES
 from bench.support.report import BUILDS_HELP, WRITE_HELP, Report
-from bench.support.servers import INSTALLED, Server, commands
+from bench.support.servers import BUILDS, INSTALLED, Server, commands, peers
 from bench.support.workloads import KEYS, KEYS_FORM, encoded
 from testbed.ports import free_port
 
 TITLE: Final = "Latency at half load"
+UNPIPELINED_TITLE: Final = "Latency without pipelining"
 CONNECTIONS: Final = 8
 # Commands are sent in portions, round-robin over the connections.
 PORTION: Final = 5
@@ -187,15 +194,40 @@ def reference_rate(command: list[str]) -> float:
         server.stop()
 
 
+def compare_unpipelined(options: argparse.Namespace) -> None:
+    """Report the medians of p50 and p99 over the rounds."""
+    report = Report(UNPIPELINED_TITLE, options.write)
+    programs = {name: [options.server or BUILDS[name]] for name in options.only.split(",")}
+    programs |= peers(REFERENCES)
+    for transport in ("TCP", "TLS"):
+        rounds = [
+            fixed_rate.measure(programs, transport == "TLS", options.rate, options.seconds or 2)
+            for _ in range(options.rounds)
+        ]
+        for name in programs:
+            found = (median(percentile(one[name], share) for one in rounds) for share in SHARES[:2])
+            text = " / ".join(f"{seconds * 1e6:,.1f}" for seconds in found)
+            report.figure(f"{transport}, {options.rate:,} commands/s: p50 / p99", f"{text} µs", column=name)
+    report.close()
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(
         description="Compare latency with Redis at half of Redis's peak throughput."
     )
-    parser.add_argument("--seconds", type=float, default=10, help="Duration of each round.")
+    parser.add_argument(
+        "--seconds", type=float, help="Duration of each round. Default: 10, or 2 with --unpipelined."
+    )
     parser.add_argument("--rounds", type=int, default=5, help="Number of rounds.")
     parser.add_argument("--only", default="compiled", help=BUILDS_HELP)
     parser.add_argument("--write", type=Path, help=WRITE_HELP)
+    parser.add_argument("--unpipelined", action="store_true", help="Send single commands at a fixed rate.")
+    parser.add_argument("--rate", type=int, default=5000, help="Commands per second for --unpipelined.")
+    parser.add_argument("--server", help="Path of another redoubt-server for --unpipelined.")
     options = parser.parse_args()
+    if options.unpipelined:
+        compare_unpipelined(options)
+        return
     report = Report(TITLE, options.write)
     servers = commands(options.only.split(","))
     rate = reference_rate(servers["redis-server"]) / 2
@@ -204,7 +236,7 @@ def main() -> None:
     rounds: dict[str, list[Figures]] = {name: [] for name in servers}
     for _ in range(options.rounds):
         for name, command in servers.items():
-            rounds[name].append(run(name, command, rate, options.seconds, data))
+            rounds[name].append(run(name, command, rate, options.seconds or 10, data))
     for name in servers:
         report_results(name, rounds[name], rounds[INSTALLED], report)
     report.close()

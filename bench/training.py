@@ -4,7 +4,8 @@
 
 The workload is the rows of the command benchmark that are not held out, standalone and as a cluster master
 with a replication stream. A server process then gets the same rows without pipelining, as applications send
-them, which trains the event loop. The build runs `bench.hot_path` as well, for redis-benchmark's commands.
+them, and the workloads of `bench.unpipelined` that are not held out. Both train the event loop. The build
+runs `bench.hot_path` as well, for redis-benchmark's commands.
 
 This module runs from a source distribution, so import only the server and the files that MANIFEST.in lists.
 """
@@ -21,10 +22,14 @@ from bench.support.command_rows.catalog import FAMILIES, MODULE_ROWS
 from bench.support.command_rows.row import Row
 from bench.support.command_rows.runner import InProcess, Requests, prepared
 from bench.support.command_rows.server_process import server_process
+from bench.support.traffic.tuned import BUSY
+from bench.support.traffic.workload import bursts_of
 from redoubt.replication.commands import replication_of
 
 # The compiler treats code as hot by its share of all executions. More bursts outweigh the rows' setup.
 BURSTS: Final = 6
+# A burst of unpipelined traffic has few operations, so it needs more repetitions to count as hot.
+TRAFFIC_BURSTS: Final = 40
 NOW_MS: Final = hot_path.START_MS + 10_000
 
 
@@ -65,12 +70,16 @@ def train(clients: InProcess, rows: Iterable[Row]) -> None:
 
 
 def train_event_loop(rows: Iterable[Row]) -> None:
-    """Send one burst of each row to a server process, one operation at a time."""
+    """Send one burst of each row to a server process, one operation at a time. Then run the workloads."""
     with server_process() as clients:
         for row in rows:
             with prepared(Requests(row, depth=1), clients) as run:
                 run.reset()
                 run.burst()
+        for workload in BUSY:
+            with bursts_of(workload, clients.port) as burst:
+                for number in range(TRAFFIC_BURSTS):
+                    burst(number)
 
 
 if __name__ == "__main__":

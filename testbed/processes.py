@@ -147,6 +147,11 @@ class ServerProcess:
         shutil.rmtree(self.directory)
 
 
+def anonymous_bytes(pid: int) -> int:
+    """Return the RSS of a process without file-backed pages, which the kernel can reclaim at any time."""
+    return int(Path(f"/proc/{pid}/status").read_text().partition("RssAnon:")[2].split()[0]) * 1024
+
+
 @contextmanager
 def server_process(*words: str, port: int = 0, config: str = "") -> Iterator[ServerProcess]:
     """Run Redoubt with these directives. `config` is the path of a configuration file."""

@@ -10,6 +10,7 @@ replica of the same program. The directives come from the operator's own code, e
 
 from __future__ import annotations
 
+import os
 import resource
 import time
 from collections.abc import Iterator, Mapping
@@ -104,12 +105,14 @@ def running_masters(commands_by_name: Mapping[str, list[str]], mode: str) -> Ite
 
 
 @contextmanager
-def running_master(name: str, command: list[str], mode: str) -> Iterator[Master]:
+def running_master(
+    name: str, command: list[str], mode: str, settings: Mapping[str, str] | None = None
+) -> Iterator[Master]:
     """Run one master, and its replica if the mode has one. Remove the processes and their files on exit."""
     with ExitStack() as stack:
 
         def start(has_slots: bool, overrides: Mapping[str, str]) -> Server:
-            server = Server(name, command, has_slots, overrides=overrides)
+            server = Server(name, command, has_slots, overrides={**overrides, **(settings or {})})
             stack.callback(server.stop)
             resource.prlimit(server.process.pid, resource.RLIMIT_DATA, (DATA_BYTES_MAX, DATA_BYTES_MAX))
             return server
@@ -121,6 +124,21 @@ def running_master(name: str, command: list[str], mode: str) -> Iterator[Master]
         server, replica = start(True, overrides), start(False, overrides)
         attach(replica, server)
         yield Master(server, replica)
+
+
+@contextmanager
+def pinned(masters: list[Master]) -> Iterator[None]:
+    """Run the main threads of the masters on one core, and this process and the replicas on another."""
+    cores = sorted(os.sched_getaffinity(0))
+    for master in masters:
+        os.sched_setaffinity(master.pid, cores[:1])
+        if master.replica is not None:
+            os.sched_setaffinity(master.replica.process.pid, cores[-1:])
+    os.sched_setaffinity(0, cores[-1:])
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, cores)
 
 
 def operator_directives(is_redoubt: bool) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""Run this interpreter's server as a process on a Unix socket, for `bench.training`."""
+"""Run this interpreter's server as a process on loopback, for `bench.training`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Final
 
 from bench.support.command_rows.replies import RowFailure
@@ -26,47 +25,51 @@ class UnpipelinedClients:
 
     def __init__(self, main: socket.socket, subscriber: socket.socket) -> None:
         self.connections = (main, subscriber)
+        self.port: int = main.getpeername()[1]
 
     def exchange(self, data: bytes, is_subscriber: bool = False) -> bytes:
         connection = self.connections[is_subscriber]
         connection.sendall(data)
-        replies = _receive(connection) if data else b""
+        replies = receive(connection) if data else b""
         connection.sendall(END_REQUEST)
         while not replies.endswith(END_REPLY):
-            replies += _receive(connection)
+            replies += receive(connection)
         return replies.removesuffix(END_REPLY)
 
 
 @contextmanager
 def server_process() -> Iterator[UnpipelinedClients]:
     """Start a server and connect to it. The server exits normally, which writes its profile."""
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
     with tempfile.TemporaryDirectory() as directory:
-        path = Path(directory, "socket")
-        options = ["--port", "0", "--unixsocket", str(path), "--dir", directory, "--save", ""]
+        options = ["--port", str(port), "--bind", "127.0.0.1", "--dir", directory, "--save", ""]
         options += ["--memory-limit", "16gb"]  # As in a container, the server then uses its own heap.
         with subprocess.Popen([sys.executable, "-B", "-m", "redoubt.main", *options]) as server:
             try:
-                with _connect(server, path) as main, _connect(server, path) as subscriber:
+                with _connect(server, port) as main, _connect(server, port) as subscriber:
                     yield UnpipelinedClients(main, subscriber)
             finally:
                 server.terminate()
 
 
-def _connect(server: subprocess.Popen[bytes], path: Path) -> socket.socket:
+def _connect(server: subprocess.Popen[bytes], port: int) -> socket.socket:
     deadline_s = time.monotonic() + TIMEOUT_S
     while server.poll() is None and time.monotonic() < deadline_s:
-        connection = socket.socket(socket.AF_UNIX)
+        connection = socket.socket()
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         connection.settimeout(TIMEOUT_S)
-        if connection.connect_ex(str(path)) == 0:
+        if connection.connect_ex(("127.0.0.1", port)) == 0:
             connection.sendall(b"DBSIZE\r\n")
-            if not _receive(connection).startswith(b"-LOADING"):
+            if not receive(connection).startswith(b"-LOADING"):
                 return connection
         connection.close()
         time.sleep(POLL_S)
     raise RowFailure("the server did not start. See its log above")
 
 
-def _receive(connection: socket.socket) -> bytes:
+def receive(connection: socket.socket) -> bytes:
+    """Return the next bytes from the server."""
     data = connection.recv(RECEIVE_BYTES)
     if not data:
         raise RowFailure("the server closed the connection")
