@@ -47,7 +47,6 @@ INTERPRETED: Final = {
     "data/native/murmur": "runs only in the interpreted server",
     "resp/grisu": "spends its time in large integers",
     "runtime/system/file_locks": "runs once",
-    "runtime/system/loader_pages": "runs once",
     "main": "runs once",
     "launch": "runs once",
     "reference": "runs with python -m, which needs the source",

@@ -55,7 +55,6 @@ from redoubt.runtime.net.sockets import ListenError
 from redoubt.runtime.net.stream import Network, Stream
 from redoubt.runtime.reactor import Reactor
 from redoubt.runtime.system import huge_pages
-from redoubt.runtime.system.loader_pages import release_loader_pages
 from redoubt.runtime.system.own_files import OwnFiles
 from redoubt.runtime.system.service import Service
 from redoubt.runtime.thread_jobs import ThreadJobs
@@ -117,7 +116,6 @@ class Runtime(Reactor):
         gc.collect()
         gc.freeze()
         gc.set_threshold(*GC_THRESHOLDS)
-        release_loader_pages()
         self.spawn(huge_pages.collapse_periodically(huge_pages.HugePages(), self.may_copy_pages))
         self.tick()
 

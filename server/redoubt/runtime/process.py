@@ -46,9 +46,7 @@ class RunningProcess(ProcessHook):
         self._free_pages = FreePages()
 
     def startup_bytes(self) -> int:
-        """Return the RSS at startup, without the library pages that have been unmapped since."""
-        _, file_backed = self._memory.resident_set()
-        return self._start_resident - max(self._start_file_backed - file_backed, 0)
+        return self._start_resident
 
     def startup_unreclaimable_bytes(self) -> int:
         return self._start_resident - self._start_file_backed
