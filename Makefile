@@ -13,7 +13,7 @@ BIN := $(CURDIR)/$(VENV)/bin
 SOURCES := server operator devcluster testbed campaigns bench tests tools/site setup.py
 FAST := not process and not differential and not cluster and not slow
 # These tests run again with the Cython modules in place of their Python twins.
-NATIVE := $(addprefix tests/redoubt/,data resp core scripting runtime/test_monotonic.py runtime/test_network.py runtime/test_sending.py)
+NATIVE := $(addprefix tests/redoubt/,data resp core scripting runtime/test_monotonic.py runtime/test_network.py runtime/test_poller.py runtime/test_readiness.py runtime/test_receiving.py runtime/test_sending.py)
 .DEFAULT_GOAL := help
 # Images of Python set it for containers. Here each of many short processes would compile the same sources:
 # a server starts in 0.2 s of processor time instead of 0.6, and the tests are imported in 5 s instead of 14.

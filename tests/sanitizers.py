@@ -23,7 +23,8 @@ from tests import native
 
 SERVER_TESTS: Final = (
     "data", "resp", "core", "scripting", "persist", "value_types", "commands", "test_fuzz_targets.py",
-    "runtime/test_monotonic.py", "runtime/test_network.py", "runtime/test_sending.py",
+    "runtime/test_monotonic.py", "runtime/test_network.py", "runtime/test_poller.py",
+    "runtime/test_readiness.py", "runtime/test_receiving.py", "runtime/test_sending.py",
 )  # fmt: skip
 TESTS: Final = (
     *(f"tests/redoubt/{name}" for name in SERVER_TESTS),

@@ -75,7 +75,7 @@ HOT: Final = (
     "scripting/scripts",
     "runtime/clock", "runtime/busy/blocking_request", "runtime/net/tls_stream", "runtime/loop",
     "runtime/reactor", "runtime/files/effects",
-    "runtime/busy/transport", "runtime/net/stream",
+    "runtime/net/acceptor", "runtime/net/poller", "runtime/net/stream", "runtime/net/transport",
 )  # fmt: skip
 
 

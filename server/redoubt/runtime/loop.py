@@ -182,8 +182,7 @@ class Runtime(Reactor):
             self.is_in_iteration = False
         is_held = self.write_links()
         self.statistics.loop_turns += 1
-        self.iteration_ended_us = _clock_us()
-        self.statistics.loop_us += self.iteration_ended_us - began_ns // 1000
+        self.statistics.loop_us += _clock_us() - began_ns // 1000
         if self.exit_code >= 0:
             self.loop.stop()
         elif node.state.effects or (node.wants_turn() and not is_held):
@@ -261,6 +260,7 @@ class Runtime(Reactor):
         """Run the node's periodic work, and schedule the next tick."""
         now_ms = self.begin_iteration()
         if not self.node.is_between_ticks(now_ms):
+            self.priority_interval_us = self.config.priority_preemptive_poll_interval_us
             for stream in self.network.streams.values():
                 link = stream.link
                 if link is not None and (link.lane == LANE_REPLICA or stream.is_backed_up):

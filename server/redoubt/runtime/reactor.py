@@ -1,9 +1,8 @@
 """The state of the current event-loop iteration, which socket and file callbacks share.
 
 An iteration begins with the first event after the loop has slept: input, a tick or a closed connection. The
-clock is read once at that moment. Every callback calls `begin_iteration` or `begin_with_input` before it
-passes anything to the node, which guarantees that `end_iteration` runs afterwards. `redoubt.runtime.loop`
-implements `end_iteration`.
+clock is read once at that moment. Every callback calls `begin_iteration` before it passes anything to the
+node. `redoubt.runtime.net.poller` then calls `end_iteration`, which `redoubt.runtime.loop` implements.
 """
 
 from __future__ import annotations
@@ -21,8 +20,6 @@ log = logging.getLogger("redoubt")
 
 # A fault that repeats at every tick must not fill the disk with tracebacks.
 FAULTS_LOGGED_MAX: Final = 100
-# A pause this long between two iterations means that the event loop has slept.
-PAUSE_US_MIN: Final = 20
 
 
 class Reactor:
@@ -38,10 +35,8 @@ class Reactor:
         node.dispatcher.time.set_clock(self.read_clock, clock.reading_us)
         self.is_in_iteration = False
         self.iteration_began_ns = self.clock.read_ns
-        self.iteration_ended_us = 0
-        self.iteration_reads = 0
         self.clients_began_us = 0  # the start of the iteration, or the end of the latest `serve_priority`
-        self.ending: Final = self.end_iteration  # avoids creating a bound method in each iteration
+        self.priority_interval_us = self.config.priority_preemptive_poll_interval_us  # as of the latest tick
         self.faults = 0
         self.tasks: set[asyncio.Task[None]] = set()
 
@@ -49,36 +44,12 @@ class Reactor:
         """Return the clock reading of the current iteration, starting an iteration if necessary."""
         self.node.dispatcher.batch_end_us = 0  # the previous batch's end time does not apply here
         if not self.is_in_iteration:
-            self._open_iteration()
-            self.loop.call_soon(self.ending)
+            self.is_in_iteration = True
+            self.now_ms = self.clock.now_ms()
+            self.iteration_began_ns = self.clock.read_ns
+            self.clients_began_us = self.iteration_began_ns // 1000
+            self.node.dispatcher.time.begin_turn(self.clients_began_us)
         return self.now_ms
-
-    def begin_with_input(self, may_end: bool) -> bool:
-        """Start an iteration for input. Return whether the caller must call `end_iteration` afterwards.
-
-        Scheduling the end costs as much as a command, and pays only if several connections share the end.
-        On a lightly loaded server, the caller therefore ends the iteration itself. Any further input follows
-        without a pause, and starts an ordinary iteration.
-        """
-        was_alone = self.iteration_reads <= 1
-        self.node.dispatcher.batch_end_us = 0
-        self._open_iteration()
-        if (
-            may_end
-            and was_alone
-            and self.iteration_began_ns // 1000 - self.iteration_ended_us >= PAUSE_US_MIN
-        ):
-            return True
-        self.loop.call_soon(self.ending)
-        return False
-
-    def _open_iteration(self) -> None:
-        self.is_in_iteration = True
-        self.iteration_reads = 0
-        self.now_ms = self.clock.now_ms()
-        self.iteration_began_ns = self.clock.read_ns
-        self.clients_began_us = self.iteration_began_ns // 1000
-        self.node.dispatcher.time.begin_turn(self.clients_began_us)
 
     def end_iteration(self) -> None:
         """Finish the iteration. The subclass must clear `is_in_iteration`."""

@@ -1,89 +1,56 @@
-"""Accepting while the machine has no descriptor left: patiently, and on again when there is one."""
+"""Accepting a crowd in batches, and backing off while the machine has no descriptor left."""
 
 from __future__ import annotations
 
-import asyncio
 import errno
 import os
-import select
 import socket
+from collections import Counter
+from contextlib import ExitStack
 
-import uvloop
-
-from redoubt.config.config import Config
-from redoubt.runtime.net.acceptor import Acceptor
+from redoubt.runtime.net import receiving
 from testbed.processes import PROCESS_TIMEOUT_S
-from tests.redoubt.runtime.simulated_time import SimulatedLoop
+from tests.redoubt.runtime.test_ticks import Process, process  # noqa: F401
 
 
-class Exhausted(socket.socket):
-    """A listener on a machine whose descriptors are used up until `is_over`."""
-
-    is_over = False
-    tries = 0
-
-    def accept(self) -> tuple[socket.socket, object]:
-        self.tries += 1
-        if not self.is_over:
-            raise OSError(errno.ENFILE, os.strerror(errno.ENFILE))
-        return super().accept()
+def connect(process: Process) -> socket.socket:  # noqa: F811
+    client = socket.create_connection(("127.0.0.1", process.runtime.config.port), timeout=PROCESS_TIMEOUT_S)
+    client.sendall(b"PING\r\n")
+    return client
 
 
-class Greeter(asyncio.Protocol):
-    def connection_made(self, transport) -> None:
-        transport.write(b"hello")
+def test_a_crowd_is_accepted_a_few_at_a_time(process: Process) -> None:  # noqa: F811
+    [acceptor] = process.runtime.listeners.for_clients()
+    make, by_iteration = acceptor.make, Counter()
+
+    def counted():
+        by_iteration[process.runtime.statistics.loop_turns] += 1
+        return make()
+
+    acceptor.make = counted
+    with ExitStack() as stack:
+        clients = [stack.enter_context(connect(process)) for _ in range(35)]
+        process.loop.settle()
+        assert list(by_iteration.values()) == [10, 10, 10, 5]
+        assert [client.recv(10) for client in clients] == [b"+PONG\r\n"] * 35
 
 
-class Crowd:
-    """Counts who is connected in each turn of the loop."""
+def test_who_waits_is_accepted_when_there_is_a_descriptor_again(process: Process) -> None:  # noqa: F811
+    [acceptor] = process.runtime.listeners.for_clients()
+    loop, tries_ms = process.loop, []
 
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self.loop = loop
-        self.counts = [0]
+    def exhausted(listener: int) -> None:
+        tries_ms.append(loop.times.steady_ms)
+        raise OSError(errno.ENFILE, os.strerror(errno.ENFILE))
 
-    def turn(self) -> None:
-        self.counts.append(0)
-        self.loop.call_soon(self.turn)
-
-    def make(self) -> asyncio.Protocol:
-        self.counts[-1] += 1
-        return Greeter()
-
-
-def test_a_crowd_is_taken_over_a_few_at_a_time() -> None:
-    loop = uvloop.new_event_loop()
-    crowd, config = Crowd(loop), Config()
-    with socket.create_server(("127.0.0.1", 0), backlog=100) as listener:
-        listener.setblocking(False)
-        clients = [
-            socket.create_connection(listener.getsockname(), timeout=PROCESS_TIMEOUT_S) for _ in range(35)
-        ]
-        acceptor = Acceptor(loop, listener, crowd.make, loop.create_task, None, config)
-        loop.call_soon(crowd.turn)
-        while len(select.select(clients, [], [], 0)[0]) < 35:  # a greeting leaves a turn after `make`
-            loop.run_until_complete(asyncio.sleep(0))
-        assert [count for count in crowd.counts if count] == [10, 10, 10, 5]
-        assert [client.recv(5) for client in clients] == [b"hello"] * 35
-        acceptor.close()
-        for client in clients:
-            client.close()
-    loop.close()
-
-
-def test_who_waits_is_accepted_when_there_is_a_descriptor_again() -> None:
-    listener = Exhausted()
-    listener.bind(("127.0.0.1", 0))
-    listener.listen()
-    listener.setblocking(False)
-    loop = SimulatedLoop()
-    acceptor = Acceptor(loop, listener, Greeter, loop.create_task, None, Config())
-    with socket.create_connection(listener.getsockname(), timeout=PROCESS_TIMEOUT_S) as client:
-        assert select.select([listener], [], [], PROCESS_TIMEOUT_S)[0]
+    acceptor.next_connection = exhausted
+    with connect(process) as client:
         loop.settle()
-        assert listener.tries == 1  # an acceptor that spins tries in every event-loop iteration
-        assert (loop.run_next_timer(), listener.tries) == (100, 2)
-        listener.is_over = True
-        loop.run_next_timer()
-        assert client.recv(10) == b"hello"
-    acceptor.close()
-    loop.close()
+        assert len(tries_ms) == 1  # an acceptor that spins tries in every event-loop iteration
+        while len(tries_ms) < 2:
+            loop.run_next_timer()
+        assert tries_ms == [tries_ms[0], tries_ms[0] + 100]
+        acceptor.next_connection = receiving.accept
+        while loop.times.steady_ms <= tries_ms[0] + 200:
+            loop.run_next_timer()
+        assert client.recv(10) == b"+PONG\r\n"

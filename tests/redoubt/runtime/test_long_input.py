@@ -1,4 +1,4 @@
-"""How a stream shares the event loop: pauses, lone requests and large replies lose no input or output."""
+"""How a stream shares the event loop: pauses and large replies lose no input or output."""
 
 from __future__ import annotations
 
@@ -77,25 +77,6 @@ def test_reading_pauses_for_one_iteration_after_much_input(connected: tuple[Proc
     process.turn_until(lambda: stream.is_reading)
     stream.data_received(bytes(100))
     assert stream.is_reading
-
-
-def test_only_a_lone_request_after_a_pause_ends_its_own_iteration(connected: tuple[Process, Stream]) -> None:
-    process, stream = connected
-    runtime, statistics = process.runtime, process.node.state.statistics
-
-    def writes_during_input(requests: int, ended_us: int) -> int:
-        process.turn_until(lambda: not runtime.is_in_iteration)
-        before = statistics.writes_processed
-        for _ in range(requests):
-            runtime.iteration_ended_us = ended_us
-            stream.data_received(b"PING\r\n")
-        return statistics.writes_processed - before
-
-    long_ago, just_now = 0, 1 << 60
-    assert writes_during_input(1, long_ago) == 1
-    assert writes_during_input(2, just_now) == 0
-    runtime.end_iteration()
-    assert writes_during_input(1, long_ago) == 0  # the previous iteration had several reads
 
 
 def test_large_replies_arrive_in_order_through_a_full_socket() -> None:

@@ -30,8 +30,7 @@ from redoubt.interfaces import (
 from redoubt.node import Node
 from redoubt.runtime.clock import Clock
 from redoubt.runtime.loop import Runtime
-from redoubt.runtime.net.sockets import ListenError, open_sockets
-from redoubt.runtime.net.stream import format_address
+from redoubt.runtime.net.sockets import ListenError, format_address, open_sockets
 from testbed.ports import free_port
 from testbed.processes import PROCESS_TIMEOUT_S, WAIT_MS_MAX
 
@@ -357,9 +356,17 @@ def test_a_fault_in_a_tick_does_not_stop_the_ticks(process: Process) -> None:
     assert process.runtime.faults == len(ticks)
 
 
-@pytest.mark.parametrize(("interval_s", "options"), [(300, [1, 300, 100, 3]), (2, [1, 2, 1, 3]), (0, [0])])
-def test_idle_clients_are_probed_as_tcp_keepalive_says(interval_s: int, options: list[int]) -> None:
-    running = Process(("tcp-keepalive", [str(interval_s)]))
+@pytest.mark.parametrize("is_changed", [False, True])
+@pytest.mark.parametrize(
+    ("interval_s", "options"),
+    [(300, [1, 300, 100, 3]), (2, [1, 2, 1, 3]), (0, [0]), (100_000, [1, 32767, 10922, 3])],
+)
+def test_idle_clients_are_probed_as_tcp_keepalive_says(
+    interval_s: int, options: list[int], is_changed: bool
+) -> None:
+    running = Process(("tcp-keepalive", ["77" if is_changed else str(interval_s)]))
+    if is_changed:
+        running.runtime.config.assign([("tcp-keepalive", [str(interval_s)])])
     asked = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE)]
     asked += [(socket.IPPROTO_TCP, getattr(socket, f"TCP_KEEP{name}")) for name in ("IDLE", "INTVL", "CNT")]
     try:
@@ -368,5 +375,6 @@ def test_idle_clients_are_probed_as_tcp_keepalive_says(interval_s: int, options:
             [descriptor] = running.runtime.network.streams
             with socket.fromfd(descriptor, socket.AF_INET, socket.SOCK_STREAM) as accepted:
                 assert [accepted.getsockopt(*option) for option in asked[: len(options)]] == options
+                assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY)
     finally:
         running.end()

@@ -24,6 +24,9 @@ def test_output_counts_as_unsent_only_if_a_later_event_will_update_the_count(buf
                 out.send(bytes(1 << 20))
         link = Link(LinkOwner(), LANE_BUS)
         stream = stream_module.Stream(Mock(), link, -1)
-        stream.descriptor, stream.transport = out.fileno(), Mock(get_write_buffer_size=lambda: buffered_bytes)
+        stream.descriptor, stream.transport = (
+            out.fileno(),
+            Mock(is_local=False, get_write_buffer_size=lambda: buffered_bytes),
+        )
         stream.note_backlog(link)
         assert (link.unsent_bytes > 0) is stream.is_backed_up is (buffered_bytes > 0)

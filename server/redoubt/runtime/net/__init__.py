@@ -1,4 +1,4 @@
 """Listeners, connections and the HTTP port.
 
-Read `redoubt.runtime.net.stream` first: it is the read and write path of every command.
+Read `poller`, `transport` and `stream` first: they are the read and write path of every command.
 """

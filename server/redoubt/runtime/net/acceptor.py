@@ -1,8 +1,7 @@
 """Accepts connections on one listening socket, and reserves descriptors for other work.
 
-Only a few connections are handed to the event loop per iteration. A thousand at once take 100 ms, which would
-stall existing clients. Connections are accepted from the kernel sooner, because the listen queue is short and
-a client that overflows it retries only after a second.
+Only `max-new-connections-per-cycle` connections are accepted per iteration, so that a crowd of new clients
+does not stall the existing ones.
 
 The kernel assigns the lowest free descriptor, so a new descriptor's number shows how many are in use. A
 connection that gets one of the last `SPARE_DESCRIPTORS` is rejected. Otherwise the server could neither save
@@ -14,24 +13,23 @@ Sources: accept(2), Redis's acceptTcpHandler.
 
 from __future__ import annotations
 
-import asyncio
 import errno
 import logging
 import resource
 import socket
-from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Final
 
-if TYPE_CHECKING:
-    from redoubt.config.config import Config
+from redoubt.runtime.net import receiving
+from redoubt.runtime.net.poller import Poller, Watched
+from redoubt.runtime.net.readiness import READABLE
+from redoubt.runtime.net.sockets import set_tcp_options
+from redoubt.runtime.net.transport import Receiver, Transport
 
 log = logging.getLogger("redoubt")
 
 # Enough for a save (file, pipe and directory), the AOF files and a reopened log at the same time.
 SPARE_DESCRIPTORS: Final = 16
-# Connections accepted per iteration. Each takes 10 us.
-ACCEPTED_MAX: Final = 20
 BACKOFF_S: Final = 0.1
 # The minimum interval between warnings about failed accepts.
 WARNING_PERIOD_S: Final = 60.0
@@ -39,95 +37,80 @@ WARNING_PERIOD_S: Final = 60.0
 PEER_IS_GONE: Final = (errno.ECONNABORTED, errno.EPROTO, errno.EPERM, errno.EINTR)
 
 
-def is_spare(client: socket.socket) -> bool:
-    """Return whether a new connection has taken one of the reserved descriptors."""
-    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
-    return limit != resource.RLIM_INFINITY and client.fileno() >= limit - SPARE_DESCRIPTORS
-
-
-class Acceptor:
-    """Accepts the connections of one listening socket and hands them to the event loop."""
+class Acceptor(Watched):
+    """Accepts the connections of one listening socket and gives each a transport."""
 
     def __init__(
         self,
-        loop: asyncio.AbstractEventLoop,
+        poller: Poller,
         listener: socket.socket,
-        make: Callable[[], Any],
-        spawn: Callable[[Any], None],
-        refuse: Callable[[socket.socket], None] | None,
-        config: Config,
+        make: Callable[[], Receiver],
+        refuse: Callable[[int], None] | None,
     ) -> None:
-        """`make` creates a connection's protocol. `refuse` closes a connection on a reserved descriptor."""
-        self.loop = loop
+        """`make` creates a connection's receiver. `refuse` closes a connection on a reserved descriptor."""
+        super().__init__(listener.fileno())
+        self.poller = poller
+        self.loop = poller.reactor.loop
+        self.config = poller.reactor.config
         self.listener = listener
+        self.is_local = listener.family == socket.AF_UNIX
         self.make = make
-        self.spawn = spawn
         self.refuse = refuse
-        self.config = config
-        self.accepted: deque[socket.socket] = deque()  # not yet handed to the event loop
-        self.is_taking_over = False
-        self.is_closed = False
+        self.next_connection: Callable[[int], tuple[int, str, str] | None] = receiving.accept
         self.warned_s = -WARNING_PERIOD_S
-        loop.add_reader(listener, self.accept)
+        self.resume()
 
-    def accept(self) -> None:
-        """Accept a batch of connections. The event loop calls again if more are pending."""
-        for _ in range(ACCEPTED_MAX):
+    def on_ready(self, flags: int) -> None:
+        """Accept a batch of connections. The poller calls again if more are pending."""
+        for _ in range(self.config.max_new_connections_per_cycle):
             try:
-                client, _ = self.listener.accept()
-            except BlockingIOError:
-                break
+                accepted = self.next_connection(self.descriptor)
             except OSError as error:
                 if error.errno in PEER_IS_GONE:
                     continue
-                self.back_off(error)
-                break
-            client.setblocking(False)
-            if self.refuse is not None and is_spare(client):
-                self.refuse(client)
+                self.warn(error)
+                self.on_fault()
+                return
+            if accepted is None:
+                return
+            descriptor, peer, local = accepted
+            if self.refuse is not None and is_spare(descriptor):
+                self.refuse(descriptor)
             else:
-                self.accepted.append(client)
-        if not self.is_taking_over:
-            self.take_over()
+                Transport(self.poller, descriptor, peer, local, self.is_local).start(self.make)
 
-    def next(self) -> socket.socket | None:
-        """Return a pending connection, for a caller that works without the event loop."""
-        if self.accepted:
-            return self.accepted.popleft()
-        try:
-            client, _ = self.listener.accept()
-        except OSError:
-            return None
-        client.setblocking(False)
-        return client
-
-    def take_over(self) -> None:
-        """Hand a batch of connections to the event loop, and schedule the next batch."""
-        for _ in range(min(self.config.max_new_connections_per_cycle, len(self.accepted))):
-            self.spawn(self.loop.connect_accepted_socket(self.make, self.accepted.popleft()))
-        self.is_taking_over = bool(self.accepted)
-        if self.is_taking_over:
-            self.loop.call_soon(self.pause)
-
-    def pause(self) -> None:
-        """Skip one iteration, in which the event loop sets up the previous batch."""
-        self.loop.call_soon(self.take_over)
-
-    def back_off(self, error: OSError) -> None:
+    def on_fault(self) -> None:
         """Stop accepting briefly. Pending connections stay in the kernel's queue."""
-        self.loop.remove_reader(self.listener)
-        self.loop.call_later(BACKOFF_S, self.resume)
+        if self.flags:
+            self.poller.watch(self, 0)
+            self.loop.call_later(BACKOFF_S, self.resume)
+
+    def resume(self) -> None:
+        try:
+            if self.descriptor >= 0:
+                self.poller.watch(self, READABLE)
+        except OSError as error:
+            self.warn(error)
+            self.loop.call_later(BACKOFF_S, self.resume)
+
+    def warn(self, error: OSError) -> None:
         if self.loop.time() - self.warned_s >= WARNING_PERIOD_S:
             self.warned_s = self.loop.time()
             log.warning("Accepting client connection: accept: %s", error.strerror)
 
-    def resume(self) -> None:
-        if not self.is_closed:
-            self.loop.add_reader(self.listener, self.accept)
+    def follow_keepalive(self) -> None:
+        """Apply a changed `tcp-keepalive` to future connections."""
+        if not self.is_local:
+            set_tcp_options(self.listener, self.config.tcp_keepalive)
 
     def close(self) -> None:
         """Stop listening. Accepted connections stay open."""
-        if not self.is_closed:
-            self.is_closed = True
-            self.loop.remove_reader(self.listener)
-            self.listener.close()
+        self.poller.watch(self, 0)
+        self.descriptor = -1
+        self.listener.close()
+
+
+def is_spare(descriptor: int) -> bool:
+    """Return whether a new connection has taken one of the reserved descriptors."""
+    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    return limit != resource.RLIM_INFINITY and descriptor >= limit - SPARE_DESCRIPTORS

@@ -23,12 +23,13 @@ import logging
 import ssl
 from collections.abc import Callable, Iterator
 from time import perf_counter
-from typing import Final, cast
+from typing import Final
 from urllib.parse import parse_qs, urlsplit
 
 import h11
 
 from redoubt.reports import metrics, readiness
+from redoubt.runtime.net.transport import Receiver, Transport
 from redoubt.runtime.system.logfile import VERBOSE
 from redoubt.runtime.tls.context import error_reason
 from redoubt.runtime.tls.credentials import Credentials
@@ -88,29 +89,28 @@ class HealthPort:
         return TlsSession(self.credentials.for_metrics, True)
 
 
-class HealthConnection(asyncio.Protocol):
+class HealthConnection(Receiver):
     """One HTTP connection."""
 
     def __init__(self, port: HealthPort) -> None:
         self.port = port
-        self.transport: asyncio.Transport | None = None
+        self.transport: Transport | None = None
         # None on a plain connection, and before the first byte.
         self.session: TlsSession | None = None
         self.has_received = False
         self.is_established = False  # the TLS handshake has completed
         self.is_waiting = False  # for the next handshake step
-        self.has_answered = False
         self.http = h11.Connection(h11.SERVER, max_incomplete_event_size=REQUEST_BYTES_MAX)
         self.request: h11.Request | None = None
         self.is_answering = False
         self.deadline_s = 0.0
         self.timer: asyncio.TimerHandle | None = None
 
-    # Protocol callbacks.
+    # Called by the transport.
 
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+    def connection_made(self, transport: Transport) -> None:
         """Register the connection, or abort it if there are too many."""
-        self.transport = cast(asyncio.Transport, transport)
+        self.transport = transport
         if len(self.port.connections) >= CONNECTIONS_MAX:
             self.transport.abort()
             return
@@ -312,7 +312,6 @@ class HealthConnection(asyncio.Protocol):
             data += self.http.send(h11.Data(data=body)) or b""
         data += self.http.send(h11.EndOfMessage()) or b""
         self.write(data)
-        self.has_answered = True
         self.request = None
         is_kept = self.http.our_state is h11.DONE and self.http.their_state is h11.DONE
         if not is_kept or self.http.trailing_data[0]:

@@ -15,21 +15,25 @@ Source: Redis's changeListenPort and changeBindAddr.
 from __future__ import annotations
 
 import logging
+import os
 import socket
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING
 
 from redoubt.cluster.cluster import BUS_PORT_OFFSET
 from redoubt.cluster.model.ports import own_bus_port
 from redoubt.config.file import EXTERNAL_PORT_NEEDS_CLUSTER, SENTINEL_PORT_NEEDS_CLUSTER
 from redoubt.interfaces import LISTEN_BUS, LISTEN_CLIENT, LISTEN_EXTERNAL, LISTEN_SENTINEL
-from redoubt.runtime.net import health
 from redoubt.runtime.net.acceptor import Acceptor
 from redoubt.runtime.net.detecting_stream import DetectingStream
 from redoubt.runtime.net.sockets import ListenError, open_sockets, unix_socket
 from redoubt.runtime.net.stream import Network, Stream
 from redoubt.runtime.net.tls_stream import TlsStream
+from redoubt.runtime.net.transport import Receiver
 from redoubt.runtime.system.own_files import OwnFiles
+
+if TYPE_CHECKING:
+    from redoubt.runtime.net.health import HealthPort
 
 log = logging.getLogger("redoubt")
 
@@ -51,7 +55,7 @@ class Listeners:
         self.local: list[Acceptor] = []  # the Unix socket
         self.bus: list[Acceptor] = []
         self.health_acceptors: list[Acceptor] = []
-        self.health_port: health.HealthPort | None = None
+        self.health_port: HealthPort | None = None
         self.bus_port = own_bus_port(self.config, BUS_PORT_OFFSET)
 
     def open(self, kind: int) -> None:
@@ -60,7 +64,7 @@ class Listeners:
         if kind == LISTEN_BUS:
             # A node with only a Unix socket has no address that another node could use.
             if not self.bus and (config.port or config.tls_port or config.cluster_port):
-                sockets = open_sockets(config.bind, self.bus_port, config.tcp_backlog)
+                sockets = open_sockets(config.bind, self.bus_port, config.tcp_backlog, config.tcp_keepalive)
                 self.bus = accept_from(
                     self.network, sockets, StreamFactory(self.network, kind).make_for_bus, None
                 )
@@ -97,7 +101,9 @@ class Listeners:
         config, network = self.config, self.network
         if not config.metrics_port:
             return
-        port = self.health_port = health.HealthPort(
+        from redoubt.runtime.net.health import HealthPort  # Other servers need no HTTP library in memory.
+
+        port = self.health_port = HealthPort(
             network.reactor.node.state,
             network.reactor.loop,
             network.reactor.clock.now_ms,
@@ -105,7 +111,7 @@ class Listeners:
             network.handshakes,
         )
         sockets = open_sockets(config.bind, config.metrics_port, config.tcp_backlog)
-        self.health_acceptors = accept_from(network, sockets, port.make, socket.socket.close)
+        self.health_acceptors = accept_from(network, sockets, port.make, os.close)
 
     # CONFIG SET.
 
@@ -114,6 +120,7 @@ class Listeners:
         config, follow = self.config, self.ports.follow
         config.on_change("port", lambda: follow(config.port, PORT_REFUSED))
         config.on_change("tls-port", lambda: follow(config.tls_port, PORT_REFUSED))
+        config.on_change("tcp-keepalive", self.follow_keepalive)
         config.on_change("sentinel-port", self.follow_sentinel_port)
         config.on_change("external-port", self.follow_external_port)
         config.on_change(
@@ -125,6 +132,11 @@ class Listeners:
                 or self.external_ports.follow(config.external_port, BIND_REFUSED)
             ),
         )
+
+    def follow_keepalive(self) -> str:
+        for acceptor in [*self.for_clients(), *self.bus]:
+            acceptor.follow_keepalive()
+        return ""
 
     def follow_sentinel_port(self) -> str:
         """Apply `sentinel-port`. Return the error text, or an empty string."""
@@ -208,7 +220,7 @@ class ClientPort:
         self.maker = StreamFactory(network, kind)
         self.acceptors: list[Acceptor] = []
         if self.addresses:
-            sockets = open_sockets(self.addresses, number, self.config.tcp_backlog)
+            sockets = open_sockets(self.addresses, number, self.config.tcp_backlog, self.config.tcp_keepalive)
             # Only clients are kept off the reserved descriptors. Cluster nodes are few and must be served.
             self.acceptors = accept_from(network, sockets, self.make, network.reject)
 
@@ -263,11 +275,8 @@ class StreamFactory:
 def accept_from(
     network: Network,
     sockets: list[socket.socket],
-    make: Callable[[], Any],
-    refuse: Callable[[socket.socket], None] | None,
+    make: Callable[[], Receiver],
+    refuse: Callable[[int], None] | None,
 ) -> list[Acceptor]:
     """Create an `Acceptor` for each socket."""
-    return [
-        Acceptor(network.reactor.loop, listener, make, network.reactor.spawn, refuse, network.config)
-        for listener in sockets
-    ]
+    return [Acceptor(network.poller, listener, make, refuse) for listener in sockets]

@@ -1,4 +1,4 @@
-"""Creates listening TCP and Unix sockets.
+"""Creates listening TCP and Unix sockets, and sets the options of connections.
 
 The sockets are not created through asyncio, for two reasons. A `bind` address with a leading dash is optional
 while the others are required, and an error must name the address as Redis does.
@@ -10,9 +10,12 @@ import errno
 import grp
 import os
 import socket
+from typing import Any, Final
 
 # The errors that are ignored for an address with a leading dash.
 OPTIONAL_ADDRESS_ERRORS = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT, errno.EPROTONOSUPPORT, errno.EADDRINUSE)
+# Linux refuses longer keepalive times.
+KEEPALIVE_S_MAX: Final = 32767
 
 
 class ListenError(Exception):
@@ -23,13 +26,13 @@ class ListenError(Exception):
         self.port = port
 
 
-def open_sockets(addresses: list[str], port: int, backlog: int) -> list[socket.socket]:
+def open_sockets(addresses: list[str], port: int, backlog: int, keepalive_s: int = 0) -> list[socket.socket]:
     """Listen on every `bind` address. Raise ListenError if a required address fails."""
     sockets: list[socket.socket] = []
     for address in addresses:
         host = address.removeprefix("-")
         try:
-            sockets.append(listening_socket(host, port, backlog))
+            sockets.append(listening_socket(host, port, backlog, keepalive_s))
         except OSError as error:
             if address.startswith("-") and error.errno in OPTIONAL_ADDRESS_ERRORS:
                 continue
@@ -47,12 +50,13 @@ def open_sockets(addresses: list[str], port: int, backlog: int) -> list[socket.s
     return sockets
 
 
-def listening_socket(host: str, port: int, backlog: int) -> socket.socket:
+def listening_socket(host: str, port: int, backlog: int, keepalive_s: int) -> socket.socket:
     """Bind and listen on one address. `*` means all IPv4 addresses, and `::*` all IPv6 addresses."""
     is_v6 = ":" in host
     listener = socket.socket(socket.AF_INET6 if is_v6 else socket.AF_INET, socket.SOCK_STREAM)
     try:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        set_tcp_options(listener, keepalive_s)  # Accepted connections inherit the options.
         if is_v6:
             listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         listener.bind(({"*": "0.0.0.0", "::*": "::"}.get(host, host), port))
@@ -88,3 +92,23 @@ def unix_socket(path: str, mode: int, group: str, backlog: int) -> socket.socket
         text = os.strerror(error.errno or 0)
         raise ListenError(f"Failed opening Unix socket: bind: {text}") from error
     return listener
+
+
+def set_tcp_options(tcp: socket.socket, keepalive_s: int) -> None:
+    """Send small replies at once, and detect a vanished host unless `keepalive_s` is 0."""
+    tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    tcp.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, keepalive_s > 0)
+    if keepalive_s > 0:
+        idle_s = min(keepalive_s, KEEPALIVE_S_MAX)
+        tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, idle_s)
+        tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, max(1, idle_s // 3))
+        tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
+
+
+def format_address(address: Any) -> str:
+    """Format a socket address as Redis does: host:port, [v6]:port, or path:0."""
+    if isinstance(address, tuple):
+        host, port = address[0], address[1]
+        return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    # An abstract Unix socket has bytes for a name, and no path.
+    return f"{address}:0" if address and isinstance(address, str) else ""

@@ -9,11 +9,10 @@ This code runs for every batch of commands. `redoubt.runtime.net.tls_stream` add
 
 from __future__ import annotations
 
-import asyncio
-import socket
+import os
 from collections.abc import Callable
 from termios import FIONREAD
-from typing import Any, Final
+from typing import Final
 
 from redoubt.clients.reserve import TOO_MANY
 from redoubt.clients.user_limits import is_rate_limited
@@ -21,8 +20,10 @@ from redoubt.command_table.gates import GATE_HUNG_UP
 from redoubt.interfaces import LANE_CLIENT, LANE_REPLICA, Link
 from redoubt.resp.bulks import take_joined
 from redoubt.runtime.net.hangups import Hangups
+from redoubt.runtime.net.poller import Poller
 from redoubt.runtime.net.priority import PriorityLinks
 from redoubt.runtime.net.sending import queued_bytes, send, send_large
+from redoubt.runtime.net.transport import Receiver, Transport
 from redoubt.runtime.reactor import Reactor
 from redoubt.runtime.tls.credentials import Credentials
 from redoubt.runtime.tls.handshakes import Handshakes
@@ -33,11 +34,9 @@ from redoubt.state.server import Session
 SIOCOUTQNSD: Final = 0x894B
 # Limits `reads_first`. Under load there is always unread input, and WAIT must get its acknowledgement.
 DELAYS_MAX: Final = 2
-# The event loop reads again at once after it has filled its buffer, up to 8 MB in one iteration. A client
+# A transport reads again at once after it has filled its buffer, up to 8 MB in one iteration. A client
 # waits for the next iteration after this much input.
 ITERATION_INPUT_BYTES_MAX: Final = 1024 * 1024
-# After a larger read, more input from the same client probably follows.
-LONE_INPUT_BYTES_MAX: Final = 64 * 1024
 # Bound once, because each batch of replies makes one call.
 _write: Final[Callable[[int, bytes], int]] = send
 _send_large: Final = send_large
@@ -50,6 +49,7 @@ class Network:
     def __init__(self, reactor: Reactor) -> None:
         self.reactor = reactor
         self.config = reactor.config
+        self.poller = Poller(reactor)
         self.streams: dict[int, Stream] = {}  # by descriptor
         self.paused: dict[int, Stream] = {}
         self.priority = PriorityLinks()
@@ -69,28 +69,26 @@ class Network:
                 if is_rate_limited(link) and not is_reported:
                     self.hangups.watch(descriptor, stream.on_hangup)
 
-    def reject(self, client: socket.socket) -> None:
+    def reject(self, descriptor: int) -> None:
         """Reject a new connection that has taken a reserved descriptor."""
         self.reactor.statistics.connections_rejected += 1
         try:
-            client.send(TOO_MANY)
+            send(descriptor, TOO_MANY)
         except OSError:
             pass  # the client has already disconnected
-        client.close()
+        os.close(descriptor)
 
 
-class Stream:
-    """A duck-typed asyncio protocol that reads and writes one link."""
+class Stream(Receiver):
+    """Reads and writes one link."""
 
     def __init__(self, network: Network, link: Link | None, kind: int) -> None:
         self.network = network
         self.reactor = network.reactor
         self.link: Link | None = link  # None until an incoming connection is accepted
         self.kind = kind  # the listener's kind, or -1 for an outgoing connection
-        self.transport: Any = None
+        self.transport: Transport  # set by `connection_made`
         self.descriptor = -1
-        # A Unix socket delivers immediately, and does not support the send-queue ioctl.
-        self.is_local = False
         self.is_to_master = False
         self.has_priority = False  # the link is in `Network.priority`
         # On the link to the master: for how many more iterations output may wait behind unread input.
@@ -108,21 +106,14 @@ class Stream:
         self.input_bytes = 0
         self.input_iteration_ns = 0
 
-    # Protocol callbacks.
+    # Called by the transport.
 
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Configure the socket, and create the link of an incoming connection."""
-        reactor = self.reactor
+    def connection_made(self, transport: Transport) -> None:
+        """Create the link of an incoming connection, or report that an outgoing link is connected."""
         self.transport = transport
-        connected = transport.get_extra_info("socket")
-        self.descriptor = connected.fileno()
-        self.is_local = connected.family == socket.AF_UNIX
-        self.transport.set_write_buffer_limits(high=0)
-        if not self.is_local and reactor.config.tcp_keepalive > 0:
-            set_keepalive(self.descriptor, connected.family, reactor.config.tcp_keepalive)
-        now_ms = reactor.begin_iteration()
-        peer = format_address(transport.get_extra_info("peername"))
-        local = format_address(transport.get_extra_info("sockname"))
+        self.descriptor = transport.descriptor
+        now_ms = self.reactor.begin_iteration()
+        peer, local = transport.peer, transport.local
         if self.link is None:
             link = self.reactor.node.accepted(self.kind, peer, local, now_ms)
             self.link = link
@@ -145,9 +136,9 @@ class Stream:
         assert link is not None
         self.link = link
         link.handle = self
-        self.transport, self.descriptor, self.is_local = other.transport, other.descriptor, other.is_local
+        self.transport, self.descriptor = other.transport, other.descriptor
         self.is_reading = other.is_reading
-        self.transport.set_protocol(self)
+        self.transport.receiver = self
         self.network.streams[self.descriptor] = self
         if not self.is_reading:
             self.network.paused[self.descriptor] = self
@@ -168,23 +159,17 @@ class Stream:
         if link is None or link.is_closed:
             return
         reactor = self.reactor
-        may_end = link.lane == LANE_CLIENT and len(data) <= LONE_INPUT_BYTES_MAX
-        if reactor.is_in_iteration or not reactor.begin_with_input(may_end):
-            self.deliver(link, data)
-            # The dispatcher has just read the clock, unless the input was not a client's commands.
-            busy_us = reactor.node.dispatcher.batch_end_us - reactor.clients_began_us
-            if 0 < reactor.config.priority_preemptive_poll_interval_us <= busy_us and not self.has_priority:
-                reactor.serve_priority()
-            return
-        try:
-            self.deliver(link, data)
-        finally:
-            reactor.end_iteration()
+        if not reactor.is_in_iteration:
+            reactor.begin_iteration()
+        self.deliver(link, data)
+        # The dispatcher has just read the clock, unless the input was not a client's commands.
+        busy_us = reactor.node.dispatcher.batch_end_us - reactor.clients_began_us
+        if 0 < reactor.priority_interval_us <= busy_us and not self.has_priority:
+            reactor.serve_priority()
 
     def deliver(self, link: Link, data: bytes) -> None:
         """Pass input to the node during an iteration, and pause reading if necessary."""
         reactor = self.reactor
-        reactor.iteration_reads += 1
         try:
             reactor.node.received(link, data, reactor.now_ms)
         except Exception:
@@ -237,9 +222,6 @@ class Stream:
         self.link = None
         if link is not None:
             self.reactor.node.closed(link, reactor.begin_iteration())
-
-    def pause_writing(self) -> None:
-        self.is_backed_up = True
 
     def resume_writing(self) -> None:
         """Notify the node that the transport's buffer has drained."""
@@ -312,7 +294,7 @@ class Stream:
         link.net_output_bytes += size
         statistics.writes_processed += 1
         if out:
-            self.transport.writelines(out.copy())
+            self.transport.writelines(out)
             out.clear()
             self.note_backlog(link)
         elif link.lane == LANE_REPLICA:
@@ -375,7 +357,7 @@ class Stream:
         if link is None or self.descriptor < 0:
             return
         link.unsent_bytes = self.transport.get_write_buffer_size()
-        if not self.is_local:
+        if not self.transport.is_local:  # A Unix socket delivers immediately, and has no such ioctl.
             link.unsent_bytes += queued_bytes(self.descriptor, SIOCOUTQNSD)
 
     def pause_reading(self) -> None:
@@ -407,25 +389,3 @@ def report_dial_failure(reactor: Reactor, link: Link, is_refused: bool) -> None:
     else:
         link.is_closed = True
         reactor.node.failed(link, is_refused, now_ms)
-
-
-def format_address(address: Any) -> str:
-    """Format a socket address as Redis does: host:port, [v6]:port, or path:0."""
-    if isinstance(address, tuple):
-        host, port = address[0], address[1]
-        return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-    path = address.decode() if isinstance(address, bytes) else str(address or "")
-    return f"{path}:0" if path else ""
-
-
-def set_keepalive(descriptor: int, family: int, interval_s: int) -> None:
-    """Enable TCP keepalive, which detects a vanished host."""
-    # uvloop's socket wrapper would create a socket object for each option.
-    borrowed = socket.socket(family, socket.SOCK_STREAM, 0, descriptor)
-    try:
-        borrowed.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        borrowed.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, interval_s)
-        borrowed.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, max(1, interval_s // 3))
-        borrowed.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
-    finally:
-        borrowed.detach()

@@ -20,6 +20,7 @@ from typing import Any, Final
 
 from redoubt.interfaces import LISTEN_CLIENT, LISTEN_EXTERNAL, LISTEN_SENTINEL, Link
 from redoubt.runtime.net.stream import Network, Stream, report_dial_failure
+from redoubt.runtime.net.transport import Transport
 from redoubt.runtime.system.logfile import VERBOSE
 from redoubt.runtime.tls.context import error_reason
 from redoubt.runtime.tls.session import BUFFERED_BYTES_MAX, TlsSession
@@ -58,9 +59,9 @@ class TlsStream(Stream):
         self.has_begun = False
         self.timeout: asyncio.TimerHandle | None = None
 
-    # Protocol callbacks.
+    # Called by the transport.
 
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+    def connection_made(self, transport: Transport) -> None:
         super().connection_made(transport)
         self.begin_handshake()
 

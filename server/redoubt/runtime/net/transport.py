@@ -1,0 +1,204 @@
+"""One connected socket: reads for a receiver, and buffers the output that the kernel has not accepted.
+
+The methods have the names and the meaning of asyncio's transports and protocols. `redoubt.runtime.net.poller`
+explains why the server does not use those.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import deque
+from collections.abc import Callable, Sequence
+from itertools import islice
+from typing import Final
+
+from mypy_extensions import mypyc_attr
+
+from redoubt.runtime.net.poller import Poller, Watched
+from redoubt.runtime.net.readiness import READABLE, WRITABLE
+from redoubt.runtime.net.receiving import READ_BYTES, receive
+
+# The limit on full reads, and on full writes, of one socket in one iteration. A replica that read less often
+# than its master's clients together would fall behind.
+CALLS_MAX: Final = 32
+# Linux's IOV_MAX.
+PIECES_MAX: Final = 1024
+_receive: Final[Callable[[int], bytes | None]] = receive
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)
+class Receiver:
+    """Handles the events of a transport."""
+
+    def connection_made(self, transport: Transport) -> None:
+        """Handle the new connection, before any input."""
+
+    def data_received(self, data: bytes) -> None:
+        """Handle input."""
+
+    def eof_received(self) -> bool:
+        """Handle the end of the input. Return whether the connection stays open for output."""
+        return False
+
+    def resume_writing(self) -> None:
+        """Handle the kernel having accepted all buffered output."""
+
+    def connection_lost(self, error: Exception | None) -> None:
+        """Handle the end of the connection. This happens once, and never during `close` or `abort`."""
+
+
+NOBODY: Final = Receiver()
+
+
+class Transport(Watched):
+    """Owns the non-blocking descriptor of a connection. `is_local` is set for a Unix socket."""
+
+    def __init__(self, poller: Poller, descriptor: int, peer: str, local: str, is_local: bool) -> None:
+        super().__init__(descriptor)
+        self.poller = poller
+        self.peer = peer
+        self.local = local
+        self.is_local = is_local
+        self.receiver = NOBODY
+        self.is_reading = True
+        self.closes_when_sent = False
+        self.is_ended = False
+        self.error: OSError | None = None
+        self.unsent: deque[bytes | memoryview] | None = None  # An empty deque would take 600 bytes.
+        self.unsent_bytes = 0
+
+    def start(self, make: Callable[[], Receiver]) -> None:
+        """Create the receiver, and start reading."""
+        try:
+            self.receiver = make()
+            self.receiver.connection_made(self)
+        except Exception:
+            self.poller.reactor.fault(f"setting up the connection with {self.peer}")
+            self.abort()
+        self._follow()
+
+    # Called by the receiver.
+
+    def write(self, data: bytes | memoryview) -> None:
+        self.writelines([data])
+
+    def writelines(self, pieces: Sequence[bytes | memoryview]) -> None:
+        """Send the pieces after all earlier output, without copying them."""
+        if self.is_closing():
+            return
+        for piece in pieces:
+            self.unsent_bytes += len(piece)
+        if self.unsent is None:
+            self.unsent = deque(pieces)
+            self._send(self.unsent)
+        else:
+            self.unsent.extend(pieces)
+
+    def get_write_buffer_size(self) -> int:
+        return self.unsent_bytes
+
+    def pause_reading(self) -> None:
+        self.is_reading = False
+        self._follow()
+
+    def resume_reading(self) -> None:
+        self.is_reading = not self.is_closing()
+        self._follow()
+
+    def is_closing(self) -> bool:
+        return self.closes_when_sent or self.is_ended
+
+    def close(self) -> None:
+        """Stop reading, and close after the kernel has accepted all output."""
+        self.closes_when_sent = True
+        if self.unsent is None:
+            self.abort()
+        else:
+            self.pause_reading()
+
+    def abort(self) -> None:
+        """Close, and drop the buffered output."""
+        if not self.is_ended:
+            self.is_ended = True
+            self.unsent = None
+            self.unsent_bytes = 0
+            self.poller.ended.append(self)
+            self.pause_reading()
+
+    # Called by the poller.
+
+    def on_ready(self, flags: int) -> None:
+        # Reading comes first, because a failed write ends the connection.
+        if flags & READABLE:
+            self._read()
+        if flags & WRITABLE and self.unsent is not None:
+            self._send(self.unsent)
+            if not self.unsent_bytes and not self.is_ended:
+                self.receiver.resume_writing()
+                if self.closes_when_sent:
+                    self.abort()
+
+    def on_fault(self) -> None:
+        self.abort()
+
+    def release(self) -> None:
+        # The server does not collect old reference cycles, such as this one and that of a traceback.
+        receiver, self.receiver = self.receiver, NOBODY
+        error, self.error = self.error, None
+        descriptor, self.descriptor = self.descriptor, -1
+        try:
+            receiver.connection_lost(error)
+        finally:
+            os.close(descriptor)
+
+    def _read(self) -> None:
+        for _ in range(CALLS_MAX):
+            if not self.is_reading:
+                return
+            try:
+                data = _receive(self.descriptor)
+            except OSError as error:
+                self._fail(error)
+                return
+            if data is None:
+                return
+            if len(data) == 0:
+                self.pause_reading()
+                if not self.receiver.eof_received():
+                    self.close()
+                return
+            self.receiver.data_received(data)
+            if len(data) < READ_BYTES:
+                return
+
+    def _send(self, unsent: deque[bytes | memoryview]) -> None:
+        for _ in range(CALLS_MAX):
+            try:
+                taken = os.writev(self.descriptor, list(islice(unsent, PIECES_MAX)))
+            except BlockingIOError:
+                break
+            except OSError as error:
+                self._fail(error)
+                return
+            self.unsent_bytes -= taken
+            if not self.unsent_bytes:
+                self.unsent = None
+                break
+            while len(unsent[0]) <= taken:
+                taken -= len(unsent.popleft())
+            if taken:
+                unsent[0] = memoryview(unsent[0])[taken:]
+                break
+        self._follow()
+
+    def _follow(self) -> None:
+        """Watch for the events that the transport can handle now."""
+        flags = (READABLE if self.is_reading else 0) | (0 if self.unsent is None else WRITABLE)
+        try:
+            self.poller.watch(self, flags)
+        except OSError as error:
+            self._fail(error)
+
+    def _fail(self, error: OSError) -> None:
+        self.error = error
+        self.abort()
