@@ -23,7 +23,6 @@ TOOLS: Final = {
 }
 INTERPRETED: Final = {
     **TOOLS,
-    "config/config": "looks up its attributes by name, and is not on the hot path",
     "search": "spends its time in its libraries, and loads only with the first index",
     "sites": "works once per read or tick, and loads only with a site name",
     "scripting/interpreted": "runs only in the interpreted server",

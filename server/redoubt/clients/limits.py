@@ -80,6 +80,9 @@ class ClientLimits:
 
     def check_output(self, session: Session, now_ms: int) -> None:
         """Close a client whose unsent output exceeds the hard or soft limit of its class."""
+        if not session.unsent_bytes:
+            session.over_soft_limit_since_ms = 0
+            return
         if session.unsent_bytes > session.counted_bytes:
             self.memory.measure(session)
             self.memory.evict()

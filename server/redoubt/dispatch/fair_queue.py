@@ -14,7 +14,6 @@ server does not read from a waiting session, and TCP slows the client down. No c
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
@@ -40,7 +39,7 @@ class FairQueue:
     def __init__(self, state: ServerState, clock_us: Callable[[], int]) -> None:
         self.state = state
         self.clock_us = clock_us
-        self.ready: deque[Account] = deque()
+        self.ready: list[Account] = []  # Compiled code tests a list for free, and a deque with a call.
         self.throttled: list[Account] = []
         self.due_ms = 0  # when the first throttled account has credit again, or 0
         self.used_us = 0  # the cost of the heavy and the queued batches in this iteration
@@ -99,7 +98,7 @@ class FairQueue:
         """Remove and return the session whose turn it is, or return None if the round is over."""
         state = self.state
         while self.ready and (self.used_us < self.round_us or self.ready[0].wait_ms(state.now_ms)):
-            account = self.ready.popleft()
+            account = self.ready.pop(0)
             wait_ms = account.wait_ms(state.now_ms) if account.has_rate_limit else 0
             if wait_ms:
                 self._throttle(account, state.now_ms + wait_ms)

@@ -66,6 +66,8 @@ UNSLICED_US: Final = 1_000_000_000
 JOINED_BYTES_MAX: Final = 64 * 1024
 # Pieces of this average size are not joined, because the runtime can send them without a copy.
 JOINED_PIECE_BYTES_MAX: Final = 2048
+# A single bulk string is not joined either, because the runtime copies short output anyway.
+BULK_PIECES: Final = 3
 # Reading from a client with this much unsent output stops until all of it is written. The limit is generous,
 # because a client may send a whole pipeline before it reads the first reply. `resume` caps the limit at half
 # of maxmemory-clients, which would otherwise evict the client.
@@ -177,7 +179,7 @@ class ClientConnections(LinkOwner):
         if ctx.is_heavy or account.has_rate_limit or duration_us >= HEAVY_US or out_bytes >= HEAVY_BYTES:
             self.queue.charge(ctx, account, count, duration_us, out_bytes)
         joined_bytes_max = min(JOINED_BYTES_MAX, len(out) * JOINED_PIECE_BYTES_MAX)
-        if is_joined and len(out) > 1 and out_bytes <= joined_bytes_max:
+        if is_joined and len(out) > BULK_PIECES and out_bytes <= joined_bytes_max:
             out.append(_take_joined(out))
         if ctx.pushes:
             ctx.release_pushes()
@@ -198,7 +200,7 @@ class ClientConnections(LinkOwner):
         unnoted_bytes_max = state.large_commands.reply_bytes_unnoted(parser.pending_bytes())
         try:
             while True:
-                if parser.read_ahead() > 1:
+                if parser.ahead_at >= parser.ahead_count and parser.read_ahead() > 1:
                     prefetch_pipeline(ctx.db, parser.ahead, parser.ahead_count)
                 argv = parser.next()
                 if argv is None:

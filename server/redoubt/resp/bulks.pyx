@@ -3,21 +3,11 @@
 """The compiled version of `bulks.py`, which documents the interface."""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from cpython.list cimport PyList_GET_ITEM
 from cpython.long cimport PyLong_AsLongLongAndOverflow
-from cpython.object cimport PyObject
-from cpython.ref cimport Py_XDECREF
 from libc.string cimport memcpy
 
+from redoubt.resp.pieces cimport clear_pieces
 from redoubt.resp.wire cimport DOUBLE_BYTES_MAX, HEADER_BYTES_MAX, put_integer, write_decimal, write_double
-
-cdef extern from "Python.h":
-    void Py_SET_SIZE(PyListObject *items, Py_ssize_t size)
-    ctypedef struct PyListObject
-
-cdef enum:
-    # A list of this many pieces retains 1 KiB.
-    KEPT_PIECES_MAX = 128
 
 
 def decimal(number):
@@ -58,14 +48,5 @@ cdef bytes _joined(list pieces):
 
 def take_joined(list pieces not None):
     cdef bytes joined = _joined(pieces)
-    cdef Py_ssize_t count = len(pieces)
-    cdef PyObject *piece
-    if count > KEPT_PIECES_MAX:
-        pieces.clear()
-        return joined
-    while count:
-        count -= 1
-        piece = PyList_GET_ITEM(pieces, count)
-        Py_SET_SIZE(<PyListObject *>pieces, count)
-        Py_XDECREF(piece)
+    clear_pieces(pieces)
     return joined

@@ -23,7 +23,6 @@ from typing import TYPE_CHECKING, Final
 from redoubt.config.config import ConfigError
 from redoubt.interfaces import (
     LANE_CLIENT,
-    LANE_REPLICA,
     AppendFile,
     Close,
     CloseFile,
@@ -260,11 +259,7 @@ class Runtime(Reactor):
         """Run the node's periodic work, and schedule the next tick."""
         now_ms = self.begin_iteration()
         if not self.node.is_between_ticks(now_ms):
-            self.priority_interval_us = self.config.priority_preemptive_poll_interval_us
-            for stream in self.network.streams.values():
-                link = stream.link
-                if link is not None and (link.lane == LANE_REPLICA or stream.is_backed_up):
-                    stream.sample()
+            self.network.sample_backlogs()
         is_shutdown_aborted = self.node.shutdown is not None and self.node.shutdown.has_failed
         try:
             self.node.tick(now_ms)

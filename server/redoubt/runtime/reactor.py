@@ -36,7 +36,6 @@ class Reactor:
         self.is_in_iteration = False
         self.iteration_began_ns = self.clock.read_ns
         self.clients_began_us = 0  # the start of the iteration, or the end of the latest `serve_priority`
-        self.priority_interval_us = self.config.priority_preemptive_poll_interval_us  # as of the latest tick
         self.faults = 0
         self.tasks: set[asyncio.Task[None]] = set()
 

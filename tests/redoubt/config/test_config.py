@@ -10,11 +10,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from redoubt import reference
+from redoubt.config import config as config_module
 from redoubt.config import file as config_file
 from redoubt.config.config import DIRECTIVES, Config, ConfigError
 from redoubt.config.file import FatalConfigError
 from redoubt.config.kinds import parse_memory_size
 from redoubt.version import REDOUBT_VERSION
+from tests.redoubt.twins import load_source
 
 ROOT = Path(__file__).resolve().parents[3]
 SOURCES = ROOT / "server" / "redoubt"
@@ -41,7 +43,7 @@ def fatal(*arguments: str, **files: str) -> str:
 
 def test_every_directive_has_its_attribute_and_its_default_fits_its_kind() -> None:
     defaults = Config()
-    attributes = set(Config.__annotations__)
+    attributes = set(load_source(config_module).Config.__annotations__)  # A compiled class has none.
     assert attributes == {row.attribute for row in DIRECTIVES.values()}
     for name, row in DIRECTIVES.items():
         shown = defaults.show(name)

@@ -61,12 +61,15 @@ def test_an_invalid_descriptor_is_an_error() -> None:
         with pytest.raises(OSError):
             module.queued_bytes(1 << 30, FIONREAD)
         pieces = [bytes(5000)]
-        assert (module.send_large(-1, pieces), pieces) == (0, [bytes(5000)])
+        assert (module.send_pieces(-1, pieces), pieces) == (0, [bytes(5000)])
 
 
 @settings(max_examples=50)
-@given(st.lists(st.sampled_from([0, 2, 2047, 2048, 6000, 100_000]), max_size=6), st.sampled_from([1, 300]))
-def test_large_pieces_are_either_sent_or_kept(sizes: list[int], repeats: int) -> None:
+@given(
+    st.lists(st.sampled_from([0, 2, 2047, 2048, 6000, 16384, 16385, 100_000]), max_size=6),
+    st.sampled_from([1, 300]),
+)
+def test_pieces_are_either_sent_or_kept(sizes: list[int], repeats: int) -> None:
     original = [Random(size).randbytes(size) for size in sizes] * repeats
     first = original[:1024]
     for module in (sending, twin_of(sending)):
@@ -75,10 +78,11 @@ def test_large_pieces_are_either_sent_or_kept(sizes: list[int], repeats: int) ->
         with writer, reader:
             writer.setblocking(False)
             writer.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 8192)
-            taken = module.send_large(writer.fileno(), pieces)
+            taken = module.send_pieces(writer.fileno(), pieces)
             assert module.queued_bytes(reader.fileno(), FIONREAD) == taken
             writer.close()
             received = b"".join(iter(partial(reader.recv, 1 << 16), b""))
-        assert bool(taken) == (sum(map(len, first)) >= 2048 * len(first) > 0)
+        size = sum(map(len, first))
+        assert bool(taken) == ((0 < size <= 16384 and first == original) or size >= 2048 * len(first) > 2048)
         assert len(received) == taken
         assert received + b"".join(pieces[:12]) == b"".join(original[: len(original) - len(pieces) + 12])

@@ -23,7 +23,7 @@ def test_output_counts_as_unsent_only_if_a_later_event_will_update_the_count(buf
             while True:
                 out.send(bytes(1 << 20))
         link = Link(LinkOwner(), LANE_BUS)
-        stream = stream_module.Stream(Mock(), link, -1)
+        stream = stream_module.Stream(Mock(sampled={}), link, -1)
         stream.descriptor, stream.transport = (
             out.fileno(),
             Mock(is_local=False, get_write_buffer_size=lambda: buffered_bytes),

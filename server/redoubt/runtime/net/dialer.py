@@ -52,13 +52,13 @@ async def connect(network: Network, host: str, port: int) -> socket.socket:
     is_refused = True
     for address in addresses:
         try:
-            return await connect_to_address(network, address[0], address[4])
+            return await _connect_to_address(network, address[0], address[4])
         except OSError as error:
             is_refused = is_refused and isinstance(error, ConnectionRefusedError)
     raise ConnectionRefusedError() if is_refused else ConnectionError()
 
 
-async def connect_to_address(network: Network, family: int, address: Any) -> socket.socket:
+async def _connect_to_address(network: Network, family: int, address: Any) -> socket.socket:
     loop, source = network.reactor.loop, network.config.bind_source_addr
     tcp = socket.socket(family, socket.SOCK_STREAM)
     try:
@@ -72,7 +72,7 @@ async def connect_to_address(network: Network, family: int, address: Any) -> soc
         # `loop.sock_connect` would resolve the address again, in a thread pool that slow DNS can occupy.
         code = tcp.connect_ex(address)
         if code == errno.EINPROGRESS:
-            await until_writable(loop, tcp.fileno())
+            await _until_writable(loop, tcp.fileno())
             code = tcp.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
         if code:
             raise OSError(code, os.strerror(code))
@@ -82,7 +82,7 @@ async def connect_to_address(network: Network, family: int, address: Any) -> soc
     return tcp
 
 
-async def until_writable(loop: asyncio.AbstractEventLoop, descriptor: int) -> None:
+async def _until_writable(loop: asyncio.AbstractEventLoop, descriptor: int) -> None:
     writable = asyncio.Event()
     loop.add_writer(descriptor, writable.set)
     try:

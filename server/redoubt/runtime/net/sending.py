@@ -15,6 +15,8 @@ from typing import Final
 PIECES_MAX: Final = 1024
 # Pieces below this average size cost the kernel more than joining them costs the server.
 PIECE_BYTES_MIN: Final = 2048
+# The compiled version gathers this much output on its stack, which saves creating an object.
+GATHERED_BYTES_MAX: Final = 16 * 1024
 
 
 def send(descriptor: int, data: bytes) -> int:
@@ -22,13 +24,15 @@ def send(descriptor: int, data: bytes) -> int:
     return os.write(descriptor, data)
 
 
-def send_large(descriptor: int, pieces: list[bytes]) -> int:
-    """Send large pieces without joining them. Remove the sent bytes from the list and return their number.
+def send_pieces(descriptor: int, pieces: list[bytes]) -> int:
+    """Send short output or several large pieces. Remove the sent bytes from the list and return their number.
 
-    Return 0 for small pieces and after any error. The caller passes the rest to `send`.
+    Return 0 for other output and after any error. The caller passes the rest to `send`.
     """
     first = pieces[:PIECES_MAX]
-    if sum(map(len, first)) < PIECE_BYTES_MIN * len(first):
+    size = sum(map(len, first))
+    is_short = size <= GATHERED_BYTES_MAX and len(first) == len(pieces)
+    if not is_short and (len(first) == 1 or size < PIECE_BYTES_MIN * len(first)):
         return 0
     try:
         left = taken = os.writev(descriptor, first)

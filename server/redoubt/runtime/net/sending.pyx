@@ -5,8 +5,10 @@
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_GET_SIZE
 from cpython.exc cimport PyErr_SetFromErrno
 from libc.errno cimport EINTR, errno
-from libc.string cimport memset
+from libc.string cimport memcpy, memset
 from posix.uio cimport iovec
+
+from redoubt.resp.pieces cimport clear_pieces
 
 cdef extern from "<sys/ioctl.h>":
     int ioctl(int descriptor, unsigned long request, ...)
@@ -20,8 +22,11 @@ cdef extern from "<sys/socket.h>":
     ssize_t send_to_socket "send"(int descriptor, const void *data, size_t size, int flags)
 
 cdef enum:
-    PIECES_MAX = 1024
+    VECTORS_MAX = 1024
     PIECE_BYTES_MIN = 2048
+    GATHERED_BYTES_MAX = 16 * 1024
+
+PIECES_MAX = VECTORS_MAX
 
 
 def send(int descriptor, bytes data not None):
@@ -34,10 +39,12 @@ def send(int descriptor, bytes data not None):
             PyErr_SetFromErrno(OSError)
 
 
-def send_large(int descriptor, list pieces not None):
-    cdef iovec vectors[PIECES_MAX]
+def send_pieces(int descriptor, list pieces not None):
+    cdef iovec vectors[VECTORS_MAX]
+    cdef char gathered[GATHERED_BYTES_MAX]
+    cdef char *end = gathered
     cdef msghdr message
-    cdef Py_ssize_t count = min(len(pieces), <Py_ssize_t>PIECES_MAX)
+    cdef Py_ssize_t count = min(len(pieces), <Py_ssize_t>VECTORS_MAX)
     cdef Py_ssize_t index, taken, left
     cdef Py_ssize_t size = 0
     for index in range(count):
@@ -47,14 +54,23 @@ def send_large(int descriptor, list pieces not None):
         vectors[index].iov_base = PyBytes_AS_STRING(piece)
         vectors[index].iov_len = PyBytes_GET_SIZE(piece)
         size += PyBytes_GET_SIZE(piece)
-    if size < PIECE_BYTES_MIN * count:
+    if size <= GATHERED_BYTES_MAX and count == len(pieces):
+        for index in range(count):
+            memcpy(end, vectors[index].iov_base, vectors[index].iov_len)
+            end += vectors[index].iov_len
+        left = taken = send_to_socket(descriptor, gathered, size, 0)
+    elif count == 1 or size < PIECE_BYTES_MIN * count:
         return 0
-    memset(&message, 0, sizeof(message))
-    message.msg_iov = vectors
-    message.msg_iovlen = count
-    left = taken = sendmsg(descriptor, &message, 0)
+    else:
+        memset(&message, 0, sizeof(message))
+        message.msg_iov = vectors
+        message.msg_iovlen = count
+        left = taken = sendmsg(descriptor, &message, 0)
     if taken < 0:
         return 0
+    if taken == size and count == len(pieces):
+        clear_pieces(pieces)
+        return taken
     index = 0
     while index < count and <Py_ssize_t>vectors[index].iov_len <= left:
         left -= vectors[index].iov_len

@@ -22,7 +22,7 @@ from redoubt.resp.bulks import take_joined
 from redoubt.runtime.net.hangups import Hangups
 from redoubt.runtime.net.poller import Poller
 from redoubt.runtime.net.priority import PriorityLinks
-from redoubt.runtime.net.sending import queued_bytes, send, send_large
+from redoubt.runtime.net.sending import queued_bytes, send, send_pieces
 from redoubt.runtime.net.transport import Receiver, Transport
 from redoubt.runtime.reactor import Reactor
 from redoubt.runtime.tls.credentials import Credentials
@@ -39,7 +39,7 @@ DELAYS_MAX: Final = 2
 ITERATION_INPUT_BYTES_MAX: Final = 1024 * 1024
 # Bound once, because each batch of replies makes one call.
 _write: Final[Callable[[int, bytes], int]] = send
-_send_large: Final = send_large
+_send_pieces: Final = send_pieces
 _take_joined: Final = take_joined
 
 
@@ -52,6 +52,7 @@ class Network:
         self.poller = Poller(reactor)
         self.streams: dict[int, Stream] = {}  # by descriptor
         self.paused: dict[int, Stream] = {}
+        self.sampled: dict[int, Stream] = {}  # the streams whose unsent bytes can change without an event
         self.priority = PriorityLinks()
         self.hangups = Hangups(reactor.loop)
         self.credentials = Credentials(reactor.config, reactor.loop)
@@ -68,6 +69,16 @@ class Network:
                 is_reported = link.own_gates & GATE_HUNG_UP
                 if is_rate_limited(link) and not is_reported:
                     self.hangups.watch(descriptor, stream.on_hangup)
+
+    def sample_backlogs(self) -> None:
+        """Update the unsent bytes of the replication links, and of the streams with buffered output."""
+        for stream in list(self.sampled.values()):
+            link = stream.link
+            if link is not None and (link.lane == LANE_REPLICA or stream.is_backed_up):
+                stream.sample()
+            else:
+                stream.is_sampled = False
+                del self.sampled[stream.descriptor]
 
     def reject(self, descriptor: int) -> None:
         """Reject a new connection that has taken a reserved descriptor."""
@@ -91,6 +102,7 @@ class Stream(Receiver):
         self.descriptor = -1
         self.is_to_master = False
         self.has_priority = False  # the link is in `Network.priority`
+        self.is_sampled = False  # the stream is in `Network.sampled`
         # On the link to the master: for how many more iterations output may wait behind unread input.
         self.delays_left = DELAYS_MAX
         # The transport holds bytes that the kernel has not accepted.
@@ -161,10 +173,11 @@ class Stream(Receiver):
         reactor = self.reactor
         if not reactor.is_in_iteration:
             reactor.begin_iteration()
+            reactor.node.dispatcher.batch_end_us = reactor.clients_began_us  # saves a clock reading
         self.deliver(link, data)
         # The dispatcher has just read the clock, unless the input was not a client's commands.
         busy_us = reactor.node.dispatcher.batch_end_us - reactor.clients_began_us
-        if 0 < reactor.priority_interval_us <= busy_us and not self.has_priority:
+        if 0 < reactor.config.priority_preemptive_poll_interval_us <= busy_us and not self.has_priority:
             reactor.serve_priority()
 
     def deliver(self, link: Link, data: bytes) -> None:
@@ -212,11 +225,15 @@ class Stream(Receiver):
             self.reactor.node.hung_up(link)
 
     def connection_lost(self, error: Exception | None) -> None:
-        reactor = self.reactor
-        self.network.streams.pop(self.descriptor, None)
-        self.network.paused.pop(self.descriptor, None)
-        self.network.priority.remove(self.descriptor)
-        self.network.hangups.forget(self.descriptor)
+        reactor, network = self.reactor, self.network
+        network.streams.pop(self.descriptor, None)
+        network.hangups.forget(self.descriptor)
+        if not self.is_reading:
+            network.paused.pop(self.descriptor, None)
+        if self.has_priority:
+            network.priority.remove(self.descriptor)
+        if self.is_sampled:
+            del network.sampled[self.descriptor]
         self.descriptor = -1
         link = self.link
         self.link = None
@@ -248,15 +265,15 @@ class Stream(Receiver):
             if memory.is_overfull or memory.unwritten_bytes:
                 self.reactor.node.before_copy(link)
             try:
-                if len(out) > 1 and not self.is_backed_up and not link.is_encrypted:
-                    self.write_large(link)
-                data = _take_joined(out)
+                if not self.is_backed_up and not link.is_encrypted:
+                    self.write_pieces(link)
+                data = _take_joined(out) if out else b""
             except MemoryError:
                 self.reactor.fault(f"sending replies to {link.peer} (out of memory)")
                 out.clear()
                 self.abort()
                 return
-            if data:
+            if len(data) > 0:
                 self.write(link, data)
         if link.closes_after_flush and not link.is_closed:
             link.is_closed = True
@@ -282,10 +299,10 @@ class Stream(Receiver):
         """Close after the output is sent."""
         self.transport.close()
 
-    def write_large(self, link: Link) -> None:
-        """Write `link.out` without a copy if its pieces are large and the socket accepts any bytes."""
+    def write_pieces(self, link: Link) -> None:
+        """Write `link.out` without joining it, if that is cheaper and the socket accepts any bytes."""
         out = link.out
-        taken = _send_large(self.descriptor, out)
+        taken = _send_pieces(self.descriptor, out)
         if not taken:
             return
         statistics = self.reactor.statistics
@@ -356,6 +373,9 @@ class Stream(Receiver):
         link = self.link
         if link is None or self.descriptor < 0:
             return
+        if not self.is_sampled:
+            self.is_sampled = True
+            self.network.sampled[self.descriptor] = self
         link.unsent_bytes = self.transport.get_write_buffer_size()
         if not self.transport.is_local:  # A Unix socket delivers immediately, and has no such ioctl.
             link.unsent_bytes += queued_bytes(self.descriptor, SIOCOUTQNSD)

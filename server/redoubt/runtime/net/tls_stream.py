@@ -243,6 +243,8 @@ class TlsStream(Stream):
         if taken < len(data):
             self.transport.write(data[taken:])
             self.is_backed_up = self.transport.get_write_buffer_size() > 0
+            if self.is_backed_up:
+                self.sample()
 
     def finish(self) -> None:
         """Send close_notify, and close after the output is sent."""

@@ -17,12 +17,11 @@ from mypy_extensions import mypyc_attr
 from redoubt.runtime.net.poller import Poller, Watched
 from redoubt.runtime.net.readiness import READABLE, WRITABLE
 from redoubt.runtime.net.receiving import READ_BYTES, receive
+from redoubt.runtime.net.sending import PIECES_MAX
 
 # The limit on full reads, and on full writes, of one socket in one iteration. A replica that read less often
 # than its master's clients together would fall behind.
 CALLS_MAX: Final = 32
-# Linux's IOV_MAX.
-PIECES_MAX: Final = 1024
 _receive: Final[Callable[[int], bytes | None]] = receive
 
 
