@@ -38,7 +38,6 @@ def start_workers(count: int = THREADS) -> ThreadPoolExecutor:
         release.set()
     if started == count:
         return workers
-    workers.shutdown(wait=True)
     if started == 0:
         raise NoThreads
     log.warning(
@@ -46,4 +45,6 @@ def start_workers(count: int = THREADS) -> ThreadPoolExecutor:
         started,
         count,
     )
-    return start_workers(started)
+    # A new, smaller pool could fail too, because the kernel counts a joined thread for a little longer.
+    workers._max_workers = started
+    return workers
