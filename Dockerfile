@@ -20,16 +20,14 @@ RUN command -v cc >/dev/null && test -e "$(python3 -c 'import sysconfig; print(s
  || { apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev \
       $(test -x /usr/bin/python3 && echo python3-dev python3-venv) && rm -rf /var/lib/apt/lists/*; }
 WORKDIR /build
-RUN python3 -m venv venv && venv/bin/pip install 'pip>=23' 'setuptools>=77' wheel
-# This layer is cached until pyproject.toml changes. mypyc reads the types of the server's dependencies.
-COPY pyproject.toml tools/extra ./
-RUN venv/bin/python extra compile server | venv/bin/pip install -r /dev/stdin \
+# This layer is cached until `tools/lock` changes the lock files.
+COPY tools/locks ./
+RUN python3 -m venv venv && venv/bin/pip install --require-hashes -r compile.lock \
  && for extra in server operator; do \
       python3 -m venv --without-pip "/opt/redoubt-$extra" \
-      && venv/bin/python extra "$extra" search > "$extra.txt" \
-      && venv/bin/pip --python "/opt/redoubt-$extra/bin/python" install -r "$extra.txt" || exit 1; \
+      && venv/bin/pip --python "/opt/redoubt-$extra/bin/python" install --require-hashes -r "$extra.lock" || exit 1; \
     done
-COPY setup.py README.md LICENSE ./
+COPY pyproject.toml setup.py README.md LICENSE ./
 COPY server server
 COPY operator operator
 
