@@ -145,3 +145,43 @@ def test_replace_keeps_a_target_that_cannot_hold_a_value() -> None:
             with following(address(source), target, "--replace") as follow:
                 assert expected in follow.end()[1]
             assert ask(target, "KEYS", "*") == [b"mine"]
+
+
+def wait_for_verdict(source: ServerProcess, target: ServerProcess) -> str:
+    """Run `start` until it follows the source or reports a problem. Return the problem."""
+    with following(address(source), target) as follow:
+        follow.wait_for(
+            lambda: follow.status().get("trouble") or follow.status().get("step") == "Following", "a verdict"
+        )
+        return str(follow.status()["trouble"])
+
+
+def test_a_lost_source_stays_refused_until_it_restarts_with_its_data() -> None:
+    with standby() as (source, target):
+        before = everything([target])
+        source.kill()
+        source.start()
+        assert "without its data" in wait_for_verdict(source, target)
+        set_keys(source, 20, size=2)  # The applications write the same keys again.
+        assert "without its data" in wait_for_verdict(source, target)
+        assert everything([target]) == before
+        ask(source, "SAVE")  # The file stands for a backup.
+        source.kill()
+        source.start()
+        assert wait_for_verdict(source, target) == ""
+        assert everything([target]) == everything([source])
+
+
+@pytest.mark.parametrize("is_saved", [False, True])
+def test_new_keys_do_not_hide_that_a_restarted_source_lost_the_old_keys(is_saved: bool) -> None:
+    with redis_process(*DEBUGGABLE) as source, server_process(*AT_ONCE) as target:
+        set_keys(source, 200)
+        follow_briefly(address(source), target)
+        if is_saved:
+            ask(source, "SAVE")
+        source.kill()
+        source.start()
+        ask(source, "MSET", *[f"new{number}" for number in range(600)])
+        ask(source, "DEBUG", "CHANGE-REPL-ID")
+        assert ("without its data" in wait_for_verdict(source, target)) is not is_saved
+        assert len(everything([target])) == (500 if is_saved else 200)

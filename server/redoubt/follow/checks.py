@@ -1,11 +1,13 @@
 """Checks of the source and the target that do not change either of them.
 
 `check_before_copy` runs before the target is emptied, so a refused `--replace` leaves the target untouched.
-`check_target_slots` detects a resharding of the target. `Evictions` watches for keys that the target drops
-by itself. Everything raises TransferError.
+`check_target_slots` detects a resharding of the target. `Evictions` and `was_free_to_drop_keys` watch for
+keys that the target drops by itself. Everything raises TransferError.
 """
 
 from __future__ import annotations
+
+from typing import Final
 
 from redoubt.client.nodes import ClusterError, ranges
 from redoubt.client.transfer import error_hints
@@ -17,6 +19,14 @@ from redoubt.follow.reader import Reader
 from redoubt.follow.target_shards import Target, TargetShard, require_database, unavailable
 from redoubt.follow.transactions import refusal
 from redoubt.resp.replies import ErrorReply
+
+DROP_COUNTERS: Final = (
+    "rdb_last_load_keys_expired",
+    "expired_keys",
+    "expired_subkeys",
+    "expired_fields",
+    "evicted_keys",
+)
 
 
 def check_before_copy(source_shards: list[SourceShard], target: Target, may_replace: bool) -> bool:
@@ -66,6 +76,20 @@ def check_target_slots(target: Target) -> None:
         if tuple(ranges(shard.node.slots)) != shard.slots:
             text = f"the slots of {shard.address} have changed in a resharding or a failover of the target"
             raise TransferError(Reason.TARGET_UNAVAILABLE, text)
+
+
+def was_free_to_drop_keys(shard: TargetShard) -> bool:
+    """Return whether a master has left `import-mode`, as in a restart, and may have lost data since.
+
+    A replay cannot detect that loss: HSET succeeds on an expired hash, and leaves only the new field. A key
+    with a TTL is evidence too, because a second restart resets the counters. Also raises ClusterError.
+    """
+    if not shard.is_released():
+        return False
+    if any(with_ttl for _, with_ttl in shard.reader.databases().values()):
+        return True
+    counters = shard.reader.info("stats") | shard.reader.info("persistence")
+    return any(int(counters.get(name, "0")) for name in DROP_COUNTERS)
 
 
 def _check_database(target: Target, database: int) -> None:

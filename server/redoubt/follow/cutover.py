@@ -239,6 +239,8 @@ def open_without_source(replicator: Replicator | None, target: Target, request: 
     is_mixed = any(shard.earlier_replids is not None for shard in target.shards)
     open_target(target)
     results: Outcome = {"heldMs": 0, "verifiedKeys": None, "staleKeys": stale, "mixedCopy": is_mixed}
+    if target.may_have_dropped_keys():
+        results["earlyExpiry"] = True
     if current_at_s := min(shard.current_at_s for shard in target.shards):
         results["copyAgeSeconds"] = max(0, round(time.time() - current_at_s))
     if selections := [one.databases for one in target.origins() if one.databases is not None]:

@@ -30,7 +30,13 @@ from redoubt.client.transfer.replication_link import ReplicationLink, StreamPosi
 from redoubt.client.transfer.source import SourceShard, SourceTopology
 from redoubt.follow import ownership, target_shards
 from redoubt.follow.applier import Applier, FullSyncNeeded, Refusals
-from redoubt.follow.checks import Evictions, TargetEvicts, check_before_copy, check_target_slots
+from redoubt.follow.checks import (
+    Evictions,
+    TargetEvicts,
+    check_before_copy,
+    check_target_slots,
+    was_free_to_drop_keys,
+)
 from redoubt.follow.control import ControlKey, control_key_of
 from redoubt.follow.cutover import failure, open_without_source
 from redoubt.follow.full_sync import BinaryJson, Interrupted, check_snapshot, copy
@@ -213,6 +219,7 @@ class Follower:
         check_target_slots(target)
         self._source_shards = source_shards = self.settings.sources.source_shards()
         self._check_origin(target, source_shards)
+        self._must_copy = self._must_copy or target.may_have_dropped_keys()
         if self._has_binary_json:
             return self._follow_by_scanning(target, source_shards, control_key)
         try:
@@ -243,6 +250,11 @@ class Follower:
 
     def _wait_for_source(self, target: Target, control_key: ControlKey) -> bool:
         """Serve a target that has a complete copy. Return whether the target took over from a lost source."""
+        for shard in filter(was_free_to_drop_keys, target.shards):
+            self.log_line(
+                f"keys may have expired on {shard.address} outside import-mode: copying all keys again"
+            )
+            shard.record_dropped_keys()  # `_prepare` removes the evidence.
         self._prepare(target)
         self._has_found_copy = not self.settings.replaces
         request = control_key.peek_request()
@@ -297,7 +309,7 @@ class Follower:
             if link is None:
                 return None
             streams.append(Stream(source_shard, link, position))
-        self._has_begun, self._foreign_keys = True, ""
+        self._has_begun, self._foreign_keys, self._source_loss = True, "", ""
         self.log_line("resuming from the replication offset stored on the target")
         return streams
 

@@ -7,7 +7,7 @@ stored origin with the origin of the running migration.
 from __future__ import annotations
 
 import json
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +23,8 @@ class Origin:
     replids: list[str]
     databases: list[int] | None
     """None stands for all."""
+    run_ids: list[str] = field(default_factory=list)
+    """The processes of the source's masters. An older record has none."""
 
     def encoded(self) -> bytes:
         """Return the value of the progress key's field."""
@@ -38,4 +40,4 @@ def decode_origin(text: bytes | None) -> Origin | None:
     if not text:
         return None
     found = json.loads(text)
-    return Origin(found["addresses"], found["replids"], found["databases"])
+    return Origin(found["addresses"], found["replids"], found["databases"], found.get("run_ids", []))

@@ -1,7 +1,7 @@
 """Decide whether a migration may overwrite the data that an earlier migration left on the target.
 
 Progress keys vouch only for the source that wrote them, and only for the keys that came from that source.
-`follower.py` calls these checks unless the user passed `--replace`. They change neither side, and raise
+`follower.py` calls these checks unless the user passed `--replace`. They change no data, and raise
 TransferError.
 """
 
@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import closing
-from itertools import islice
+from itertools import islice, product
 from typing import Final, NamedTuple
 
 from redoubt.client.transfer import error_hints
@@ -25,20 +25,27 @@ SURVIVING_SHARE_MIN: Final = 0.5
 """A restarted source shard with fewer keys than this share of their copies does not overwrite the target."""
 SAMPLE_BATCHES: Final = 10
 """The number of SCAN batches that `check_older_copy` looks up on the source."""
+SAMPLE_KEYS_MIN: Final = 100
+"""Ordinary writes can replace most keys of a smaller dataset at any time."""
+SAMPLE_KEYS_MAX: Final = 2000
+"""This many keys estimate the surviving share within a few percent."""
 
 
 class _ShardState(NamedTuple):
     shard: SourceShard
     replids: set[str]
     keys: int
+    run_id: str
 
 
 def origin_of(sources: SourceTopology, source_shards: list[SourceShard], target: Target) -> Origin:
     """Describe the running migration."""
+    states = [_state_of(one, target) for one in source_shards]
     return Origin(
         sources.names(),
-        sorted(replid for one in source_shards for replid in _state_of(one, target).replids),
+        sorted(replid for state in states for replid in state.replids),
         None if target.databases is None else sorted(target.databases),
+        [state.run_id for state in states],
     )
 
 
@@ -113,6 +120,7 @@ def has_restarted(source_shards: list[SourceShard], target: Target) -> bool:
 def source_data_loss(source_shards: list[SourceShard], target: Target, on_batch: Callable[[], None]) -> str:
     """Describe a source, or one of its shards, that has restarted without most of the copied keys.
 
+    The target stores the result for that source process, whose applications may soon refill the same keys.
     Counting a shard's keys on the target can take long. `on_batch` may raise an exception to end the count.
     """
     followed = target.followed_replids()
@@ -120,21 +128,61 @@ def source_data_loss(source_shards: list[SourceShard], target: Target, on_batch:
     unknown = [state for state in states if followed.isdisjoint(state.replids)]
     if not followed or not unknown:
         return ""
+    for shard, state in product(target.shards, unknown):
+        if text := shard.source_losses.get(state.run_id):
+            return text
+    text, losers = _find_loss(states, unknown, target, on_batch)
+    for shard, state in product(target.shards, losers):
+        shard.record_source_loss(state.run_id, text)
+    return text
+
+
+def _find_loss(
+    states: list[_ShardState], unknown: list[_ShardState], target: Target, on_batch: Callable[[], None]
+) -> tuple[str, list[_ShardState]]:
+    """Return the description of a data loss, or "", and the source masters that lost data."""
     source_keys, copied = sum(state.keys for state in states), sum(one.key_count() for one in target.shards)
     if source_keys < copied * SURVIVING_SHARE_MIN:
-        return _loss_text("the source", source_keys, copied)
-    if len(states) == 1 or followed <= {replid for state in states for replid in state.replids}:
-        return ""  # Every followed shard still exists, so resharding has added the unknown shards.
+        return _loss_text("the source", f"it had {source_keys} keys, and the target has {copied}"), unknown
+    if target.followed_replids() <= {replid for state in states for replid in state.replids}:
+        return "", []  # Every followed shard still exists, so resharding has added the unknown shards.
     by_slot = [0] * SLOTS
-    for _, keys in _key_batches(target, target.includes_database):
+    for _, keys in _key_batches(target, target.includes_database) if len(states) > 1 else ():
         on_batch()
         for slot in map(key_slot, keys):
             by_slot[slot] += 1
+    run_ids = {run_id for origin in target.origins() for run_id in origin.run_ids}
     for state in unknown:
+        subject = f"the source's master of slots {state.shard.name}" if len(states) > 1 else "the source"
         copied = sum(sum(by_slot[first : last + 1]) for first, last in state.shard.slots)
         if state.keys < copied * SURVIVING_SHARE_MIN:
-            return _loss_text(f"the source's master of slots {state.shard.name}", state.keys, copied)
-    return ""
+            return _loss_text(subject, f"it had {state.keys} keys, and the target has {copied}"), [state]
+        # Redis also changes its replication ID without a restart, when it frees an unused backlog.
+        is_restarted = bool(run_ids) and state.run_id not in run_ids
+        if is_restarted and (evidence := _missing_sample(state.shard, target, on_batch)):
+            return _loss_text(subject, evidence), [state]
+    return "", []
+
+
+def _missing_sample(source_shard: SourceShard, target: Target, on_batch: Callable[[], None]) -> str:
+    """Describe a source master that has enough keys, but lacks most of the copied keys."""
+    sampled = surviving = 0
+    with closing(Reader(source_shard.find)) as source:
+        for database, found in _key_batches(target, target.includes_database):
+            on_batch()
+            keys = list(filter(source_shard.has_key, found))
+            try:
+                surviving += len(keys) - len(source.absent(database, keys))
+            except TransferError as error:
+                if error.reason is Reason.SOURCE_FORBIDS:
+                    return ""  # A user that may only replicate is protected by the counts alone.
+                raise
+            sampled += len(keys)
+            if sampled >= SAMPLE_KEYS_MAX:
+                break
+    if sampled < SAMPLE_KEYS_MIN or surviving >= sampled * SURVIVING_SHARE_MIN:
+        return ""
+    return f"it had {surviving} of {sampled} sampled keys of the target"
 
 
 def _other_source(name: str) -> TransferError:
@@ -142,21 +190,21 @@ def _other_source(name: str) -> TransferError:
     return TransferError(Reason.TARGET_NOT_EMPTY, text)
 
 
-def _loss_text(subject: str, source_keys: int, copied: int) -> str:
+def _loss_text(subject: str, evidence: str) -> str:
     return (
-        f"{subject} seems to have restarted without its data: it had {source_keys} keys, and the target "
-        f"has {copied}. The target is unchanged. To keep its data, run `cutover --source-lost`. "
-        f"{error_hints.COPY_ANYWAY}"
+        f"{subject} seems to have restarted without its data: {evidence}. The target is unchanged. "
+        f"To keep its data, run `cutover --source-lost`. {error_hints.COPY_ANYWAY}"
     )
 
 
 def _state_of(source_shard: SourceShard, target: Target) -> _ShardState:
     with closing(Reader(source_shard.find)) as source:
         fields = source.info("replication")
+        run_id = source.info("server").get("run_id", "")
         keys = sum(keys for db, (keys, _) in source.databases().items() if target.includes_database(db))
     # A server that has had only one replication ID reports zeros as the second ID.
     replids = {fields.get(name, "") for name in ("master_replid", "master_replid2")}
-    return _ShardState(source_shard, {replid for replid in replids if replid.strip("0")}, keys)
+    return _ShardState(source_shard, {replid for replid in replids if replid.strip("0")}, keys, run_id)
 
 
 def _has_keys(target: Target, includes_database: Callable[[int], bool]) -> bool:

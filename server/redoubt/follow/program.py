@@ -185,6 +185,8 @@ def cutover_text(target: str, outcome: Mapping[str, Any]) -> str:
         words.append(f"Only these databases were copied: {', '.join(map(str, outcome['databases']))}")
     if outcome.get("mixedCopy"):
         words.append("A full sync was interrupted, so some keys are older than others")
+    if outcome.get("earlyExpiry"):
+        words.append("The target ran without import-mode, so keys may have expired too early")
     if unclosed := outcome.get("unclosedReplicas"):
         words.append(
             f"Could not close {unclosed['count']} of the source's replicas ({unclosed['firstError']})"

@@ -14,11 +14,15 @@ During a full sync over an earlier copy (`refresh.py`), the field `refreshing` r
 The field `slots` marks a complete copy of these slots. Resharding the target moves the progress keys like any
 other key. Their positions are then useless, but their marks still prove that the target has all keys.
 
-Three fields tell a later process what the copy is. Older releases neither read nor write them.
+These fields tell a later process what the copy is. Older releases neither read nor write them.
 
 - `origin` names the source and the databases (`origin.py`).
 - `keys-max` is an upper bound of the shard's keys. More keys prove that another client has written.
 - `current-at` is the last time at which the shard had all writes of the source.
+- `dropped-keys` says that the shard may have expired or evicted data by itself (`checks.py`).
+- `lost RUN-ID` describes a source process that started without its data (`ownership.py`).
+
+A full sync recreates the progress key, and so removes the last two fields.
 
 The key `redoubt:follow` holds the status and cutover requests (`control.py`). The cutover deletes the
 progress keys.
@@ -67,6 +71,8 @@ REFRESHING_FIELD: Final = b"refreshing"
 ORIGIN_FIELD: Final = b"origin"
 KEYS_MAX_FIELD: Final = b"keys-max"
 CURRENT_AT_FIELD: Final = b"current-at"
+DROPPED_FIELD: Final = b"dropped-keys"
+LOST_FIELD: Final = b"lost "
 
 
 def own_key(accepts: Callable[[bytes], bool]) -> bytes:
@@ -104,6 +110,9 @@ class TargetShard(targets.Master):
         """The last count of keys, plus all keys that the later transactions may have created."""
         self.current_at_s = 0
         """When the shard last had all writes of the source, in Unix time, or 0."""
+        self.may_have_dropped_keys = False
+        self.source_losses: dict[str, str] = {}
+        """By the run ID of a source master, the description of its data loss."""
         self._queued: list[Queued] = []
         self._sent: Sent | None = None
 
@@ -118,11 +127,14 @@ class TargetShard(targets.Master):
         )  # Older releases wrote only `place`.
         refreshing = fields.get(REFRESHING_FIELD)
         self.earlier_replids = None if refreshing is None else set(refreshing.decode().split())
-        self.ahead = {}
+        self.ahead, self.source_losses = {}, {}
         for name, value in fields.items():
             if name.startswith(KEY_FIELD):
                 database, _, key = name.removeprefix(KEY_FIELD).partition(b" ")
                 self.ahead[int(database), key] = int(value)
+            elif name.startswith(LOST_FIELD):
+                self.source_losses[name.removeprefix(LOST_FIELD).decode()] = value.decode()
+        self.may_have_dropped_keys = DROPPED_FIELD in fields
         self.stored_origin = decode_origin(fields.get(ORIGIN_FIELD))
         self.current_at_s = int(fields.get(CURRENT_AT_FIELD, 0))
         bound, _, offsets = fields.get(KEYS_MAX_FIELD, b"").partition(b" ")
@@ -134,6 +146,10 @@ class TargetShard(targets.Master):
         """Return the replication IDs of the source that the shard's data came from."""
         return {position.replid for position in self.positions.values()} | (self.earlier_replids or set())
 
+    def is_released(self) -> bool:
+        """Return whether the master has the directive `import-mode` and has it off. Raises ClusterError."""
+        return bool(self.node.execute("CONFIG", "GET", "import-mode") == [b"import-mode", b"no"])
+
     def key_count(self) -> int:
         """Count the keys, except for the progress key and the control key. Raises TransferError."""
         self.reader.select(0)
@@ -144,7 +160,19 @@ class TargetShard(targets.Master):
 
     def add_new_mark(self) -> None:
         """Mark the current slots as complete, and keep the mark from before a resharding."""
-        self.apply(0, [b"HSET", self.progress_key, NEW_SLOTS_FIELD, self._slots_text()])
+        self._store(NEW_SLOTS_FIELD, self._slots_text())
+
+    def record_dropped_keys(self) -> None:
+        """Require a full sync, and keep the positions for `cutover --source-lost`. Raises TransferError."""
+        self._store(DROPPED_FIELD, b"1")
+        self.may_have_dropped_keys = True
+
+    def record_source_loss(self, run_id: str, text: str) -> None:
+        """Warn later processes against a source master that lost its data. Raises TransferError."""
+        self._store(LOST_FIELD + run_id.encode(), text.encode())
+
+    def _store(self, field: bytes, value: bytes) -> None:
+        self.apply(0, [b"HSET", self.progress_key, field, value])
         self._send_queued()
         self.result()
 
@@ -153,6 +181,7 @@ class TargetShard(targets.Master):
         is_complete = self.read_progress() or self.has_new_mark
         self.earlier_replids = self.followed_replids()
         self.positions, self.confirmed, self.ahead, self.keys_max = {}, {}, {}, None
+        self.may_have_dropped_keys = False
         self.apply(0, [b"DEL", self.progress_key])
         mark = [SLOTS_FIELD, self._slots_text()] if is_complete else []
         replids = " ".join(sorted(self.earlier_replids)).encode()
@@ -219,6 +248,7 @@ class TargetShard(targets.Master):
             self.node.execute_checked("FLUSHALL")
         self.positions, self.confirmed, self.ahead = {}, {}, {}
         self.earlier_replids, self.keys_max, self.current_at_s = None, None, 0
+        self.may_have_dropped_keys = False
         self.apply(0, [b"FLUSHALL"])
         if control:
             self.apply(0, [b"HSET", CONTROL, *control])
@@ -326,8 +356,11 @@ class Target(targets.Target):
 
     def is_released(self) -> bool:
         """Return whether every master has the directive `import-mode` and has it off. Raises ClusterError."""
-        replies = [shard.node.execute("CONFIG", "GET", "import-mode") for shard in self.shards]
-        return all(reply == [b"import-mode", b"no"] for reply in replies)
+        return all(shard.is_released() for shard in self.shards)
+
+    def may_have_dropped_keys(self) -> bool:
+        """Return whether a loaded progress key says that its shard may have expired or evicted data."""
+        return any(shard.may_have_dropped_keys for shard in self.shards)
 
     def origins(self) -> list[Origin]:
         """Return the origins in the loaded progress keys."""
