@@ -241,3 +241,14 @@ def test_a_bandwidth_that_is_too_small_or_invalid_is_refused(server: ServerProce
     create = ("create", "--store", tmp_path, "--from", address(server), "--bandwidth")
     assert "the servers would abort their snapshots. Allow at least 64 KiB/s" in refusal(*create, "1K")
     assert "expected bytes per second such as 50M, found 'fast'" in backup(*create, "fast").stderr
+
+
+@pytest.mark.parametrize(
+    "directive", ["--rename-command DEL REMOVE", "--user default on nopass ~* +@all -del"]
+)
+def test_a_target_without_del_is_refused_before_the_first_write(whole: Path, directive: str) -> None:
+    with server_process(*directive.split()) as target:
+        assert refusal("restore", "--store", whole, "one", "--to", address(target)).startswith(
+            "TargetRefuses"
+        )
+        assert ask(target, "DBSIZE") == 0

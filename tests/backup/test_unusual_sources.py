@@ -137,3 +137,17 @@ def test_an_interrupted_snapshot_says_what_happened_to_the_server(tmp_path: Path
 )
 def test_a_disconnection_is_explained_by_the_change_of_info(after: dict[str, str], words: str) -> None:
     assert words in describe_change({"role": "slave", "evicted_clients": "2"}, after)
+
+
+def test_a_backup_gives_a_frozen_replica_a_short_timeout_and_reads_the_master(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(snapshots, "REPLICA_TIMEOUT_S", 0.1)
+    with server_process(*AT_ONCE) as master, server_process(*AT_ONCE) as replica:
+        ask(replica, "REPLICAOF", HOST, master.port)
+        until(lambda: b"state=online" in ask(master, "INFO", "replication"))
+        replica.pause()
+        store = Store(StoreOptions(str(tmp_path)))
+        made = create(store, ConnectionOptions(), address(master), BackupRequest())
+        replica.resume()
+    assert [one.role for one in made.shards] == ["master"]

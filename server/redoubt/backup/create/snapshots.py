@@ -24,6 +24,7 @@ from redoubt.client.connection import LinkError
 from redoubt.client.nodes import UNREACHABLE_FLAGS, ClusterError, Node, SlotRange, ranges
 from redoubt.client.options import ConnectionOptions
 from redoubt.client.transfer.connections import (
+    READ_TIMEOUT_S,
     TransferClient,
     info_fields,
     node_at,
@@ -39,6 +40,8 @@ ATTEMPTS: Final = 5
 PAUSE_S: Final = 1.0
 CATCH_UP_S: Final = 5.0
 """How long a replica may take to reach the offset that its master had at the start."""
+REPLICA_TIMEOUT_S: Final = 5.0
+"""A frozen replica must not hold up the backup of its healthy master."""
 POLL_S: Final = 0.02
 CHANGED: Final = "a slot migration or a failover happened while the snapshots were starting"
 
@@ -135,7 +138,8 @@ def read_shards(entry: Node) -> list[Shard]:
     for words in lines:
         flags = set(words[2].split(","))
         if "myself" not in flags and not flags & UNREACHABLE_FLAGS:
-            nodes.append(node_at(entry.client.options, words[1], Reason.SOURCE_UNAVAILABLE))
+            timeout_s = REPLICA_TIMEOUT_S if "slave" in flags else READ_TIMEOUT_S
+            nodes.append(node_at(entry.client.options, words[1], Reason.SOURCE_UNAVAILABLE, timeout_s))
     shards = _shards(nodes)
     owned = [slot for shard in shards for first, last in shard.slots for slot in range(first, last + 1)]
     if missing := sorted(set(range(SLOTS)) - set(owned)):
@@ -152,7 +156,10 @@ def _standalone_shard(server: Node) -> Shard:
     """Describe a standalone server and its replicas as one shard."""
     fields = info_fields(server, "replication")
     options = server.client.options
-    replicas = [node_at(options, one, Reason.SOURCE_UNAVAILABLE) for one in replica_addresses(fields)]
+    replicas = [
+        node_at(options, one, Reason.SOURCE_UNAVAILABLE, REPLICA_TIMEOUT_S)
+        for one in replica_addresses(fields)
+    ]
     members = [server, *replicas]
     return Shard("", 0, (), fields["master_replid"], int(fields["master_repl_offset"]), tuple(members))
 

@@ -5,16 +5,19 @@
 
 from __future__ import annotations
 
+from uuid import uuid4
+
 from redoubt.backup.restore.inventory import Inventory
 from redoubt.client.transfer.connections import text_of
 from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.targets import Master, Target, key_text, refusal
+from redoubt.client.transfer.targets import RESTORE_MARKER_KEY, Master, Target, key_text, refusal
 from redoubt.data.key_slot import key_slot
 from redoubt.resp.replies import ErrorReply
 
 
 def check_target(target: Target, inventory: Inventory) -> None:
-    """Raise TransferError if the target lacks a database, a data type or room for a single value."""
+    """Raise TransferError if the target lacks DEL, a database, a data type or room for a single value."""
+    _check_deletion(target)
     _check_databases(target, max(inventory.databases | {one.database for one in inventory.catalog.live()}))
     for key, payload in inventory.samples.values():
         _check_payload(target.owner(key_slot(key)), key, payload)
@@ -32,6 +35,16 @@ def configured(master: Master, directive: bytes) -> int:
     """Return the value of a numeric directive, or 0 if the server does not allow CONFIG GET."""
     [reply] = master.query(0, [[b"CONFIG", b"GET", directive]])
     return int(reply[1]) if isinstance(reply, list) and reply else 0
+
+
+def _check_deletion(target: Target) -> None:
+    """Without DEL, a restore can neither remove its marker nor undo its writes."""
+    key = b"%b:%b" % (RESTORE_MARKER_KEY, uuid4().hex.encode())  # No such key exists.
+    master = target.owner(key_slot(key))
+    [reply] = master.query(0, [[b"DEL", key]])
+    # Redis's fixed texts quote an unknown or forbidden command. Any other error may concern only this key.
+    if isinstance(reply, ErrorReply) and b"'del'" in reply.text.lower():
+        raise refusal(master.address, text_of(reply))
 
 
 def _check_databases(target: Target, highest: int) -> None:
