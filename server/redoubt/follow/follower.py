@@ -47,6 +47,7 @@ from redoubt.follow.replicators import Replicator, ScanReplicator, StreamReplica
 from redoubt.follow.requests import Requests
 from redoubt.follow.status import STATUS_S, StatusBoard
 from redoubt.follow.streams import Stream
+from redoubt.follow.target_replicas import TargetReplicas
 from redoubt.follow.target_shards import Target
 from redoubt.follow.transactions import Unsupported
 
@@ -124,6 +125,7 @@ class Follower:
         self._reason = ""
         self._members: list[str] = []
         """The last known addresses of the target's members."""
+        self._replicas = TargetReplicas(settings.options)
         self._refusals = Refusals(log_line)
         self._uncopied_indexes: list[str] = []
         self._refusal_count = 0
@@ -270,8 +272,9 @@ class Follower:
         return False
 
     def _prepare(self, target: Target) -> None:
-        self._keeps_expired = target.prepare()
-        self._members = target.addresses
+        masters_keep_expired, replicas = target.prepare(), self._replicas.prepare(target.replicas())
+        self._keeps_expired = masters_keep_expired and all(replicas.values())
+        self._members = [*(shard.address for shard in target.shards), *replicas]
 
     # Where to start.
 
@@ -515,7 +518,9 @@ class Follower:
 
     def _end(self, control_key: ControlKey) -> dict[str, Any]:
         """Publish the last status. No error may cause another attempt, which would empty the live target."""
-        self.board.update("Done")
+        self.board.update("Done")  # The status thread writes nothing more.
+        if (importing := self._replicas.release()) and self._requests.last is not None:
+            self._requests.last = {**self._requests.last, "importingReplicas": importing}
         try:
             self.board.write(control_key)
             control_key.expire()

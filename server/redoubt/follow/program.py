@@ -125,6 +125,7 @@ def _await_outcome(
     deadline_s = time.monotonic() + timeout_s
     timers, last_at, is_withdrawn = Timers(), None, False
     timers.now("progress", PROGRESS_S)
+    found: dict[str, Any] = {}
     while time.monotonic() < deadline_s:
         found = control_key.read()
         outcome: dict[str, Any] = found.get("cutover") or {}
@@ -151,6 +152,8 @@ def _await_outcome(
         time.sleep(POLL_S)
     control_key.renew(request_id, is_waiting=False)
     why = "interrupted" if is_withdrawn else "`redoubt-follow start` did not answer"
+    if found.get("trouble") and not is_withdrawn:
+        why += f", and last reported: {found['trouble']}"
     advice = "Check `redoubt-follow status`"
     if is_source_lost and not is_withdrawn:
         advice += ". If `start` is not running, run it as before, even without the source, and try again"
@@ -187,6 +190,11 @@ def cutover_text(target: str, outcome: Mapping[str, Any]) -> str:
         words.append("A full sync was interrupted, so some keys are older than others")
     if outcome.get("earlyExpiry"):
         words.append("The target ran without import-mode, so keys may have expired too early")
+    if importing := outcome.get("importingReplicas"):
+        words.append(f"Could not reach the target's replicas {', '.join(importing)}")
+        words.append(
+            "If they still run, send them `CONFIG SET import-mode no`, or no key expires after a failover"
+        )
     if unclosed := outcome.get("unclosedReplicas"):
         words.append(
             f"Could not close {unclosed['count']} of the source's replicas ({unclosed['firstError']})"

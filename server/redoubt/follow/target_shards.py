@@ -34,6 +34,7 @@ its TTL may still be in transit.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import closing, suppress
 from functools import partial
 from itertools import count
 from typing import Final
@@ -73,6 +74,8 @@ KEYS_MAX_FIELD: Final = b"keys-max"
 CURRENT_AT_FIELD: Final = b"current-at"
 DROPPED_FIELD: Final = b"dropped-keys"
 LOST_FIELD: Final = b"lost "
+REPLICA_TIMEOUT_S: Final = 2.0
+"""A frozen replica must not hold up the writes to its healthy master, or the cutover."""
 
 
 def own_key(accepts: Callable[[bytes], bool]) -> bytes:
@@ -336,23 +339,27 @@ class Target(targets.Target):
     """All shards of the target."""
 
     shards: list[TargetShard]
-    addresses: list[str]
-    """The addresses of all members, set by `prepare`."""
 
     def prepare(self) -> bool:
-        """Turn on `import-mode` on all members. Return False if a member lacks the directive."""
-        found = members(self.shards)
-        self.addresses = [node.address for node in found]
-        replies = [node.execute("CONFIG", "SET", "import-mode", "yes") for node in found]
+        """Turn on `import-mode` on the masters. Return False if a master lacks the directive."""
+        replies = [shard.node.execute("CONFIG", "SET", "import-mode", "yes") for shard in self.shards]
         replies += [shard.node.execute("CLIENT", "IMPORT-SOURCE", "ON") for shard in self.shards]
-        for node in found[len(self.shards) :]:
-            node.client.close()
         return not any(isinstance(reply, ErrorReply) for reply in replies)
 
+    def replicas(self) -> list[str]:
+        """Return the addresses of the connected replicas. Raises ClusterError."""
+        return [
+            one for shard in self.shards for one in replica_addresses(info_fields(shard.node, "replication"))
+        ]
+
     def release_members(self) -> None:
-        """Turn off `import-mode` on all members."""
-        for node in members(self.shards):
-            node.execute("CONFIG", "SET", "import-mode", "no")
+        """Turn off `import-mode` on the masters, and on the connected replicas that answer."""
+        for shard in self.shards:
+            shard.node.execute("CONFIG", "SET", "import-mode", "no")
+        for address in self.replicas():
+            node = replica_at(self.shards[0].node.client.options, address)
+            with suppress(ClusterError), closing(node.client):
+                node.execute("CONFIG", "SET", "import-mode", "no")
 
     def is_released(self) -> bool:
         """Return whether every master has the directive `import-mode` and has it off. Raises ClusterError."""
@@ -488,18 +495,9 @@ def _connect(options: ConnectionOptions, address: str) -> Target:
     return target
 
 
-def members(shards: list[TargetShard]) -> list[Node]:
-    """List the masters first, then every replica that can be reached."""
-    found = {shard.address: shard.node for shard in shards}
-    for shard in shards:
-        for address in replica_addresses(info_fields(shard.node, "replication")):
-            node = node_at(shard.node.client.options, address, Reason.TARGET_UNAVAILABLE)
-            try:
-                node.execute("PING")
-            except ClusterError:
-                continue
-            found.setdefault(address, node)
-    return list(found.values())
+def replica_at(options: ConnectionOptions, address: str) -> Node:
+    """Return an unconnected replica of the target."""
+    return node_at(options, address, Reason.TARGET_UNAVAILABLE, REPLICA_TIMEOUT_S)
 
 
 def unavailable(error: ClusterError) -> TransferError:
