@@ -11,6 +11,19 @@ A switchover only moves forward:
    origin from which the other sites continue, and accepts writes.
 
 A forced promotion begins at step 4, with the data that the standby has.
+
+    step   old primary site         new primary site
+    1      accepts writes           applies the stream
+    2, 3   read-only, then sealed   applies the stream
+    4      sealed                   drained, still read-only
+    5      becomes a standby        accepts writes
+
+No write is lost, because a seal follows its shard's last write and step 5 needs a seal for every slot. The
+sites never write at once, because after a seal no member of that shard can become a writer. A forced
+promotion has no seals, and therefore neither guarantee.
+
+`Transitions` keeps no state. `advance` derives the next step from the stored term and the record, so a
+promoted replica or a restarted master continues where its predecessor stopped.
 """
 
 from __future__ import annotations
@@ -111,12 +124,14 @@ class Transitions:
         return wanted if is_stable and self.downstream.is_ready_for(wanted) else ""
 
     def _is_decider(self) -> bool:
+        """Return whether this is the confirmed owner of slot 0, which alone begins an unforced term."""
         site = self.site
         return (
             site.topology.myself.slots & 1 != 0 and site.cluster.is_confirmed_master() and site.may_append()
         )
 
     def _is_site_ready(self) -> bool:
+        """Step 1: return whether fresh reports of this term show every slot as ready for the standby."""
         wanted = self.ready_for()
         if not wanted:
             return False
@@ -134,6 +149,7 @@ class Transitions:
         return bool(migrations.exports or migrations.imports or topology.grants) or is_manual
 
     def _hand_over(self, term: Term, now_ms: int) -> None:
+        """Step 3: end all slot migrations, so that each slot is in exactly one seal, and seal the data."""
         site, migrations = self.site, self.site.cluster.migrations
         if not site.may_append():
             return
@@ -160,7 +176,7 @@ class Transitions:
         if not site.is_record_replicated() or self.slots.missing():
             return False
         if not term.previous:
-            return True
+            return True  # A forced promotion waits for no seal.
         return (
             record is not None
             and sources.is_sealed_for_term(site)
@@ -168,6 +184,7 @@ class Transitions:
         )
 
     def _is_site_drained(self, now_ms: int) -> bool:
+        """Step 5: return whether the term may become active. Only a forced promotion has a timeout."""
         site, term = self.site, self.site.term
         assert term is not None
         reports = self.directory.everyone()
@@ -197,6 +214,7 @@ class Transitions:
         )
         site.stream.ensure_backlog()
         site.stream.put_site_field(UPSTREAM_FIELD, b"")
+        # A site that has applied the same seal has the same data, and continues here without a full sync.
         origin = None
         if record is not None and record.seal:
             origin = Origin(record.seal, replication.replid, replication.offset, site.stream.database)

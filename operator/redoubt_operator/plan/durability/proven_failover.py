@@ -22,6 +22,7 @@ from redoubt_operator.plan.failover.promotion import (
 )
 
 TURN_S: Final = 3.0  # Several reconciles of a cluster that is not ready.
+ROUND_S: Final = 2 * TURN_S
 
 
 def fail_over_with_proof(view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> None:
@@ -64,16 +65,26 @@ def _demands_proof(server: Server) -> bool:
 
 
 def _successor(shard: Shard, candidate: Server, now_s: float) -> Server | None:
-    """Return the member to propose instead of the candidate, if any.
-
-    A server updates its refusal only when it is proposed. If both have refused, they therefore take turns.
-    """
+    """Return the member to propose instead of the candidate, if any."""
     assert candidate.status is not None
     successor_id = candidate.status.synchronous_successor
     for one in shard.staying:
         if one.status is not None and one.node_id == successor_id and _demands_proof(one):
-            return None if one.status.synchronous_blocker and now_s // TURN_S % 2 else one
+            has_refused = bool(one.status.synchronous_blocker)
+            if not has_refused or _is_turn_of_successor(now_s):
+                return one
     return None
+
+
+def _is_turn_of_successor(now_s: float) -> bool:
+    """Return whether to propose the successor when both the candidate and the successor have refused.
+
+    A server updates its refusal only when it is proposed, so either refusal may be outdated, and asking only
+    one server could block the shard forever. The status does not record the last proposal. Each round of
+    the clock therefore gives its first turn to the successor, and its second turn to the candidate.
+    """
+    elapsed_in_round_s = now_s % ROUND_S
+    return elapsed_in_round_s < TURN_S
 
 
 def _promote_successor(view: ClusterView, shard: Shard, server: Server, draft: Draft, now_s: float) -> None:

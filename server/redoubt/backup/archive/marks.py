@@ -8,6 +8,17 @@ A mark is a command boundary in a log with two proven times. No write before the
 meets the guarantee for every T from `last_write_ms - TOLERANCE_MS` to `until_ms`. A mark also lists the slots
 whose current data the shard has there. T is recoverable if marks that are valid for T cover all slots.
 
+For example, with one shard and times in seconds:
+
+    mark   last write   until   valid for T
+    A      10.0         14.0    9.0 to 14.0     The shard was idle, and samples of its master extended A.
+    B      14.2         14.3    13.2 to 14.3
+    C      20.0         20.1    19.0 to 20.1    The writes between B and C have no proven times.
+
+A restore to 13.5 cuts at A, the earliest valid mark, which includes the fewest later writes. The times
+between 14.3 and 19.0 are a gap: B may lack an acknowledged write, and C may have a write that is too new.
+
+`scanner.py` produces the marks.
 The archiver and the restore use the same pure code, so every time that is listed can be restored.
 """
 
@@ -37,6 +48,7 @@ class Mark:
 
     @property
     def from_ms(self) -> int:
+        """The earliest time for which a cut here includes no write that is too new."""
         return self.last_write_ms - TOLERANCE_MS
 
 
@@ -55,13 +67,18 @@ class Ledger:
         self._marks: dict[int, list[Mark]] = {}
 
     def add(self, shard: int, mark: Mark) -> None:
-        """Append a mark. Offsets must not decrease."""
+        """Append a mark. Offsets must not decrease.
+
+        Both times stay sorted, as the searches require. Lowering `until_ms` and raising `last_write_ms` are
+        always safe, because each only narrows the times for which a mark is valid.
+        """
         marks = self._marks.setdefault(shard, [])
         # A deposed master can report a time at which the promoted replica already accepted writes.
         for at in range(len(marks) - 1, -1, -1):
             if marks[at].until_ms <= mark.until_ms:
                 break
             marks[at] = replace(marks[at], until_ms=mark.until_ms)
+        # Two marks at one offset have the same writes before them, so the tighter bound holds for both.
         if marks and marks[-1].offset == mark.offset:
             mark = replace(mark, last_write_ms=min(mark.last_write_ms, marks.pop().last_write_ms))
         if marks and marks[-1].last_write_ms > mark.last_write_ms:
@@ -105,12 +122,14 @@ class Ledger:
         return merged((first, after - 1) for first, after in steps if self.cuts(first) is not None)
 
     def _covered(self, chosen: dict[int, int]) -> int:
+        """Return the slots of the chosen marks. `chosen` has an index into each shard's marks."""
         covered = 0
         for shard, at in chosen.items():
             covered |= self._marks[shard][at].slots
         return covered
 
     def _advance(self, chosen: dict[int, int], missing: int, time_ms: int) -> bool:
+        """Move one cut to a later valid mark that has a missing slot. Return False if there is none."""
         for shard, at in chosen.items():
             marks = self._marks[shard]
             for later in range(at + 1, len(marks)):
@@ -127,6 +146,7 @@ class Ledger:
         for shard, at in chosen.items():
             marks = self._marks[shard]
             held = marks[at].slots
+            # Walk back to the mark at which each slot arrived. A slot that was always here has the time 0.
             for before, after in reversed(list(pairwise(marks[: at + 1]))):
                 if received := held & ~before.slots:
                     claims.append((after.last_write_ms, shard, received))
@@ -141,4 +161,5 @@ class Ledger:
 
 
 def _first_reaching(marks: list[Mark], time_ms: int) -> int:
+    """Return the index of the first mark that has every write acknowledged up to this time."""
     return bisect_left(marks, time_ms, key=lambda mark: mark.until_ms)

@@ -1,6 +1,27 @@
 """The promotion rule: decide from the members' reports whether a candidate has every committed write.
 
-This module is pure. It implements rules 2 and 3 of docs/decisions/0039.
+A group has n members, and commits a write when its master and W replicas have the write. Any n - W members
+include one of those W + 1. A candidate that is level with or ahead of n - W members therefore has every
+committed write. For example, with n = 3 and W = 1:
+
+    member    offset
+    master    120       is unreachable, and has committed up to 110
+    A         110       covers A and B, which is a proof
+    B         90        covers only B, and names A as the successor
+
+Without B's report, A has no proof either, because B might have confirmed offset 120.
+
+The count is sound only if three things hold:
+
+- Each counted member is intact: it still has everything that it confirmed. A member that restarted empty
+  reports offset 0, which says nothing about the writes that were committed with its help.
+- Each counted member has promised the candidate's term, and confirms nothing more to the old master. The
+  remaining W members are too few to commit. `takeover.py` collects the promises.
+- The group is still in force. A master retires a group only after W + 1 members have stored the next roster,
+  so one of the reports shows that roster. `Evidence._proves_group` handles the exceptions, in which the
+  master could not ask a member.
+
+This module is pure. It implements rules 2, 3 and the candidate's part of rule 8 of docs/decisions/0039.
 """
 
 from __future__ import annotations
@@ -29,6 +50,8 @@ class Report:
         """Return whether `other` is intact, and this node has every committed write that `other` has."""
         if self.data_term == other.data_term:
             return other.data_term > 0 and self.offset >= other.offset
+        # Offsets of different terms are not comparable. The later term's master proved that it had every
+        # write of the earlier terms, and this node has caught up with that master.
         return self.data_term > other.data_term > 0
 
 
@@ -63,6 +86,7 @@ class Evidence:
 
     def proves(self, candidate: Report) -> bool:
         """Return whether the candidate has every committed write."""
+        # During a change of members, the candidate cannot tell which groups the master has already retired.
         return all(self._proves_group(candidate, group) for group in self.groups)
 
     def successor(self) -> str:
@@ -85,9 +109,15 @@ class Evidence:
         return node_id not in self.reports and node_id not in self.departed
 
     def _proves_group(self, candidate: Report, group: Group) -> bool:
+        """Return whether the candidate has every write that this group committed."""
+        # If every member has answered, no member can hide a newer roster.
         is_complete = not any(self._is_missing(node_id) for node_id in group.members)
+        # With `degrade`, the master may have excluded unreachable members, which are intact and know nothing
+        # of it. The voters recorded that change, so only an election or a complete set of reports reveals it.
         if group.is_arbitrated and not self.is_voted and not is_complete:
             return False
+        # The master may also have retired this group while a member was dead. That member's files still show
+        # the old roster, so a position from files counts only in a complete set of reports.
         covered = [
             report.node_id
             for report in self.reports.values()
@@ -95,6 +125,9 @@ class Evidence:
             and candidate.covers(report)
             and (is_complete or not report.is_restored)
         ]
+        # An intact master has every write of its group, even if all replicas have restarted. The replicas
+        # must still answer, because they could have promoted one of themselves without the master.
         if is_complete and group.members[0] in covered:
             return True
+        # The general case: n - W members.
         return len(covered) >= len(group.members) - group.needed

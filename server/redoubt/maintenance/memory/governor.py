@@ -13,6 +13,19 @@ may well fit. If the pass then ends above that level, the governor escalates:
 A replica can neither evict nor refuse. It waits like a writer, and reports `capacity_bytes` to its master,
 which limits the dataset for both. As a last resort, the replica stops applying writes and keeps its copy.
 
+Three attributes make up the state:
+
+    state        reclaim   holds_writes   _is_pass_conclusive   next
+    idle         None      False          False                 background or holding
+    background   a pass    False          False                 idle, or holding if writers outrun the pass
+    holding      a pass    True           False                 deciding, if memory is still short at the end
+    deciding     a pass    True           True                  step 1 and another pass, or step 2
+    waiting      None      True           any                   idle, when `_must_keep_waiting` ends
+
+Writers leave new gaps behind a running pass, so only a pass during which they waited throughout can justify
+the two steps. Any pass lets the writers go as soon as they have room.
+
+`taken` always means real memory plus reservations. `levels.py` has the thresholds.
 Decision 0042 gives the reasons.
 """
 
@@ -246,6 +259,7 @@ class Governor(Budget):
             self._is_pass_conclusive = self.holds_writes
 
     def _end_pass(self, reclaim: Reclaim) -> None:
+        """Choose the next state: another pass, a wait for relief, or a new limit for the dataset."""
         self.reclaim = None
         now_ms, levels = self.state.now_ms, self.levels
         self._quiet_until_ms = now_ms + max(PAUSE_MS_MIN, PAUSE_FACTOR * reclaim.spent_us // 1000)
@@ -260,6 +274,7 @@ class Governor(Budget):
         if is_short and self._is_pass_conclusive and now_ms >= self._shedding_until_ms:
             self._shed(taken - levels.work)
         self._note_disconnections()
+        # Keys are evicted only after a conclusive pass that has also returned the shed memory.
         if is_short and (not self._is_pass_conclusive or now_ms < self._shedding_until_ms):
             self._begin_pass()
             return
@@ -288,6 +303,7 @@ class Governor(Budget):
         return min(max(levels.writes, self._settled_bytes + levels.margin // 4), levels.critical)
 
     def _hold_writes(self) -> None:
+        """Make writers wait, and start a pass unless one is running."""
         if self.holds_writes:
             return
         self.holds_writes = True
@@ -325,6 +341,7 @@ class Governor(Budget):
         self._note_shed(shed_bytes)
 
     def _note_shed(self, size_bytes: int) -> None:
+        """Delay the next escalation until a significant amount of shed memory has been freed."""
         if size_bytes > self.levels.margin // 8:
             self._shedding_until_ms = self.state.now_ms + SHEDDING_MS
 
@@ -345,6 +362,7 @@ class Governor(Budget):
         return in_transit > levels.margin // 2 or any(keyspace.snapshots for keyspace in state.keyspaces)
 
     def _limit_dataset(self, taken: int) -> None:
+        """Take step 2: leave the shortage to the eviction policy."""
         if not self._own_limit_bytes:
             log.warning(
                 "Real memory (%d bytes) is near the memory limit (%d bytes) with %d bytes of data. Raise the "
@@ -399,6 +417,7 @@ class Governor(Budget):
         return max(level - self.state.process.startup_unreclaimable_bytes(), 1)
 
     def apply_dataset_limit(self) -> None:
+        """Limit the dataset to what this server, its replicas and a restart can all hold."""
         state = self.state
         limit = _lower(self._own_limit_bytes, state.replication.replica_capacity_bytes())
         limit = _lower(limit, self._loadable_bytes())

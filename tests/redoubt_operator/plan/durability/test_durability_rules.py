@@ -10,6 +10,7 @@ from redoubt_operator.kubectl.cluster_page import durability_line
 from redoubt_operator.model import actions as do
 from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import MemberStatus
+from redoubt_operator.plan.durability.proven_failover import TURN_S
 from redoubt_operator.plan.durability.reasons import Reason, reason_of
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource.durability import DURABILITY_DIRECTIVES, Durability, DurabilityMode
@@ -31,8 +32,8 @@ def world() -> World:
     return world
 
 
-def planned(world: World, pod: str = "", **reported: Any) -> tuple[do.Action, ...]:
-    """Plan with a full roster on every member, and with further status fields on one Pod."""
+def planned(world: World, *pods: str, **reported: Any) -> tuple[do.Action, ...]:
+    """Plan with a full roster on every member, and with further status fields on these Pods."""
     seen = world.observe()
     roster = ",".join(host.disk.node_id for host in world.hosts.values())
     members = []
@@ -40,7 +41,7 @@ def planned(world: World, pod: str = "", **reported: Any) -> tuple[do.Action, ..
         status = member.status
         if isinstance(status, MemberStatus):
             status = replace(status, synchronous_replicas=1, synchronous_members=roster)
-            status = replace(status, **reported) if name == pod else status
+            status = replace(status, **reported) if name in pods else status
         members.append(replace(member, status=status))
     wanted = plan(world.spec, replace(seen, members=tuple(members)), world.now_s)
     world.status = wanted.status or world.status
@@ -76,6 +77,16 @@ def test_the_successor_that_a_candidate_names_is_promoted(world: World) -> None:
     world.kill(MASTER)
     actions = planned(world, FIRST, synchronous_successor=world.hosts[SECOND].disk.node_id)
     assert [one.target.pod for one in of(actions, do.AssignMaster)] == [SECOND]
+
+
+def test_a_candidate_and_a_successor_that_both_refused_take_turns(world: World) -> None:
+    world.kill(MASTER)
+    refusal = {"synchronous_successor": world.hosts[SECOND].disk.node_id, **UNPROVEN}
+    proposed = []
+    for now_s in (world.now_s, world.now_s + TURN_S):
+        world.now_s = now_s
+        proposed += [one.target.pod for one in of(planned(world, FIRST, SECOND, **refusal), do.AssignMaster)]
+    assert sorted(proposed) == [FIRST, SECOND]
 
 
 def test_a_member_that_started_with_an_outdated_file_is_not_promoted(world: World) -> None:
