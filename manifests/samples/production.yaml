@@ -12,12 +12,14 @@ metadata:
 spec:
   shards: 3
   replicasPerShard: 2  # A shard keeps two copies while one Pod is replaced.
+  durability:
+    mode: Asynchronous  # With Synchronous, a failover loses no acknowledged write: docs/how-to/durability.md
   resources:
     requests:
       cpu: "1"
       memory: 2Gi
     limits:
-      memory: 2Gi  # The operator derives maxmemory from this limit.
+      memory: 2Gi  # The operator derives maxmemory from this limit. Search indexes count toward it.
   storage:
     size: 10Gi
     reclaim: Retain
