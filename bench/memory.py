@@ -2,8 +2,8 @@
 
     python -m bench.memory [--scale 1.0] [--shape NAME] [--only compiled] [--write FILE]
 
-Each dataset gets new, empty servers. The result is the growth of RSS, which is what a container limit sees.
-The ratio is to the smallest reference server. The growth of used_memory is printed too.
+Each dataset gets new, empty servers. The result is the growth of anonymous memory, which a container cannot
+reclaim. The ratio is to the smallest reference server. The growth of used_memory is printed too.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from bench.compression import value
 from bench.support.report import BUILDS_HELP, WRITE_HELP, Report, add_renamed
 from bench.support.servers import Server, commands, peers
 from bench.support.workloads import Batch, Words, batches, chunks, fill
+from testbed.processes import anonymous_bytes
 
 TITLE: Final = "Memory per key"
 
@@ -105,9 +106,8 @@ def small(command: bytes, number: int) -> Words:
 
 
 def resident_bytes(server: Server) -> int:
-    """Return a server's RSS."""
-    text = Path(f"/proc/{server.process.pid}/status").read_text()
-    return next(int(line.split()[1]) * 1024 for line in text.splitlines() if line.startswith("VmRSS"))
+    """Return the anonymous part of a server's RSS."""
+    return anonymous_bytes(server.process.pid)
 
 
 def used_memory(server: Server) -> int:

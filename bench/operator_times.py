@@ -306,12 +306,12 @@ class Measurements:
             self.failures += 1
 
     def memory(self) -> None:
-        """Report the RSS of an empty server, and of the operator with one cluster."""
+        """Report the unreclaimable memory of an empty server, and the RSS of the operator."""
         deployment, _ = self.create("memory")
         for pod in deployment.pods()[:1]:
             address = pod["status"]["podIP"]
             info = deployment.client(address).info("memory")
-            self.report.figure("Empty server", f"{info['used_memory_rss'] / 1e6:.1f} MB")
+            self.report.figure("Empty server", f"{info['used_memory_unreclaimable'] / 1e6:.1f} MB")
             self.report.say(f"  metrics: http://{address}:{METRICS_PORT}/metrics")
         self.operators(deployment)
         deployment.delete()

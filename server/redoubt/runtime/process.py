@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import os
-import platform
 import resource
 import sys
 import time
@@ -39,7 +38,8 @@ class RunningProcess(ProcessHook):
         self.busy: BusyService | None = None
         self.pid = os.getpid()
         self.executable = _EXECUTABLE
-        self.operating_system = f"{platform.system()} {platform.release()} {platform.machine()}"
+        system = os.uname()
+        self.operating_system = f"{system.sysname} {system.release} {system.machine}"
         self.memory_total_bytes = PAGE_BYTES * os.sysconf("SC_PHYS_PAGES")
         self._memory = RealMemory()
         self._start_resident, self._start_file_backed = self._memory.resident_set()

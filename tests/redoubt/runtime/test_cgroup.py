@@ -27,7 +27,7 @@ def test_the_limit_is_read_again_after_a_resize_and_the_page_cache_does_not_coun
     (tmp_path / "proc/self/cgroup").write_text(membership)
     (directory / "memory.stat").write_text(statistics)
     (directory / limit_name).write_text("268435456\n")
-    with closing(Cgroup(tmp_path)) as cgroup:
+    with closing(Cgroup(str(tmp_path))) as cgroup:
         assert (cgroup.limit_bytes(), cgroup.unreclaimable_bytes()) == (268_435_456, 120)
         for text, limit in (("536870912\n", 536_870_912), ("max\n", 0), ("9223372036854771712\n", 0)):
             (directory / limit_name).write_text(text)
@@ -35,5 +35,5 @@ def test_the_limit_is_read_again_after_a_resize_and_the_page_cache_does_not_coun
 
 
 def test_without_a_cgroup_there_is_no_limit(tmp_path):
-    with closing(Cgroup(tmp_path)) as cgroup:
+    with closing(Cgroup(str(tmp_path))) as cgroup:
         assert (cgroup.limit_bytes(), cgroup.unreclaimable_bytes()) == (0, 0)

@@ -89,8 +89,8 @@ def test_what_was_given_back_meanwhile_is_not_filled_again() -> None:
 def test_the_settings_of_the_kernel_are_respected(tmp_path: Path, size: int, enabled: str) -> None:
     (tmp_path / "hpage_pmd_size").write_text(f"{size}\n")
     (tmp_path / "enabled").write_text(f"{enabled}\n")
-    assert HugePages(tmp_path).is_possible is False
-    assert not HugePages(tmp_path / "absent").is_possible
+    assert HugePages(str(tmp_path)).is_possible is False
+    assert not HugePages(str(tmp_path / "absent")).is_possible
 
 
 def test_the_heap_is_looked_through_when_a_sixty_fourth_was_touched_anew() -> None:

@@ -128,13 +128,13 @@ def test_settings_of_the_kernel_are_told(tmp_path: Path) -> None:
     for path, text in ((queue, "128\n"), (memory, "0\n")):
         path.parent.mkdir(parents=True)
         path.write_text(text)
-    backlog, overcommit = kernel_warnings(Config(), tmp_path)
+    backlog, overcommit = kernel_warnings(Config(), str(tmp_path))
     assert backlog.startswith("The TCP backlog setting of 511 cannot be enforced because")
     assert overcommit.startswith("Memory overcommit must be enabled!")
     queue.write_text("4096\n")
     memory.write_text("1\n")
-    assert kernel_warnings(Config(), tmp_path) == []
-    assert kernel_warnings(Config(), tmp_path / "nowhere") == []
+    assert kernel_warnings(Config(), str(tmp_path)) == []
+    assert kernel_warnings(Config(), str(tmp_path / "nowhere")) == []
 
 
 @pytest.mark.process

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import platform
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -11,7 +12,7 @@ import pytest
 from redoubt.runtime.process import RunningProcess
 from redoubt_operator.resource.directives import maxmemory_for
 from redoubt_operator.resource.spec import read_spec
-from testbed.processes import Connection, server_process, until
+from testbed.processes import Connection, anonymous_bytes, server_process, until
 
 
 def test_memory_is_given_back_where_glibc_is() -> None:
@@ -23,6 +24,15 @@ def test_an_empty_server_does_not_appear_to_be_swapping() -> None:
     with server_process() as server:
         report = Connection(server.port).ask("INFO", "memory")
         assert 0.99 <= float(report.split(b"mem_fragmentation_ratio:")[1].split()[0]) < 1.2
+
+
+@pytest.mark.process
+def test_an_empty_compiled_server_needs_little_anonymous_memory() -> None:
+    with server_process() as server:
+        if "build=compiled" not in server.log():
+            pytest.skip("the memory of the interpreted server depends on the bytecode cache")
+        # The tight bound is for the Python of the server image.
+        assert anonymous_bytes(server.process.pid) < (25 if sys.version_info < (3, 12) else 32) << 20
 
 
 @pytest.mark.process

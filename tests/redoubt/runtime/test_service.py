@@ -42,7 +42,7 @@ def test_the_rank_follows_the_role_and_no_puts_the_first_one_back(tmp_path: Path
     score = tmp_path / "oom_score_adj"
     score.write_text("-100\n")
     config = configured(("oom-score-adj", "no"), ("oom-score-adj-values", "0 200 2000"))
-    rank = OomScore(config, score)
+    rank = OomScore(config, str(score))
     assert rank.apply(REPLICA) == ""
     assert score.read_text() == "-100\n"
     config.assign([("oom-score-adj", ["relative"])])
@@ -60,7 +60,7 @@ def test_the_rank_follows_the_role_and_no_puts_the_first_one_back(tmp_path: Path
 
 
 def test_a_rank_that_the_kernel_refuses_is_an_error(tmp_path: Path) -> None:
-    rank = OomScore(configured(("oom-score-adj", "yes")), tmp_path / "none")
+    rank = OomScore(configured(("oom-score-adj", "yes")), str(tmp_path / "none"))
     assert rank.apply(MASTER) == "Failed to apply new oom_score_adj configuration, check server logs."
 
 
@@ -142,16 +142,19 @@ def test_systemd_hears_of_loading_of_readiness_and_of_an_end_called_off(tmp_path
 def test_the_rank_changes_with_the_role(tmp_path: Path) -> None:
     harness = Harness("--oom-score-adj", "absolute", "--oom-score-adj-values", "1", "2", "3")
     service = Service(harness.node.state, Supervisor("no", {}), OwnFiles())
-    service.oom_score.path = tmp_path / "oom_score_adj"
-    service.oom_score.path.write_text("0")
+    score = tmp_path / "oom_score_adj"
+    service.oom_score.path = str(score)
+    score.write_text("0")
     service.apply_oom_score()
-    assert service.oom_score.path.read_text() == "1"
+    assert score.read_text() == "1"
     harness.connect().ask("REPLICAOF", "127.0.0.1", "1")
     service.tick(START_MS, False)
-    assert service.oom_score.path.read_text() == "2"
+    assert score.read_text() == "2"
 
 
 def test_the_server_does_not_import_large_modules_that_it_rarely_needs():
-    program = "import sys, redoubt.main; print({'decimal', 'logging.handlers'} & set(sys.modules))"
+    unused = {"decimal", "logging.handlers", "pathlib", "platform"}
+    program = f"import sys; unused = {unused} - set(sys.modules); import redoubt.main; "
+    program += "print(unused & set(sys.modules))"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
     assert done.stdout == "set()\n"

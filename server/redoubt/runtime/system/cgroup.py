@@ -9,10 +9,11 @@ Sources: cgroups(7), and the kernel's cgroup-v2.rst and cgroup-v1/memory.rst.
 from __future__ import annotations
 
 import os
-from pathlib import Path
 from typing import Final
 
-SYSTEM: Final = Path("/")
+from redoubt.runtime.system.kernel_files import kernel_text
+
+SYSTEM: Final = "/"
 # For cgroup v1 and v2: the mount point, the file with the limit, and the unreclaimable rows of memory.stat.
 VERSION_1: Final = ("sys/fs/cgroup/memory", "memory.limit_in_bytes", (b"total_rss", b"total_shmem"))
 VERSION_2: Final = (
@@ -27,15 +28,15 @@ FILE_BYTES_MAX: Final = 16 * 1024
 class Cgroup:
     """The memory controller of one cgroup. Its files stay open, in case descriptors run out."""
 
-    def __init__(self, root: Path = SYSTEM) -> None:
+    def __init__(self, root: str = SYSTEM) -> None:
         """`root` is the directory that contains proc and sys."""
         self._limit = self._statistics = -1
         self._rows: tuple[bytes, ...] = ()
         self._machine_bytes = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
         for directory, limit_name, rows in _candidates(root):
-            if (directory / limit_name).exists():
-                self._limit = _open(directory / limit_name)
-                self._statistics = _open(directory / "memory.stat")
+            if os.path.exists(os.path.join(directory, limit_name)):
+                self._limit = _open(os.path.join(directory, limit_name))
+                self._statistics = _open(os.path.join(directory, "memory.stat"))
                 self._rows = rows
                 break
 
@@ -60,22 +61,19 @@ class Cgroup:
         self._limit = self._statistics = -1
 
 
-def _candidates(root: Path) -> list[tuple[Path, str, tuple[bytes, ...]]]:
+def _candidates(root: str) -> list[tuple[str, str, tuple[bytes, ...]]]:
     """Return the possible directories of this process's cgroup. A container may mount it as the root."""
-    try:
-        lines = (root / "proc/self/cgroup").read_text(encoding="utf-8", errors="replace").splitlines()
-    except OSError:
-        lines = []
+    lines = kernel_text(root, "proc/self/cgroup").splitlines()
     paths = {name: line.split(":", 2)[2] for line in lines for name in line.split(":", 2)[1].split(",")}
-    found: list[tuple[Path, str, tuple[bytes, ...]]] = []
+    found: list[tuple[str, str, tuple[bytes, ...]]] = []
     for own in (paths.get("memory", ""), ""):
-        found.append((root / VERSION_1[0] / own.lstrip("/"), VERSION_1[1], VERSION_1[2]))
+        found.append((os.path.join(root, VERSION_1[0], own.lstrip("/")), VERSION_1[1], VERSION_1[2]))
     for own in (paths.get("", ""), ""):
-        found.append((root / VERSION_2[0] / own.lstrip("/"), VERSION_2[1], VERSION_2[2]))
+        found.append((os.path.join(root, VERSION_2[0], own.lstrip("/")), VERSION_2[1], VERSION_2[2]))
     return found
 
 
-def _open(path: Path) -> int:
+def _open(path: str) -> int:
     try:
         return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except OSError:

@@ -27,18 +27,19 @@ import os
 import resource
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import Final
 
 from mypy_extensions import mypyc_attr
+
+from redoubt.runtime.system.kernel_files import kernel_text
 
 PAGE_BYTES: Final = resource.getpagesize()
 HUGE_PAGE_BYTES: Final = 2 << 20
 MADV_COLLAPSE: Final = 25  # since Linux 6.1, and missing from the mmap module
 # Collapsing also allocates the absent pages of a range. Allow at most one sixteenth.
 ABSENT_PAGES_MAX: Final = 32
-SETTINGS: Final = Path("/sys/kernel/mm/transparent_hugepage")
-MAPPINGS: Final = Path("/proc/self/maps")
+SETTINGS: Final = "/sys/kernel/mm/transparent_hugepage"
+MAPPINGS: Final = "/proc/self/maps"
 # Eight bytes per small page. The top bit of the last byte is set if the page is resident.
 PAGES: Final = "/proc/self/pagemap"
 PAGE_ENTRY_BYTES: Final = 8
@@ -62,7 +63,7 @@ DEMAND_MS_MIN: Final = 10
 class HugePages:
     """Finds and collapses the full ranges of this process's heap."""
 
-    def __init__(self, settings: Path = SETTINGS) -> None:
+    def __init__(self, settings: str = SETTINGS) -> None:
         self._system = ctypes.CDLL(None, use_errno=True)
         self.is_possible = self._is_allowed(settings) and self._advise(0, 0)
         self.heap_bytes = 0
@@ -71,13 +72,10 @@ class HugePages:
         # Address space for one aligned huge page. It holds no memory between uses.
         self._spare: mmap.mmap | None = None
 
-    def _is_allowed(self, settings: Path) -> bool:
+    def _is_allowed(self, settings: str) -> bool:
         """Return whether the kernel has 2 MiB transparent huge pages and they are not disabled."""
-        try:
-            size = int((settings / "hpage_pmd_size").read_text(encoding="ascii"))
-            return size == HUGE_PAGE_BYTES and "[never]" not in (settings / "enabled").read_text("ascii")
-        except (OSError, ValueError):
-            return False
+        size, modes = kernel_text(settings, "hpage_pmd_size"), kernel_text(settings, "enabled")
+        return size == str(HUGE_PAGE_BYTES) and modes != "" and "[never]" not in modes
 
     def _advise(self, address: int, length: int, advice: int = MADV_COLLAPSE) -> bool:
         """Call madvise. A length of 0 only tests whether the kernel supports the advice."""
@@ -96,7 +94,7 @@ class HugePages:
         found: list[int] = []
         # The compiled modules have thousands of mappings. Reading all lines at once would leave about 1 MB
         # in the allocator of each worker thread.
-        with MAPPINGS.open(encoding="utf-8", errors="replace") as lines:
+        with open(MAPPINGS, encoding="utf-8", errors="replace") as lines:
             for line in lines:
                 fields = line.rstrip("\n").split(maxsplit=5)
                 if fields[1] != "rw-p" or (len(fields) > 5 and fields[5] != "[heap]"):

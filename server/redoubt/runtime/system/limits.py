@@ -13,8 +13,9 @@ import ctypes
 import logging
 import os
 import resource
-from pathlib import Path
 from typing import TYPE_CHECKING, Final
+
+from redoubt.runtime.system.kernel_files import kernel_text
 
 if TYPE_CHECKING:
     from redoubt.config.config import Config
@@ -35,7 +36,7 @@ STACK_BYTES_MIN: Final = 1 << 20
 STACK_BYTES: Final = 8 << 20
 # The worker threads and one saving child. The user's other processes also count against the limit.
 PROCESSES_MIN: Final = 64
-SYSTEM: Final = Path("/")
+SYSTEM: Final = "/"
 PR_SET_THP_DISABLE: Final = 41  # prctl(2)
 
 
@@ -107,7 +108,7 @@ def raise_limit(kind: int, wanted: int) -> tuple[int, str]:
     return soft, reason or "the hard limit is reached"
 
 
-def warn_of_settings(config: Config, root: Path = SYSTEM) -> None:
+def warn_of_settings(config: Config, root: str = SYSTEM) -> None:
     """Log a warning for each problematic process limit and kernel setting."""
     for text in [*kernel_warnings(config, root), *process_warnings(config)]:
         log.warning("WARNING: %s", text)
@@ -128,23 +129,23 @@ def follow_disable_thp(config: Config) -> None:
     config.on_change("huge-pages", apply)
 
 
-def kernel_warnings(config: Config, root: Path = SYSTEM) -> list[str]:
+def kernel_warnings(config: Config, root: str = SYSTEM) -> list[str]:
     """Return warnings about kernel settings. `root` is the directory that contains proc and sys."""
     found = []
-    queue = setting(root / "proc/sys/net/core/somaxconn")
+    queue = kernel_text(root, "proc/sys/net/core/somaxconn")
     if queue.isdigit() and int(queue) < config.tcp_backlog:
         found.append(
             f"The TCP backlog setting of {config.tcp_backlog} cannot be enforced because "
             f"/proc/sys/net/core/somaxconn is set to the lower value of {queue}."
         )
     # Unless the value is 1, fork can fail for a process that uses half of the memory.
-    if setting(root / "proc/sys/vm/overcommit_memory") in ("0", "2"):
+    if kernel_text(root, "proc/sys/vm/overcommit_memory") in ("0", "2"):
         found.append(
             "Memory overcommit must be enabled! Without it, a background save with snapshot-mode fork may "
             "fail when memory is low. Add 'vm.overcommit_memory = 1' to /etc/sysctl.conf, and run 'sysctl "
             "vm.overcommit_memory=1' to apply the setting now."
         )
-    pages = setting(root / "sys/kernel/mm/transparent_hugepage/enabled")
+    pages = kernel_text(root, "sys/kernel/mm/transparent_hugepage/enabled")
     if "[always]" in pages and not config.huge_pages and not config.disable_thp:
         found.append(
             "Transparent Huge Pages (THP) are enabled in the kernel, and neither huge-pages nor disable-thp "
@@ -180,11 +181,3 @@ def process_warnings(config: Config) -> list[str]:
                 f"{reason}. Background saves may fail. Increase 'ulimit -u'."
             )
     return found
-
-
-def setting(path: Path) -> str:
-    """Return the content of a kernel settings file, or an empty string if it cannot be read."""
-    try:
-        return path.read_text(encoding="ascii").strip()
-    except (OSError, UnicodeDecodeError):
-        return ""

@@ -7,7 +7,6 @@ score, `absolute` values replace it, and `no` restores it. Sources: proc(5) and 
 from __future__ import annotations
 
 import logging
-from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
@@ -15,7 +14,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("redoubt")
 
-SCORE: Final = Path("/proc/self/oom_score_adj")
+SCORE: Final = "/proc/self/oom_score_adj"
 SCORE_MAX: Final = 1000
 # Indexes into oom-score-adj-values.
 MASTER: Final = 0
@@ -26,7 +25,7 @@ CHILD: Final = 2
 class OomScore:
     """The OOM score adjustment of this process."""
 
-    def __init__(self, config: Config, path: Path = SCORE) -> None:
+    def __init__(self, config: Config, path: str = SCORE) -> None:
         self.config = config
         self.path = path
         # The initial score, saved at the first change.
@@ -39,12 +38,14 @@ class OomScore:
             return ""
         try:
             if self.original is None:
-                self.original = int(self.path.read_text(encoding="ascii"))
+                with open(self.path, encoding="ascii") as file:
+                    self.original = int(file.read())
             score = self.original
             if mode != "no":
                 value = self.config.oom_score_adj_values[role]
                 score = value if mode == "absolute" else score + value
-            self.path.write_text(str(max(-SCORE_MAX, min(score, SCORE_MAX))), encoding="ascii")
+            with open(self.path, "w", encoding="ascii") as file:
+                file.write(str(max(-SCORE_MAX, min(score, SCORE_MAX))))
         except (OSError, ValueError) as error:
             log.warning("Unable to write oom_score_adj: %s", error)
             return "Failed to apply new oom_score_adj configuration, check server logs."
