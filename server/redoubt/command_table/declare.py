@@ -22,6 +22,7 @@ from typing import Any, Final, TypeVar
 from redoubt.command_table import gates as gate
 from redoubt.command_table import keyspecs, memory_use, renaming, replica_guard, usage
 from redoubt.command_table.built_in_modules import VECTOR_SET_MODULE, module_of
+from redoubt.command_table.documentation import ENCODED_REPLIES, Documentation
 from redoubt.command_table.keyspecs import (
     ACCESS,
     DELETE,
@@ -102,7 +103,6 @@ __all__ = [
     "WRITE",
     "WRONG_ARITY",
     "Container",
-    "Documentation",
     "Handler",
     "KeySpec",
     "Row",
@@ -201,16 +201,14 @@ FlagFinder = Callable[[Any, "Row", list[bytes]], int]
 _Function = TypeVar("_Function", bound=Handler)
 
 
-class Documentation:
-    """The parts of a declaration that COMMAND DOCS and the reference pages show."""
+class TotalDuration:
+    """The sum of `usec` over all rows, which saves INFO a walk through the table."""
 
-    def __init__(self, line: str, group: str, since: str, complexity: str, summary: str) -> None:
-        self.usage = line
-        self.arguments = usage.parse(line)
-        self.group = group
-        self.since = since
-        self.complexity = complexity
-        self.summary = summary
+    def __init__(self) -> None:
+        self.usec = 0
+
+
+TOTAL_DURATION: Final = TotalDuration()
 
 
 class Row:
@@ -255,9 +253,11 @@ class Row:
             self.durations = [0] * (DURATION_BITS_MAX + 1)
         self.durations[min(duration_us.bit_length(), DURATION_BITS_MAX)] += calls
         self.usec += duration_us * calls
+        TOTAL_DURATION.usec += duration_us * calls
 
     def reset_statistics(self) -> None:
         """Reset the statistics for CONFIG RESETSTAT."""
+        TOTAL_DURATION.usec -= self.usec
         self.calls = 0
         self.usec = 0
         self.rejected_calls = 0
@@ -323,8 +323,6 @@ def command(
         words = 1 + name.count(" ")
         arguments = row.documentation.arguments
         row.key_specs = keyspecs.derive(arguments, words, key_flags) if key_specs is None else key_specs
-        if key_specs:
-            keyspecs.assign_indexes(arguments, 0)
         row.find_keys = find_keys
         row.find_flags = find_flags
         row.tips = tips
@@ -370,6 +368,7 @@ def _declare_help(name: str, group: str, categories: tuple[str, ...] | None) -> 
 
 
 def _insert(name: str, row: Row) -> None:
+    ENCODED_REPLIES.clear()
     key = name.lower().encode()
     parent, _, subcommand = key.partition(b" ")
     if subcommand:
@@ -490,6 +489,7 @@ def rename(names: dict[str, str]) -> None:
 
     `names` maps each client-facing name to the original name. A command that is missing is disabled.
     """
+    ENCODED_REPLIES.clear()
     ROWS.clear()
     TABLE.clear()
     for name, original_name in names.items():

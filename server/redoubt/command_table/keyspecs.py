@@ -130,10 +130,6 @@ class _Walk:
         assert self.key_flags, "a command with keys declares what it does with them (key_flags=...)"
         return self.key_flags[min(len(self.specs), len(self.key_flags) - 1)]
 
-    def add(self, argument: Argument, spec: KeySpec) -> None:
-        argument.key_spec_index = len(self.specs)
-        self.specs.append(spec)
-
     def advance(self, argument: Argument) -> None:
         if self.is_fixed and (length := argument.length_fixed()) >= 0:
             self.position += length
@@ -172,7 +168,7 @@ def _visit(walk: _Walk, arguments: list[Argument], at: int) -> None:
             spec = KeySpec(walk.next_flags(), index=walk.position - 1, is_counted=True)
         else:
             spec = _single_key_spec(walk, argument, _last_key(argument, 1, after))
-        walk.add(argument, spec)
+        walk.specs.append(spec)
     elif argument.kind == BLOCK and argument.token:
         _visit_token_block(walk, argument)
     elif argument.kind == BLOCK and argument.is_multiple:
@@ -196,7 +192,7 @@ def _visit_token_block(walk: _Walk, block: Argument) -> None:
         spec = KeySpec(
             walk.next_flags(), keyword=block.token, start_from=walk.position, last=last, limit=halves
         )
-        walk.add(keys[0], spec)
+        walk.specs.append(spec)
 
 
 def _visit_pairs(walk: _Walk, block: Argument, after: list[Argument]) -> None:
@@ -207,7 +203,7 @@ def _visit_pairs(walk: _Walk, block: Argument, after: list[Argument]) -> None:
             spec = KeySpec(
                 walk.next_flags(), index=walk.position + offset, last=_last_key(block, 1, after), step=size
             )
-            walk.add(argument, spec)
+            walk.specs.append(spec)
 
 
 def _single_key_spec(walk: _Walk, argument: Argument, last: int) -> KeySpec:

@@ -29,20 +29,32 @@ from redoubt.command_table.declare import (
     keys_of,
     make_container,
 )
+from redoubt.command_table.documentation import ENCODED_REPLIES
 from redoubt.command_table.keyspecs import KEY_FLAG_NAMES
 from redoubt.command_table.tips import ANY_ORDER
 from redoubt.command_table.usage import BLOCK, ONEOF, Argument
 from redoubt.commands.arguments import Arguments
 from redoubt.data.algorithms.glob import Glob
-from redoubt.resp.replies import CommandError, ErrorReply, MapReply, Reply, SetReply, SimpleString
+from redoubt.resp.replies import (
+    CommandError,
+    Encoded,
+    ErrorReply,
+    MapReply,
+    Reply,
+    SetReply,
+    SimpleString,
+    encoded,
+)
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
 
 SUBCOMMAND: Final = LOADING | STALE
-# The limit for one COMMAND INFO call: about 20 times the number of commands, at 20 us each.
+# The limit for one COMMAND INFO call: about 20 times the number of commands.
 NAMES_MAX: Final = 10_000
 CATEGORY: Final = (CONNECTION,)
+INFO: Final = "info"
+DOCS: Final = "docs"
 _Key = TypeVar("_Key")
 
 
@@ -61,6 +73,28 @@ def subcommands(row: Row) -> list[Row]:
     return list(container.subcommands.values()) if container else []
 
 
+def _cached(subcommand: str, resp: int, row: Row | None) -> Encoded:
+    """Return the reply of COMMAND INFO or COMMAND DOCS for one command, or for all if `row` is None."""
+    key = (subcommand, resp, "" if row is None else row.name)
+    reply = ENCODED_REPLIES.get(key)
+    if reply is None:
+        reply = _encode_all(subcommand, resp) if row is None else _encode_one(subcommand, resp, row)
+        ENCODED_REPLIES[key] = reply
+    return reply
+
+
+def _encode_all(subcommand: str, resp: int) -> Encoded:
+    """Encode one command at a time, because the objects for the whole reply would take megabytes."""
+    if subcommand == INFO:
+        return Encoded(encoded([_encode_one(INFO, resp, row) for row in ROWS.values()], resp))
+    by_name = MapReply([(row.name.encode(), _encode_one(DOCS, resp, row)) for row in ROWS.values()])
+    return Encoded(encoded(by_name, resp))
+
+
+def _encode_one(subcommand: str, resp: int, row: Row) -> Encoded:
+    return Encoded(encoded(info_reply(row) if subcommand == INFO else docs_reply(row), resp))
+
+
 # COMMAND and COMMAND INFO.
 
 
@@ -76,7 +110,7 @@ def subcommands(row: Row) -> list[Row]:
     tips=ANY_ORDER,
 )
 def describe_all(ctx: Session, argv: list[bytes]) -> Reply:
-    return [info_reply(row) for row in ROWS.values()]
+    return _cached(INFO, ctx.resp, None)
 
 
 make_container("COMMAND", CATEGORY)
@@ -100,7 +134,7 @@ def command_info(ctx: Session, argv: list[bytes]) -> Reply:
     if len(argv) > NAMES_MAX:
         raise CommandError(b"ERR too many command names, the maximum is %d per call" % NAMES_MAX)
     rows = [find_row(name) for name in argv[2:]]
-    return [info_reply(row) if row else None for row in rows]
+    return [_cached(INFO, ctx.resp, row) if row else None for row in rows]
 
 
 def info_reply(row: Row) -> list[Reply]:
@@ -166,8 +200,10 @@ def _key_flag_names(key_flags: int) -> list[Reply]:
 )
 def command_docs(ctx: Session, argv: list[bytes]) -> Reply:
     """Skip unknown and repeated names."""
-    rows = list(ROWS.values()) if len(argv) == 2 else [find_row(name) for name in dict.fromkeys(argv[2:])]
-    return MapReply([(row.name.encode(), docs_reply(row)) for row in rows if row])
+    if len(argv) == 2:
+        return _cached(DOCS, ctx.resp, None)
+    rows = [find_row(name) for name in dict.fromkeys(argv[2:])]
+    return MapReply([(row.name.encode(), _cached(DOCS, ctx.resp, row)) for row in rows if row])
 
 
 def docs_reply(row: Row) -> MapReply:
@@ -181,8 +217,8 @@ def docs_reply(row: Row) -> MapReply:
     ]
     if module := module_of(row.name):
         pairs.append((b"module", module.encode()))
-    if docs.arguments:
-        pairs.append((b"arguments", [_argument(argument) for argument in docs.arguments]))
+    if arguments := docs.arguments:
+        pairs.append((b"arguments", [_argument(argument) for argument in arguments]))
     if nested := subcommands(row):
         pairs.append((b"subcommands", MapReply([(n.name.encode(), docs_reply(n)) for n in nested])))
     return MapReply(pairs)
