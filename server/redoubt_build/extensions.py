@@ -54,7 +54,7 @@ COLLECTION_THRESHOLD: Final = 200_000
 # The training runs little else, so the other modules are compiled once and without a profile.
 TRAINED: Final = (
     *HOT, "clients", "commands", "maintenance", "persist/codec", "persist/dump/file", "persist/rdb/payload",
-    "persist/value_types", "replication/discard", "replication/master", "runtime/ticker",
+    "persist/value_types", "replication/discard", "replication/master", "reports", "runtime/ticker",
 )  # fmt: skip
 HOT_PATH: Final = ("bench.hot_path", "--repetitions", "3", "--tests", "all")
 TRAINING: Final = (HOT_PATH, (*HOT_PATH, "--cluster"), (*HOT_PATH, "--form", "one"), ("bench.training",))

@@ -27,6 +27,7 @@ from redoubt.command_table.gates import GATE_LOADING
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.append_only import append_log, append_only_fields, append_only_sizes, whole_seconds
 from redoubt.commands.arguments import SYNTAX_ERROR
+from redoubt.data.native.info_text import fixed_point
 from redoubt.interfaces import FileJob
 from redoubt.persist.dump.background import ForkedSave
 from redoubt.persist.dump.file import DumpFile
@@ -143,7 +144,7 @@ def persistence_fields(state: ServerState) -> Fields:
         ("current_cow_peak", 0 if child is None else child.private_bytes_max),
         ("current_cow_size", 0 if child is None else child.private_bytes),
         ("current_cow_size_age", 0 if child is None else (state.now_ms - child.counted_ms) // 1000),
-        ("current_fork_perc", f"{100 * keys_done / max(keys_total, 1):.2f}"),
+        ("current_fork_perc", fixed_point(100 * keys_done / max(keys_total, 1), 2)),
         ("current_save_keys_processed", keys_done),
         ("current_save_keys_total", keys_total),
         ("rdb_changes_since_last_save", dump.changes()),
@@ -182,7 +183,7 @@ def loading_fields(state: ServerState) -> Fields:
         ("loading_total_bytes", total),
         ("loading_rdb_used_mem", 0),
         ("loading_loaded_bytes", loaded),
-        ("loading_loaded_perc", f"{100 * loaded / max(total, 1):.2f}"),
+        ("loading_loaded_perc", fixed_point(100 * loaded / max(total, 1), 2)),
         ("loading_eta_seconds", max(left_s, 0)),
     ]
 

@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
+from redoubt.data.native.info_text import joined_fields
+
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
 
@@ -25,7 +27,9 @@ ORDER: Final = (
     *DEFAULT[:7], "hotkeys", "modules", "commandstats", "errorstats", "latencystats", *DEFAULT[9:],
     "keysizes", "search",
 )  # fmt: skip
-_TITLES: Final = {"cpu": "CPU"}
+_HEADERS: Final = {
+    name: f"# {'CPU' if name == 'cpu' else name.capitalize()}\r\n" for name in (*ORDER, "sentinel")
+}
 
 _SECTIONS: Final[dict[str, list[Section]]] = {name: [] for name in ORDER}
 
@@ -44,21 +48,26 @@ def collect(state: ServerState, section: str) -> Fields:
     return found
 
 
-def text_of(section: str, fields: Fields) -> str:
+def text_of(section: str, fields: Fields) -> bytes:
     """Format one section with its header."""
-    lines = [f"{field}:{value}\r\n" for field, value in fields]
-    return f"# {_TITLES.get(section, section.capitalize())}\r\n" + "".join(lines)
+    return joined_fields([_HEADERS[section], fields])
 
 
 def render(state: ServerState, asked: list[str]) -> bytes:
     """Format the requested sections in Redis's order. `asked` has lowercase section names or aliases."""
-    names = set(asked)
-    if not names or "default" in names:
+    parts: list[str | Fields] = []
+    for section in _selected(set(asked)) if asked else list(DEFAULT):
+        if parts:
+            parts.append("\r\n")
+        parts.append(_HEADERS[section])
+        for fields in _SECTIONS[section]:
+            parts.append(fields(state))
+    return joined_fields(parts)
+
+
+def _selected(names: set[str]) -> list[str]:
+    if "default" in names:
         names.update(DEFAULT)
-    if names & {"all", "everything"}:
-        names.update(ORDER)
-    parts = []
-    for section in ORDER:
-        if section in names:
-            parts.append(text_of(section, collect(state, section)))
-    return "\r\n".join(parts).encode("utf-8", "surrogateescape")
+    if "all" in names or "everything" in names:
+        return list(ORDER)
+    return [section for section in ORDER if section in names]

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from redoubt.command_table.declare import all_rows
+from redoubt.command_table.declare import TOTAL_DURATION
+from redoubt.data.native.info_text import fixed_point
 from redoubt.maintenance.dataset import Maintenance
 from redoubt.reports import info
 
@@ -24,7 +25,7 @@ def loop(state: ServerState) -> Fields:
     return [
         ("eventloop_cycles", counters.loop_turns),
         ("eventloop_duration_sum", counters.loop_us),
-        ("eventloop_duration_cmd_sum", sum([row.usec for row in all_rows()])),
+        ("eventloop_duration_cmd_sum", TOTAL_DURATION.usec),
         ("instantaneous_eventloop_cycles_per_sec", turns),
         (
             "instantaneous_eventloop_duration_usec",
@@ -42,7 +43,7 @@ def expiry(state: ServerState) -> Fields:
     return [
         ("expired_keys_active", counters.expired_keys_active),
         ("expired_subkeys_active", counters.expired_fields_active),
-        ("expired_stale_perc", f"{maintenance.expiry.stale_percent:.2f}"),
+        ("expired_stale_perc", fixed_point(maintenance.expiry.stale_percent, 2)),
         ("expired_time_cap_reached_count", counters.expiry_limits_reached),
         ("expire_cycle_cpu_milliseconds", counters.expiry_us // 1000),
         ("total_eviction_exceeded_time", counters.exceeded_ms + exceeded_ms),
@@ -55,8 +56,8 @@ def slow_commands(state: ServerState) -> Fields:
     counters = state.statistics
     return [
         ("slowlog_commands_count", counters.slow_commands),
-        ("slowlog_commands_time_ms_max", f"{counters.slow_command_us_max / 1000:.2f}"),
-        ("slowlog_commands_time_ms_sum", f"{counters.slow_commands_us / 1000:.2f}"),
+        ("slowlog_commands_time_ms_max", fixed_point(counters.slow_command_us_max / 1000, 2)),
+        ("slowlog_commands_time_ms_sum", fixed_point(counters.slow_commands_us / 1000, 2)),
     ]
 
 
@@ -64,9 +65,9 @@ def thread(state: ServerState) -> Fields:
     """Return the main thread's CPU time, and its time in event-loop iterations, in seconds."""
     system, user = state.process.thread_seconds()
     return [
-        ("used_cpu_sys_main_thread", f"{system:.6f}"),
-        ("used_cpu_user_main_thread", f"{user:.6f}"),
-        ("used_active_time_main_thread", f"{state.statistics.loop_us / 1e6:.6f}"),
+        ("used_cpu_sys_main_thread", fixed_point(system, 6)),
+        ("used_cpu_user_main_thread", fixed_point(user, 6)),
+        ("used_active_time_main_thread", fixed_point(state.statistics.loop_us / 1e6, 6)),
     ]
 
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from redoubt.data.keyspace.memory import parts_of
+from redoubt.data.native.info_text import fixed_point
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
@@ -69,4 +70,4 @@ def human(size_bytes: int) -> str:
         size /= 1024
         if size < 1024 or unit == "P":
             break
-    return f"{size:.2f}{unit}"
+    return fixed_point(size, 2) + unit

@@ -8,8 +8,8 @@ Source: https://redis.io/docs/latest/commands/info/
 
 from __future__ import annotations
 
-import platform
 import re
+import sys
 from hashlib import sha1
 from typing import TYPE_CHECKING, Final
 
@@ -18,8 +18,10 @@ from redoubt.clients import hot_keys, key_waits, pauses, watches
 from redoubt.command_table.built_in_modules import MODULE_VERSION, MODULES
 from redoubt.command_table.declare import DURATION_BITS_MAX, Row, all_rows
 from redoubt.config.kinds import format_percentile
+from redoubt.data.native.info_text import fixed_point
 from redoubt.hooks.memory import RECLAIMING
 from redoubt.reports import info
+from redoubt.reports.info import Fields
 from redoubt.reports.memory_limit import limit_fields
 from redoubt.reports.memory_report import MemoryReport, human
 from redoubt.state.clients import CHANNEL, PATTERN, SHARD_CHANNEL
@@ -28,13 +30,12 @@ from redoubt.version import REDOUBT_VERSION
 if TYPE_CHECKING:
     from redoubt.config.config import Config
     from redoubt.data.keyspace.database import Keyspace
-    from redoubt.reports.info import Fields
     from redoubt.state.server import ServerState
 
 # The source revision, the build ID and the compiler.
 _REVISION: Final = source_revision()
 _BUILD_ID: Final = sha1(f"{REDOUBT_VERSION} {BUILD} {_REVISION}".encode()).hexdigest()[:16]
-_COMPILER: Final = re.search(r"GCC ([\d.]+)", platform.python_compiler())
+_COMPILER: Final = re.search(r"GCC ([\d.]+)", sys.version)
 # Redoubt has no active defragmentation, I/O threads, resizable reply buffers or TTLs on writable replicas.
 ALWAYS_ZERO_STATS: Final = (
     "active_defrag_hits", "active_defrag_misses", "active_defrag_key_hits", "active_defrag_key_misses",
@@ -43,6 +44,7 @@ ALWAYS_ZERO_STATS: Final = (
     "slave_expires_tracked_keys", "io_threaded_freed_objects", "io_threaded_accept_processed",
     "io_threaded_poll_processed", "io_threaded_total_prefetch_batches", "io_threaded_total_prefetch_entries",
 )  # fmt: skip
+_ALWAYS_ZERO_FIELDS: Final[Fields] = [(name, 0) for name in ALWAYS_ZERO_STATS]
 _DAY_S: Final = 86400
 # Redis: LRU_BITS is 24.
 _LRU_CLOCK_MAX: Final = (1 << 24) - 1
@@ -148,11 +150,14 @@ def memory(state: ServerState) -> Fields:
     return [
         *fields,
         ("used_memory_peak_time", report.peak_ms // 1000),
-        ("used_memory_peak_perc", f"{100 * report.used / max(report.peak, 1):.2f}%"),
+        ("used_memory_peak_perc", fixed_point(100 * report.used / max(report.peak, 1), 2) + "%"),
         ("used_memory_overhead", report.overhead),
         ("used_memory_startup", report.start_bytes),
         ("used_memory_dataset", report.used - report.overhead),
-        ("used_memory_dataset_perc", f"{100 * (report.used - report.overhead) / max(report.used, 1):.2f}%"),
+        (
+            "used_memory_dataset_perc",
+            fixed_point(100 * (report.used - report.overhead) / max(report.used, 1), 2) + "%",
+        ),
         ("used_memory_keys", report.parts.keys),
         ("used_memory_expires", report.parts.expiries),
         ("used_memory_values", report.parts.values),
@@ -170,13 +175,13 @@ def memory(state: ServerState) -> Fields:
         ("maxmemory_human", human(config.maxmemory)),
         ("maxmemory_policy", config.maxmemory_policy),
         *limit_fields(state),
-        ("allocator_frag_ratio", f"{report.fragmentation_ratio():.2f}"),
+        ("allocator_frag_ratio", fixed_point(report.fragmentation_ratio(), 2)),
         ("allocator_frag_bytes", fragmentation),
         ("allocator_rss_ratio", "1.00"),
         ("allocator_rss_bytes", 0),
         ("rss_overhead_ratio", "1.00"),
         ("rss_overhead_bytes", 0),
-        ("mem_fragmentation_ratio", f"{report.fragmentation_ratio():.2f}"),
+        ("mem_fragmentation_ratio", fixed_point(report.fragmentation_ratio(), 2)),
         ("mem_fragmentation_bytes", fragmentation),
         ("mem_not_counted_for_evict", report.uncounted),
         ("mem_replication_backlog", report.backlog_bytes),
@@ -193,9 +198,9 @@ def memory(state: ServerState) -> Fields:
         ("active_defrag_running", int(state.memory.pressure() == RECLAIMING)),
         (
             "lazyfree_pending_objects",
-            sum([keyspace.discarded.pending_objects for keyspace in state.keyspaces]),
+            sum(keyspace.discarded.pending_objects for keyspace in state.keyspaces),
         ),
-        ("lazyfreed_objects", sum([keyspace.discarded.released_objects for keyspace in state.keyspaces])),
+        ("lazyfreed_objects", sum(keyspace.discarded.released_objects for keyspace in state.keyspaces)),
     ]
 
 
@@ -221,12 +226,12 @@ def stats(state: ServerState) -> Fields:
         ("instantaneous_ops_per_sec", rates.commands.per_second()),
         ("total_net_input_bytes", counters.net_input_bytes + counters.net_repl_input_bytes),
         ("total_net_output_bytes", counters.net_output_bytes),
-        ("instantaneous_input_kbps", f"{rates.input_bytes.per_second() / 1024:.2f}"),
-        ("instantaneous_output_kbps", f"{rates.output_bytes.per_second() / 1024:.2f}"),
+        ("instantaneous_input_kbps", fixed_point(rates.input_bytes.per_second() / 1024, 2)),
+        ("instantaneous_output_kbps", fixed_point(rates.output_bytes.per_second() / 1024, 2)),
         ("total_net_repl_input_bytes", counters.net_repl_input_bytes),
         ("total_net_repl_output_bytes", counters.net_repl_output_bytes),
-        ("instantaneous_input_repl_kbps", f"{rates.repl_input_bytes.per_second() / 1024:.2f}"),
-        ("instantaneous_output_repl_kbps", f"{rates.repl_output_bytes.per_second() / 1024:.2f}"),
+        ("instantaneous_input_repl_kbps", fixed_point(rates.repl_input_bytes.per_second() / 1024, 2)),
+        ("instantaneous_output_repl_kbps", fixed_point(rates.repl_output_bytes.per_second() / 1024, 2)),
         ("rejected_connections", counters.connections_rejected),
         ("sync_full", counters.sync_full),
         ("sync_partial_ok", counters.sync_partial_ok),
@@ -268,7 +273,7 @@ def stats(state: ServerState) -> Fields:
         ("acl_access_denied_tls_cert", counters.acl_certificates_denied),
         ("dump_payload_sanitizations", counters.payloads_checked),
         # Exporters read these fields.
-        *[(name, 0) for name in ALWAYS_ZERO_STATS],
+        *_ALWAYS_ZERO_FIELDS,
     ]
 
 
@@ -276,10 +281,10 @@ def cpu(state: ServerState) -> Fields:
     """Return the CPU times in seconds."""
     system, user, child_system, child_user = state.process.cpu_seconds()
     return [
-        ("used_cpu_sys", f"{system:.6f}"),
-        ("used_cpu_user", f"{user:.6f}"),
-        ("used_cpu_sys_children", f"{child_system:.6f}"),
-        ("used_cpu_user_children", f"{child_user:.6f}"),
+        ("used_cpu_sys", fixed_point(system, 6)),
+        ("used_cpu_user", fixed_point(user, 6)),
+        ("used_cpu_sys_children", fixed_point(child_system, 6)),
+        ("used_cpu_user_children", fixed_point(child_user, 6)),
     ]
 
 
@@ -290,7 +295,7 @@ def commandstats(state: ServerState) -> Fields:
         if row.calls or row.rejected_calls or row.failed_calls:
             each = row.usec / row.calls if row.calls else 0.0
             text = (
-                f"calls={row.calls},usec={row.usec},usec_per_call={each:.2f},"
+                f"calls={row.calls},usec={row.usec},usec_per_call={fixed_point(each, 2)},"
                 f"rejected_calls={row.rejected_calls},failed_calls={row.failed_calls}"
             )
             fields.append((f"cmdstat_{row.name}", text))
@@ -315,7 +320,9 @@ def latencystats(state: ServerState) -> Fields:
     shares = state.config.latency_tracking_info_percentiles
     for row in all_rows():
         if row.durations:
-            texts = [f"p{format_percentile(share)}={percentile(row, share):.3f}" for share in shares]
+            texts = [
+                f"p{format_percentile(share)}={fixed_point(percentile(row, share), 3)}" for share in shares
+            ]
             fields.append((f"latency_percentiles_usec_{row.name}", ",".join(texts)))
     return fields
 

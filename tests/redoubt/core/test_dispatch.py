@@ -73,6 +73,17 @@ def test_every_64th_command_is_timed_for_all() -> None:
     assert row.usec == usec + 2 * dispatcher.SAMPLE_EVERY * 5
 
 
+def test_info_sums_the_durations_of_all_commands_until_a_reset() -> None:
+    client = Harness().connect()
+    client.ask("CONFIG", "RESETSTAT")
+    before = int(client.info("stats")["eventloop_duration_cmd_sum"])
+    TABLE[b"PING"].add_duration(5, 3)
+    TABLE[b"GET"].add_duration(7, 1)
+    assert int(client.info("stats")["eventloop_duration_cmd_sum"]) == before + 22
+    client.ask("CONFIG", "RESETSTAT")
+    assert int(client.info("stats")["eventloop_duration_cmd_sum"]) == before
+
+
 def test_effective_writes_are_fed_to_the_replication_and_others_are_not() -> None:
     recorded = Recorded()
     for line in ("SET k v", "GET k", "DEL gone", "SETNX k w", "DEL k"):

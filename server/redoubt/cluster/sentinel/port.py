@@ -215,7 +215,7 @@ class SentinelPort(LinkOwner):
                 parts.append(info.text_of(section, fields))
         if is_all or "sentinel" in sections:
             parts.append(info.text_of("sentinel", self._own_section(origin)))
-        return "\r\n".join(parts).encode("utf-8", "surrogateescape")
+        return b"\r\n".join(parts)
 
     def _own_section(self, origin: ClientOrigin) -> info.Fields:
         masters = self.topology.masters()
