@@ -4,8 +4,8 @@
 
 The workload is the rows of the command benchmark that are not held out, standalone and as a cluster master
 with a replication stream. A server process then gets the same rows without pipelining, as applications send
-them, and the workloads of `bench.unpipelined` that are not held out. Both train the event loop. The build
-runs `bench.hot_path` as well, for redis-benchmark's commands.
+them, and the workloads of `bench.unpipelined` that are not held out. Both train the event loop. Another
+process loads an RDB file. The build runs `bench.hot_path` as well, for redis-benchmark's commands.
 
 This module runs from a source distribution, so import only the server and the files that MANIFEST.in lists.
 """
@@ -20,16 +20,24 @@ from typing import Final
 from bench import hot_path
 from bench.support.command_rows.catalog import FAMILIES, MODULE_ROWS
 from bench.support.command_rows.row import Row
-from bench.support.command_rows.runner import InProcess, Requests, prepared
+from bench.support.command_rows.runner import InProcess, Requests, ask, prepared
 from bench.support.command_rows.server_process import server_process
 from bench.support.traffic.tuned import BUSY
 from bench.support.traffic.workload import bursts_of
+from bench.support.workloads import batches, fill
 from redoubt.replication.commands import replication_of
 
 # The compiler treats code as hot by its share of all executions. More bursts outweigh the rows' setup.
 BURSTS: Final = 6
 # A burst of unpipelined traffic has few operations, so it needs more repetitions to count as hot.
 TRAFFIC_BURSTS: Final = 40
+# Each of these commands runs LOADED_KEYS times, which is enough for the loader to store keys in batches.
+LOADED_DATA: Final = (
+    "SET string:# value:#", "SET counter:# # EX 86400", f"SET text:# {'some-text-#-' * 20}",
+    "HSET hash:# name user-# plan free", "RPUSH list:# first #", "SADD set:# first #", "SADD integers:# 1 #",
+    "ZADD scores:# 1 first # second", "HSET hash field:# #", "SADD set member:#", "ZADD scores #.5 member:#",
+)  # fmt: skip
+LOADED_KEYS: Final = 10_000
 NOW_MS: Final = hot_path.START_MS + 10_000
 
 
@@ -37,6 +45,7 @@ def main() -> None:
     for is_cluster in (False, True):
         train(start(is_cluster), training_rows(is_cluster))
     train_event_loop(row for row in training_rows(is_cluster=False) if not row.evicts)
+    train_loading(LOADED_KEYS)
 
 
 def training_rows(is_cluster: bool) -> list[Row]:
@@ -80,6 +89,14 @@ def train_event_loop(rows: Iterable[Row]) -> None:
             with bursts_of(workload, clients.port) as burst:
                 for number in range(TRAFFIC_BURSTS):
                     burst(number)
+
+
+def train_loading(count: int) -> None:
+    """Save and load an RDB file with small and large values of the common types."""
+    lines = (line.replace("#", str(number)) for number in range(count) for line in LOADED_DATA)
+    with server_process() as clients:
+        fill(clients.port, batches(line.encode().split() for line in lines))
+        ask(clients, "DEBUG RELOAD")
 
 
 if __name__ == "__main__":

@@ -121,6 +121,11 @@ def test_the_event_loop_training_runs_each_operation_once() -> None:
         assert (len(run.writes), run.burst()) == (3, b":1\r\n:2\r\n:3\r\n")
 
 
+@pytest.mark.process
+def test_the_loading_training_gets_no_error_reply() -> None:
+    training.train_loading(3)
+
+
 def test_the_cluster_training_feeds_the_replication_stream() -> None:
     clients = training.start(is_cluster=True)
     before = clients.node.state.replication.offset

@@ -53,12 +53,13 @@ INTERPRETED: Final = {
     "runtime/system/logfile": "subclasses logging.Formatter, and the hot path does not log",
     "runtime/net/health": "serves about one request per second",
 }
-# These run for every command, reply or replicated write. The rest is compiled one optimization level lower.
+# These run for every command, reply, replicated write or loaded key. The rest is optimized one level lower.
 HOT: Final = (
     "dispatch", "hooks", "interfaces", "node", "state",
     "data", "resp", "statistics", "access/check", "clients/replies", "command_table",
     "clients/pubsub", "clients/transaction", "clients/watches", "commands/pubsub", "commands/reply_size",
     "commands/transaction",
+    "persist/codec/source", "persist/rdb/loader", "persist/rdb/reader",
     "clients/blocking", "clients/key_waits", "commands/timeouts",
     "cluster/routing", "cluster/wire/publishing",
     "cluster/slots", "persist/aof/log", "persist/aof/writer", "replication/backlog",

@@ -45,6 +45,7 @@ def server_process() -> Iterator[UnpipelinedClients]:
     with tempfile.TemporaryDirectory() as directory:
         options = ["--port", str(port), "--bind", "127.0.0.1", "--dir", directory, "--save", ""]
         options += ["--memory-limit", "16gb"]  # As in a container, the server then uses its own heap.
+        options += ["--enable-debug-command", "local"]
         with subprocess.Popen([sys.executable, "-B", "-m", "redoubt.main", *options]) as server:
             try:
                 with _connect(server, port) as main, _connect(server, port) as subscriber:

@@ -195,3 +195,15 @@ def test_a_compact_table_grows_into_the_same_table() -> None:
         grow(compact, first, first + KEYS_PER_BUCKET)
         assert shape(compact) == shape(usual)
     assert compact.bucket_count() == 2
+
+
+@pytest.mark.parametrize("count", [4096, 4200, 6000])
+def test_a_reserved_table_ends_up_about_as_small_as_a_grown_table(count: int) -> None:
+    grown, reserved = Table(), Table()
+    grow(grown, 0, count)
+    for first in range(0, count, RESERVED_AT_ONCE):
+        reserved.reserve(count)
+        grow(reserved, first, min(first + RESERVED_AT_ONCE, count))
+    assert [set(one.values) for one in reserved.buckets] == [set(one.values) for one in grown.buckets]
+    sizes = [sum(one.values.__sizeof__() for one in table.buckets) for table in (reserved, grown)]
+    assert sizes[0] < 1.05 * sizes[1]

@@ -84,4 +84,21 @@ def test_the_kernel_and_its_twin_load_the_same_string(
             loader.add(data[at : at + portion_bytes])
         assert len(loader.unfinished()) <= length
         results.append(loader.finish())
+        if is_compressed:
+            assert module.decompressed(b"ab" + data + b"c", 2, 2 + len(data), length) == results[-1]
     assert results[0] == results[1]
+
+
+@given(TEXTS, st.integers(1, 40), st.integers(0, 300))
+def test_a_repeated_ending_of_any_period_is_decompressed(text, period, length) -> None:
+    text += (bytes(range(period)) * 300)[:length]
+    packed = lzf.compress(text, 2 * len(text) + 16)
+    assert string_loader.decompressed(packed, 0, len(packed), len(text)) == text
+
+
+@needs_kernels
+@given(st.binary(min_size=11, max_size=11), st.integers(0, 3))
+def test_the_kernel_and_its_twin_read_the_same_numbers(data, at) -> None:
+    twin = twin_of(string_loader)
+    assert string_loader.integer_at(data, at) == twin.integer_at(data, at)
+    assert repr(string_loader.double_at(data, at)) == repr(twin.double_at(data, at))

@@ -372,14 +372,6 @@ class Keyspace(KeyTables):
         if self.listeners:
             self.notify_key_changed(key)
 
-    def expire_stored(self, bucket: Bucket, key: bytes, due_ms: int) -> None:
-        """Set the expiry time of a new key in the bucket that `store` returned."""
-        expiries = bucket.writable_expiries()
-        known = len(expiries)
-        expiries[key] = due_ms  # Reuses the key object from `store`, so both dicts share it.
-        self.expiring_count += len(expiries) - known
-        self.changes += 1
-
     def shrink_to_fit(self) -> None:
         """Merge reserved buckets that were not needed."""
         while self._single.wants_merge():

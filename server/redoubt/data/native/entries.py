@@ -88,6 +88,9 @@ class Entries(dict[bytes, V], Generic[V]):
         """Return the key at a position in LRU order. Position 0 is the least recently used key."""
         return next(islice(self, position, None))
 
+    def expect(self, count: int) -> None:
+        """Announce that a load brings about `count` keys in total. The kernel then grows in larger steps."""
+
     def shallow_copy(self) -> Entries[V]:
         """Return a shallow copy, including the expiry times and LFU counters."""
         result: Entries[V] = Entries()

@@ -154,6 +154,8 @@ cdef class Entries:
     cdef uint32_t references
     # The number of entries with an expiry time, and with an LFU counter.
     cdef uint16_t number_counts[2]
+    # During a load, the buffer doubles up to this capacity.
+    cdef uint16_t doubles_until
 
     def __dealloc__(self):
         cdef uint32_t position
@@ -246,6 +248,10 @@ cdef class Entries:
     cdef int grow(self, uint32_t length) except -1:
         # Make space for one more entry, with some headroom so that only every few inserts reallocate.
         cdef size_t live = self.live_bytes()
+        cdef uint32_t capacity = min(2 * (self.count + 1), self.doubles_until)
+        if capacity > self.count + 1:
+            return self.reallocate(capacity, (live + length) * capacity // (self.count + 1))
+        self.doubles_until = 0
         return self.reallocate(self.count + 1 + (self.count >> 4), live + length + (live >> 5))
 
     cdef int resize_entry(self, uint32_t position, uint32_t at, int delta) except -1:
@@ -473,6 +479,10 @@ cdef class Entries:
         if not 0 <= position < self.count:
             raise IndexError(position)
         return decode_key(self.entry_at(position))
+
+    def expect(self, uint16_t count):
+        # Almost every bucket gets three quarters of the average, so doubling up to there wastes no memory.
+        self.doubles_until = count * 3 // 4
 
     def shallow_copy(self):
         cdef Entries copy = Entries()

@@ -1,4 +1,4 @@
-"""Assemble a large string from chunks that are either plain or LZF-compressed.
+"""Decode the strings and numbers of an RDB stream. A large string arrives in plain or LZF-compressed chunks.
 
 Joining and decompressing at the end blocks the server for several milliseconds per megabyte.
 `string_loader.pyx` therefore writes each chunk directly into the final string. It has its own LZF decoder,
@@ -7,7 +7,27 @@ because the library cannot decode incrementally. This twin collects the chunks a
 
 from __future__ import annotations
 
+import struct
+
 import lzf
+
+
+def decompressed(data: bytes, start: int, past: int, length: int) -> bytes | None:
+    """Decompress `data[start:past]`. Return None if the input is corrupt or has the wrong length."""
+    loader = StringLoader(length, True)
+    loader.add(data[start:past])
+    return loader.finish()
+
+
+def integer_at(data: bytes, at: int) -> int:
+    """Read a signed little-endian integer of 64 bits, which must lie within the data."""
+    return int.from_bytes(data[at : at + 8], "little", signed=True)
+
+
+def double_at(data: bytes, at: int) -> float:
+    """Read a little-endian binary double, which must lie within the data."""
+    number: float = struct.unpack_from("<d", data, at)[0]
+    return number
 
 
 class StringLoader:

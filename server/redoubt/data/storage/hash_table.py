@@ -149,7 +149,9 @@ class Table:
         """Add a batch of the buckets that `key_count` keys need, while splits are still cheap."""
         past = len(self.buckets) + RESERVED_AT_ONCE
         while key_count > KEYS_PER_BUCKET * len(self.buckets) and len(self.buckets) < past:
-            self.split()
+            half = self.split()
+            for bucket in (half, self.merge_target()):
+                bucket.values.expect(min(key_count >> half.depth, ROOM_OF_BUCKET))
 
     def merge_target(self) -> Bucket:
         """Return the bucket that receives the last bucket's keys in the next `merge`."""

@@ -13,7 +13,7 @@ _CRC: Final = anycrc.CRC(width=64, poly=0xAD93D23594C935A9, init=0, refin=True, 
 _calculate: Final = _CRC.calc
 
 
-def crc64(data: bytes, crc: int = 0) -> int:
+def crc64(data: bytes | memoryview, crc: int = 0) -> int:
     """Extend `crc`, the checksum of all earlier bytes, with `data`."""
     extended: int = _calculate(data, crc)
     return extended

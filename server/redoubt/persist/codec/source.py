@@ -13,14 +13,11 @@ Source: the length and string encodings in Redis `src/rdb.c`.
 
 from __future__ import annotations
 
-import struct
 from typing import Final
-
-import lzf
 
 from redoubt.data.encodings.back_lengths import forms_in, has_disputed_entry, in_long_form
 from redoubt.data.encodings.listpack import EMPTY
-from redoubt.data.native.string_loader import StringLoader
+from redoubt.data.native.string_loader import StringLoader, decompressed, double_at, integer_at
 from redoubt.data.storage.limits import Limits
 from redoubt.persist.codec.checksum import crc64
 from redoubt.persist.codec.constants import (
@@ -43,9 +40,10 @@ PLAIN_PORTION_BYTES: Final = 128 * 1024
 PACKED_PORTION_BYTES: Final = 4096
 NO_PAUSE: Final = 1 << 60
 
-# `int.from_bytes` with keyword arguments takes three times as long.
-_unpack_time: Final = struct.Struct("<q").unpack_from
-_unpack_double: Final = struct.Struct("<d").unpack_from
+# Bound once, because compiled code would otherwise look up these functions on every call.
+_decompressed: Final = decompressed
+_integer_at: Final = integer_at
+_double_at: Final = double_at
 
 
 class Underrun(Exception):
@@ -233,21 +231,11 @@ class RdbSource:
 
     def time_ms(self) -> int:
         """Read a 64-bit time in milliseconds."""
-        at = self._at
-        if at + 8 > len(self._buffer):
-            self._raise_underrun(8)
-        self._at = at + 8
-        time_ms: int = _unpack_time(self._buffer, at)[0]
-        return time_ms
+        return _integer_at(self._buffer, self._skip(8))
 
     def double(self) -> float:
         """Read a little-endian binary double."""
-        at = self._at
-        if at + 8 > len(self._buffer):
-            self._raise_underrun(8)
-        self._at = at + 8
-        number: float = _unpack_double(self._buffer, at)[0]
-        return number
+        return _double_at(self._buffer, self._skip(8))
 
     def length(self) -> int:
         """Read a length. The integer and LZF string encodings raise CorruptFile."""
@@ -369,25 +357,24 @@ class RdbSource:
         return packed_size, size
 
     def _unpacked(self, packed_size: int, size: int) -> bytes:
-        packed = self.take(packed_size)
-        text: bytes | None = None
-        try:
-            if size <= WHOLE_BYTES_MAX:
-                text = lzf.decompress(packed, size)
-            else:  # The library would need a second copy of the text.
-                loader = StringLoader(size, True)
-                loader.add(packed)
-                text = loader.finish()
-        except ValueError:
-            pass
-        if text is None or len(text) != size:
+        start = self._skip(packed_size)
+        text = _decompressed(self._buffer, start, self._at, size)
+        if text is None:
             raise self.corrupt(f"a compressed string of {size} bytes", "a wrong size or corrupt data")
         return text
 
     def _update_checksum(self) -> None:
         if self._committed > self._checksummed:
-            self._crc = crc64(self._buffer[self._checksummed : self._committed], self._crc)
+            self._crc = crc64(memoryview(self._buffer)[self._checksummed : self._committed], self._crc)
             self._checksummed = self._committed
+
+    def _skip(self, size: int) -> int:
+        """Consume `size` bytes, and return their position in the buffer."""
+        at = self._at
+        if at + size > len(self._buffer):
+            self._raise_underrun(size)
+        self._at = at + size
+        return at
 
     def _raise_underrun(self, size: int) -> None:
         self._wanted = self._at - self._committed + size

@@ -10,6 +10,8 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
+from mypy_extensions import mypyc_attr
+
 from redoubt.data.keyspace.access_hints import store_with_access_hints
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.field_expiry_index import index_field_expiry
@@ -31,6 +33,17 @@ log = logging.getLogger("redoubt")
 ROUNDED_LOGGED_MAX: Final = 100
 # More than a real server has modules. Bounds the log for a corrupt file.
 SKIPPED_LOGGED_MAX: Final = 32
+
+
+@mypyc_attr(acyclic=True)
+class _Entry:
+    """A value that waits to be stored. Unlike a tuple, a compiled object holds the numbers unboxed."""
+
+    def __init__(self, value: Value, expires_ms: int, idle_s: int, frequency: int) -> None:
+        self.value = value
+        self.expires_ms = expires_ms
+        self.idle_s = idle_s
+        self.frequency = frequency
 
 
 class DatasetLoader(RdbSink):
@@ -68,7 +81,7 @@ class DatasetLoader(RdbSink):
         # A batch of entries for one large database. Their buckets are prefetched together.
         self._database = 0
         self._keys: list[bytes] = []
-        self._entries: list[tuple[Value, int, int, int]] = []
+        self._entries: list[_Entry] = []
 
     def field(self, name: bytes, text: bytes) -> None:
         if name == CATALOG_FIELD:
@@ -126,7 +139,7 @@ class DatasetLoader(RdbSink):
 
     def entry(self, database: int, key: bytes, value: Value, expires_ms: int) -> None:
         """Store a key. In a large database, keys are stored in batches."""
-        idle_s, frequency = self._idle_s, self._frequency
+        entry = _Entry(value, expires_ms, self._idle_s, self._frequency)
         self._idle_s = self._frequency = -1
         if 0 < expires_ms < self.drops_before_ms:
             self.keys_expired += 1
@@ -138,10 +151,10 @@ class DatasetLoader(RdbSink):
             self._database = database
         keyspace = self.keyspaces[database]
         if keyspace.key_count < PREFETCH_MIN_TABLE_KEYS:
-            self._store(keyspace, key, (value, expires_ms, idle_s, frequency))
+            self._store(keyspace, key, entry)
             return
         self._keys.append(key)
-        self._entries.append((value, expires_ms, idle_s, frequency))
+        self._entries.append(entry)
         if len(self._keys) == KEYS_MAX:
             self._store_gathered()
 
@@ -155,20 +168,20 @@ class DatasetLoader(RdbSink):
             keys.clear()
             entries.clear()
 
-    def _store(self, keyspace: Keyspace, key: bytes, entry: tuple[Value, int, int, int]) -> None:
-        value, expires_ms, idle_s, frequency = entry
+    def _store(self, keyspace: Keyspace, key: bytes, entry: _Entry) -> None:
+        value, expires_ms = entry.value, entry.expires_ms
         if keyspace.key_count % RESERVED_AT_ONCE == 0:
             keyspace.reserve(self._announced[self._database])
         if self.replaces:
             keyspace.delete(key)
-        if idle_s < 0 and frequency < 0:
-            bucket = keyspace.store(key, value)
-            if expires_ms:
-                keyspace.expire_stored(bucket, key, expires_ms)
-        else:
-            store_with_access_hints(keyspace, key, value, idle_s, frequency)
+        if entry.idle_s >= 0 or entry.frequency >= 0:
+            store_with_access_hints(keyspace, key, value, entry.idle_s, entry.frequency)
             if expires_ms:
                 keyspace.set_expire(key, expires_ms)
+        elif expires_ms:
+            keyspace.set_until(key, value, expires_ms)
+        else:
+            keyspace.store(key, value)
         if isinstance(value, Hash) and value.deadlines is not None:
             index_field_expiry(keyspace, key, value)
         self.keys_loaded += 1
