@@ -54,6 +54,10 @@ class ProcessHook:
         """Return the memory that counts toward the hard limit and that the kernel cannot reclaim."""
         return 0
 
+    def resident_and_unreclaimable_bytes(self) -> tuple[int, int]:
+        """Return both sizes from one measurement."""
+        return self.resident_bytes(), self.unreclaimable_bytes()
+
     def govern(self, limit_bytes: int, counts_cgroup: bool) -> None:
         """Prepare for a hard limit, or for none. With `counts_cgroup`, the rest of the cgroup counts too."""
 

@@ -41,10 +41,9 @@ WAITED: Final = counter(
 )
 
 
-def limit_fields(state: ServerState) -> Fields:
-    """Return the fields for INFO memory."""
+def limit_fields(state: ServerState, real_bytes: int) -> Fields:
+    """Return the fields for INFO memory. `real_bytes` is the unreclaimable memory."""
     memory, statistics = state.memory, state.statistics
-    real_bytes = state.process.unreclaimable_bytes()
     memory.peak_bytes = max(memory.peak_bytes, real_bytes)
     return [
         ("memory_limit", memory.limit_bytes),

@@ -35,7 +35,9 @@ class MemoryReport:
         self.link_bytes = 0 if state.cluster is None else state.cluster.link_bytes()
         self.script_bytes = dict(state.scripting.memory_stats())
         self.start_bytes = state.process.startup_bytes()
-        self.resident_bytes = state.process.resident_bytes()
+        resident, unreclaimable = state.process.resident_and_unreclaimable_bytes()
+        self.resident_bytes = resident
+        self.unreclaimable_bytes = unreclaimable
         self.dataset = self.parts.total()
         self.buffers = self.client_bytes + self.replica_bytes + self.log_bytes
         self.used = self.dataset + self.buffers

@@ -36,6 +36,7 @@ if TYPE_CHECKING:
 _REVISION: Final = source_revision()
 _BUILD_ID: Final = sha1(f"{REDOUBT_VERSION} {BUILD} {_REVISION}".encode()).hexdigest()[:16]
 _COMPILER: Final = re.search(r"GCC ([\d.]+)", sys.version)
+_GCC_VERSION: Final[str] = _COMPILER[1] if _COMPILER else "0.0.0"
 # Redoubt has no active defragmentation, I/O threads, resizable reply buffers or TTLs on writable replicas.
 ALWAYS_ZERO_STATS: Final = (
     "active_defrag_hits", "active_defrag_misses", "active_defrag_key_hits", "active_defrag_key_misses",
@@ -45,6 +46,10 @@ ALWAYS_ZERO_STATS: Final = (
     "io_threaded_poll_processed", "io_threaded_total_prefetch_batches", "io_threaded_total_prefetch_entries",
 )  # fmt: skip
 _ALWAYS_ZERO_FIELDS: Final[Fields] = [(name, 0) for name in ALWAYS_ZERO_STATS]
+_MODULE_FIELDS: Final[Fields] = [
+    ("module", f"name={name},ver={MODULE_VERSION},api=1,filters=0,usedby=[],using=[],options=[]")
+    for name in MODULES
+]
 _DAY_S: Final = 86400
 # Redis: LRU_BITS is 24.
 _LRU_CLOCK_MAX: Final = (1 << 24) - 1
@@ -68,7 +73,7 @@ def server(state: ServerState) -> Fields:
         ("monotonic_clock", "POSIX clock_gettime"),
         ("multiplexing_api", "uvloop"),
         ("atomicvar_api", "none"),
-        ("gcc_version", _COMPILER[1] if _COMPILER else "0.0.0"),
+        ("gcc_version", _GCC_VERSION),
         ("process_id", state.process.pid),
         ("process_supervised", "no"),
         ("run_id", state.run_id),
@@ -125,10 +130,12 @@ def clients(state: ServerState) -> Fields:
 def pause_fields(state: ServerState) -> Fields:
     """Return the active pauses, with Valkey's field names."""
     found = state.blocking.pauses
-    until_ms = max([pause.until_ms for pause in found.values()], default=0)
+    if not found:
+        return [("paused_reason", "none"), ("paused_actions", "none"), ("paused_timeout_milliseconds", 0)]
+    until_ms = max([pause.until_ms for pause in found.values()])
     return [
-        ("paused_reason", ",".join(found) or "none"),
-        ("paused_actions", ("all" if pauses.are_reads_paused(state) else "write") if found else "none"),
+        ("paused_reason", ",".join(found)),
+        ("paused_actions", "all" if pauses.are_reads_paused(state) else "write"),
         ("paused_timeout_milliseconds", max(until_ms - state.now_ms, 0)),
     ]
 
@@ -174,7 +181,7 @@ def memory(state: ServerState) -> Fields:
         ("maxmemory", config.maxmemory),
         ("maxmemory_human", human(config.maxmemory)),
         ("maxmemory_policy", config.maxmemory_policy),
-        *limit_fields(state),
+        *limit_fields(state, report.unreclaimable_bytes),
         ("allocator_frag_ratio", fixed_point(report.fragmentation_ratio(), 2)),
         ("allocator_frag_bytes", fragmentation),
         ("allocator_rss_ratio", "1.00"),
@@ -358,8 +365,7 @@ def hotkeys(state: ServerState) -> Fields:
 
 def modules(state: ServerState) -> Fields:
     """Return one line for each built-in module."""
-    details = f"ver={MODULE_VERSION},api=1,filters=0,usedby=[],using=[],options=[]"
-    return [("module", f"name={name},{details}") for name in MODULES]
+    return _MODULE_FIELDS
 
 
 for _name, _section in (

@@ -58,6 +58,9 @@ class RunningProcess(ProcessHook):
     def unreclaimable_bytes(self) -> int:
         return self._memory.unreclaimable_bytes()
 
+    def resident_and_unreclaimable_bytes(self) -> tuple[int, int]:
+        return self._memory.resident_and_unreclaimable_bytes()
+
     def disk_free_bytes(self) -> int:
         return disk.free_bytes(".")  # The working directory follows `dir`.
 

@@ -61,8 +61,11 @@ class RealMemory:
         return int(pages[1]) * PAGE_BYTES, int(pages[2]) * PAGE_BYTES
 
     def unreclaimable_bytes(self) -> int:
+        return self.resident_and_unreclaimable_bytes()[1]
+
+    def resident_and_unreclaimable_bytes(self) -> tuple[int, int]:
         resident, file_backed = self.resident_set()
-        return resident - file_backed + self._others_bytes
+        return resident, resident - file_backed + self._others_bytes
 
     def govern(self, limit_bytes: int, counts_cgroup: bool) -> None:
         """Use the slab heap while there is a limit, and measure the rest of the cgroup."""
