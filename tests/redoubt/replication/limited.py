@@ -20,7 +20,7 @@ class ModelledMemory(ProcessHook):
         self.node = node
         self.base_bytes = base_bytes
 
-    def startup_bytes(self) -> int:
+    def startup_unreclaimable_bytes(self) -> int:
         return self.base_bytes
 
     def unreclaimable_bytes(self) -> int:

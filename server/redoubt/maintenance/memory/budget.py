@@ -53,7 +53,9 @@ class Budget(MemoryBudget):
         if not self.limit_bytes:
             return UNLIMITED_BYTES
         dataset = self.state.config.maxmemory or self.limit_bytes // 2
-        return max(self.levels.margin, self.levels.work - dataset - self.state.process.startup_bytes())
+        return max(
+            self.levels.margin, self.levels.work - dataset - self.state.process.startup_unreclaimable_bytes()
+        )
 
     def require(self, size_bytes: int, work: str) -> None:
         if self.limit_bytes and size_bytes > UNCHECKED_BYTES and size_bytes > self._work_room():

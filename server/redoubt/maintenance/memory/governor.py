@@ -118,8 +118,8 @@ class Governor(Budget):
             self.limit_bytes = limit
             self.levels = Levels(limit)
             self._own_limit_bytes = self._settled_bytes = self._quiet_until_ms = 0
-            self._settled_overhead = process.startup_bytes()
-            self.capacity_bytes = max(self.levels.work - process.startup_bytes(), 1) if limit else 0
+            self._settled_overhead = process.startup_unreclaimable_bytes()
+            self.capacity_bytes = max(self.levels.work - self._settled_overhead, 1) if limit else 0
             self.unmeasured_bytes_left = 0 if limit else UNLIMITED_BYTES
             self.is_tight = self.is_overfull = False
             self._set_overfull_gate()
@@ -356,7 +356,8 @@ class Governor(Budget):
     def _is_relief_coming(self, taken: int) -> bool:
         """Return whether a snapshot or unwritten output is to blame. If so, the dataset need not shrink."""
         state, levels = self.state, self.levels
-        if taken <= levels.work or used_memory(state.keyspaces) + state.process.startup_bytes() > levels.work:
+        startup_bytes = state.process.startup_unreclaimable_bytes()
+        if taken <= levels.work or used_memory(state.keyspaces) + startup_bytes > levels.work:
             return False
         in_transit = state.replication.retained_bytes() + state.log.unwritten_bytes()
         return in_transit > levels.margin // 2 or any(keyspace.snapshots for keyspace in state.keyspaces)
