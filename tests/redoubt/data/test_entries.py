@@ -37,6 +37,7 @@ STEPS = st.lists(
         st.tuples(st.sampled_from(["expire", "persist"]), KEYS, NUMBERS),
         st.tuples(st.sampled_from(["count", "forget"]), KEYS, st.integers(0, 2**24)),
         st.tuples(st.sampled_from(["copy", "clear"]), st.just(b""), st.none()),
+        st.tuples(st.just("expect"), st.just(b""), st.integers(0, 128)),
         st.tuples(st.just("divide"), st.just(b""), st.integers(0, 3)),
         st.tuples(st.just("put"), KEYS, st.tuples(VALUES, st.none() | TIMES, st.booleans())),
         st.tuples(st.sampled_from(["fetch", "probe"]), KEYS, st.tuples(TIMES, st.booleans())),
@@ -89,6 +90,8 @@ class Side:
             return self.expiries.pop(key, 0), self.counters.pop(key, 0), values.pop(key, None)
         elif step == "divide":
             return self.divide(argument)
+        elif step == "expect":
+            values.expect(argument)
         elif step == "copy":
             return self.copy()
         elif step == "clear":

@@ -153,7 +153,7 @@ def test_the_rank_changes_with_the_role(tmp_path: Path) -> None:
 
 
 def test_the_server_does_not_import_large_modules_that_it_rarely_needs():
-    unused = {"decimal", "logging.handlers", "pathlib", "platform"}
+    unused = {"decimal", "h11", "logging.handlers", "pathlib", "platform"}
     program = f"import sys; unused = {unused} - set(sys.modules); import redoubt.main; "
     program += "print(unused & set(sys.modules))"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)

@@ -1,4 +1,7 @@
-"""Format the text of INFO. Formatting its 260 fields in Python takes longer than collecting them."""
+"""Format the text of INFO, for `redoubt.reports.info` and its sections.
+
+Formatting 260 fields in Python takes longer than collecting them.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Reads the small text files in /proc and /sys. The server does not import pathlib, which takes 0.4 MB."""
+"""Reads the small text files in /proc and /sys, for the other modules of this package.
+
+The server does not import pathlib, which takes 0.4 MB.
+"""
 
 from __future__ import annotations
 
