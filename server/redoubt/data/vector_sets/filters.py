@@ -55,8 +55,10 @@ class Filter:
         stack: list[Operand] = []
         for step in self.program:
             if isinstance(step, Selector):
-                # An object counts as a missing field.
-                if not isinstance(fields, dict) or isinstance(field := fields.get(step.name, fields), dict):
+                if not isinstance(fields, dict) or step.name not in fields:
+                    return False
+                field = fields[step.name]
+                if isinstance(field, dict):  # An object counts as a missing field.
                     return False
                 stack.append(field)
             elif callable(step):

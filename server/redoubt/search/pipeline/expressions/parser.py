@@ -68,9 +68,23 @@ def parse_expression(text: bytes, is_lenient: bool = False) -> Expression:
     if len(text) > EXPRESSION_BYTES_MAX:
         raise CommandError(b"The expression exceeds %d bytes" % EXPRESSION_BYTES_MAX)
     parser = _Parser(text, is_lenient)
-    evaluate = parser.binary()
+    root = parser.binary()
     parser.expect(b"")
+
+    def evaluate(row: Fields) -> Value:
+        try:
+            return root(row)
+        except _MissingProperty as missing:
+            raise CommandError(_MISSING + missing.name) from None
+
     return Expression(evaluate, tuple(dict.fromkeys(parser.properties)), parser.units)
+
+
+class _MissingProperty(Exception):
+    """A row lacks a property. Unless `exists` catches this exception, the client gets an error."""
+
+    def __init__(self, name: bytes) -> None:
+        self.name = name
 
 
 class _Token(NamedTuple):
@@ -162,7 +176,7 @@ class _Parser:
 
         def read(row: Fields) -> Value:
             if name not in row:
-                raise CommandError(_MISSING + name)
+                raise _MissingProperty(name)
             return row[name]
 
         self.lenient_forms[read] = lambda row: row.get(name, _ABSENT)
@@ -230,9 +244,7 @@ def _exists(argument: Evaluator) -> Evaluator:
     def evaluate(row: Fields) -> float:
         try:
             return float(argument(row) is not None)
-        except CommandError as error:
-            if not error.text.startswith(_MISSING):
-                raise
+        except _MissingProperty:
             return 0.0
 
     return evaluate
