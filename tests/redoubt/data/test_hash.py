@@ -8,8 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from redoubt.data.encodings import listpack
+from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_key
-from redoubt.data.types.hash import Hash, is_valid_hash
+from redoubt.data.types.hash import PACKED_TABLE_BYTES_MAX, PACKED_TABLE_FIELDS_MAX, Hash, is_valid_hash
 from redoubt.data.types.value import size_of
 
 FIELDS = st.one_of(st.integers(0, 12).map(lambda number: b"%d" % number), st.binary(max_size=3))
@@ -99,3 +100,37 @@ def test_a_pack_from_outside_must_be_whole_pairs_of_different_fields() -> None:
     assert not is_valid_hash(listpack.build([b"f", b"1", b"f", b"2"]))
     assert not is_valid_hash(listpack.EMPTY)
     assert not is_valid_hash(b"\x00" * 20)
+
+
+@given(st.lists(st.dictionaries(FIELDS, st.sampled_from([0, 1, 64, 65, 1536, 5000]), min_size=1), max_size=8))
+def test_a_long_value_changes_the_encoding_for_good(writes: list[dict[bytes, int]]) -> None:
+    target, model, encoding = Hash(), dict[bytes, bytes](), b"listpack"
+    for lengths in writes:
+        pairs = {field: b"7" * length for field, length in lengths.items()}
+        words = [word for pair in pairs.items() for word in pair]
+        assert target.put_all(words, Limits()) == len(pairs.keys() - model.keys())
+        model |= pairs
+        if max(lengths.values()) > 64:
+            encoding = b"hashtable"
+            assert len(target.packed) <= PACKED_TABLE_BYTES_MAX
+        assert not target.is_packed_table or target.count() <= PACKED_TABLE_FIELDS_MAX
+        assert target.encoding_name() == target.copy().encoding_name() == encoding
+        assert encoding == b"listpack" or not target.inlined()
+        assert dict(target.pairs()) == model
+
+
+def test_a_vector_needs_no_table_until_a_field_has_a_ttl() -> None:
+    target, vector = Hash(), bytes(1536)
+    target.put_all([b"v", vector], Limits())
+    assert target.table is None and target.size_bytes() <= len(vector) + 150
+    target.set_all_due([b"v"], 5)
+    assert target.table is not None and (target.get(b"v", 4), target.get(b"v", 6)) == (vector, None)
+
+
+def test_a_long_value_of_a_small_hash_is_compressed() -> None:
+    for bytes_min in (0, 2000):
+        target, limits = Hash(), Limits()
+        limits.compression.choose("lz4", bytes_min)
+        target.put_all([b"url", bytes(100)], limits)
+        target.put_all([b"page", bytes(2000)], limits)
+        assert target.size_bytes() < 1000 and target.get(b"page") == bytes(2000)

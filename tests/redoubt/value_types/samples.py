@@ -87,6 +87,7 @@ SAMPLES = [
     Sample(b"hash", b"listpack", [("HSET", *PAIRS[:6])], SET_FIELD),
     Sample(b"hash", b"listpackex", [("HSET", *PAIRS[:6]), EXPIRE_FIELD], SET_FIELD),
     Sample(b"hash", b"hashtable", [("HSET", *PAIRS)], SET_FIELD),
+    Sample(b"hash", b"hashtable", [("HSET", *PAIRS[:6], "url", "x" * 99)], SET_FIELD, "packed"),
     Sample(b"hash", b"hashtable", [("HSET", *PAIRS), EXPIRE_FIELD], SET_FIELD, "ttl"),
     Sample(b"hash", b"hashtable", [("HSET", *PAIRS, *BLOCKS), EXPIRE_FIELD], ("HDEL", *NAMES), "large"),
     Sample(b"stream", b"stream", [("XADD", "1-1", "a", 1), *CONSUME], ADD_ENTRY),

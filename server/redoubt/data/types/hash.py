@@ -5,6 +5,10 @@ values in insertion order. Five short fields take 180 bytes, against 900 in a di
 unordered `ElementTable` and, as in Redis, never converts back. Long values in a table may be stored
 compressed.
 
+One long value, such as a URL or a vector, makes a table of a hash with few fields. The objects of a table
+take over 200 bytes, so such a hash stays in its listpack as a packed table. OBJECT ENCODING and RDB files
+show a packed table as a table. A packed table has no field TTLs and no compressed values.
+
 Field TTLs live in a separate `ExpiryIndex`, so a hash without them pays nothing. An expired field is hidden
 from callers that pass `now_ms` until the field is removed. Snapshots and commands from the master pass 0,
 which hides nothing.
@@ -35,6 +39,10 @@ from redoubt.data.types.string import string_bytes, text_length
 from redoubt.data.types.value import INLINE_HASH, INLINE_MAX, STRUCTURE_BYTES, SnapshotView, Structure
 
 PAIR: Final = 2
+# Each write copies a packed table, and each read searches its fields in order. Above this size, the objects
+# of a table add only 5%.
+PACKED_TABLE_BYTES_MAX: Final = 4096
+PACKED_TABLE_FIELDS_MAX: Final = 16
 # Tries to draw an unexpired field before falling back to a list of all unexpired fields.
 RANDOM_TRIES_MAX: Final = 100
 # Bound once, because compiled code would otherwise look up a Cython module's attribute on every call.
@@ -59,14 +67,19 @@ class Hash(Structure):
         self.table: ElementTable | None = None
         # Created by the first field TTL and never removed, because Redis never reverts the encoding either.
         self.deadlines: ExpiryIndex | None = None
+        self.is_packed_table = False
 
     def type_name(self) -> bytes:
         return b"hash"
 
     def encoding_name(self) -> bytes:
-        if self.table is not None:
+        if not self.is_listpack():
             return b"hashtable"
         return b"listpack" if self.deadlines is None else b"listpackex"
+
+    def is_listpack(self) -> bool:
+        """Return whether Redis would also store this hash as a listpack."""
+        return self.table is None and not self.is_packed_table
 
     def size_bytes(self) -> int:
         if self._is_inline():
@@ -75,13 +88,14 @@ class Hash(Structure):
         return size + (size_of_bytes(self.packed) if self.table is None else self.table.size_bytes())
 
     def _is_inline(self) -> bool:
-        return len(self.packed) <= INLINE_MAX and self.table is None and self.deadlines is None
+        return len(self.packed) <= INLINE_MAX and self.is_listpack() and self.deadlines is None
 
     def inlined(self) -> bytes:
         return INLINE_HASH + self.packed if self._is_inline() else b""
 
     def copy(self) -> Structure:
         clone = Hash(self.packed)
+        clone.is_packed_table = self.is_packed_table
         if self.table is not None:
             table = ElementTable()
             for bucket in self.table.buckets:
@@ -170,7 +184,7 @@ class Hash(Structure):
     ) -> bool:
         """Set a field, keep its TTL, and return whether it is new. Convert to a table above `fields_max`.
 
-        The caller must call `unpack` first if the field or the value is too long for a listpack.
+        Use `put_all` for a packed table, or if the field or the value may be too long for a listpack.
         """
         if self.table is not None:
             if compression is not None and len(value) >= compression.bytes_min:
@@ -184,15 +198,31 @@ class Hash(Structure):
     def put_all(self, pairs: list[bytes], limits: Limits) -> int:
         """Set alternating fields and values, keep their TTLs, and return the number of new fields."""
         count = self.count()
-        if self.table is None:
+        if self.is_listpack():
             packed = _put_fields(self.packed, pairs, limits.hash_bytes, limits.hash_fields)
             if packed is not None:
                 self.packed = packed
+                return self.count() - count
+        if self.table is None:
+            if self._put_in_packed_table(pairs, limits):
                 return self.count() - count
             self.unpack()
         for index in range(0, len(pairs), PAIR):
             self.put(pairs[index], pairs[index + 1], limits.hash_fields, limits.compression)
         return self.count() - count
+
+    def _put_in_packed_table(self, pairs: list[bytes], limits: Limits) -> bool:
+        """Set fields if the result can be a packed table. Otherwise return False without any change."""
+        fields_max = min(limits.hash_fields, PACKED_TABLE_FIELDS_MAX)
+        if self.deadlines is not None or max(self.count(), len(pairs) // PAIR) > fields_max:
+            return False
+        length_max = min(max(limits.compression.bytes_min - 1, 0), PACKED_TABLE_BYTES_MAX)
+        packed = _put_fields(self.packed, pairs, length_max, fields_max)
+        if packed is None or len(packed) > PACKED_TABLE_BYTES_MAX:
+            return False
+        self.packed = packed
+        self.is_packed_table = True
+        return True
 
     def remove(self, field: bytes) -> bool:
         """Remove a field and return whether it existed."""
@@ -219,6 +249,7 @@ class Hash(Structure):
             table.put(words[position], words[position + 1])
         self.table = table
         self.packed = EMPTY
+        self.is_packed_table = False
 
     def words(self, now_ms: int = 0) -> list[bytes]:
         """Return the unexpired fields, each followed by its value."""
@@ -320,18 +351,21 @@ class Hash(Structure):
 
     def set_due(self, field: bytes, due_ms: int) -> None:
         """Set the absolute expiry time of an existing field."""
-        if self.deadlines is None:
-            self.deadlines = ExpiryIndex()
         if self.table is not None:
             self.table.before_change(field)
-        self.deadlines.set(field, due_ms)
+        self._writable_deadlines().set(field, due_ms)
 
     def set_all_due(self, fields: list[bytes], due_ms: int) -> None:
         """Set the absolute expiry time of one or more existing fields."""
+        self._before_ttl_changes(fields)
+        self._writable_deadlines().set_all(fields, due_ms)
+
+    def _writable_deadlines(self) -> ExpiryIndex:
+        if self.is_packed_table:
+            self.unpack()
         if self.deadlines is None:
             self.deadlines = ExpiryIndex()
-        self._before_ttl_changes(fields)
-        self.deadlines.set_all(fields, due_ms)
+        return self.deadlines
 
     def persist(self, field: bytes) -> None:
         """Remove the TTL of a field."""

@@ -70,7 +70,7 @@ class HashType(ValueType):
 
     def type_byte(self, value: Value) -> int:
         assert isinstance(value, Hash)
-        is_packed = value.table is None and not has_disputed_entry(value.packed)
+        is_packed = value.is_listpack() and not has_disputed_entry(value.packed)
         if value.next_due_ms():
             return TYPE_HASH_LISTPACK_TIMES if is_packed else TYPE_HASH_TIMES
         return TYPE_HASH_LISTPACK if is_packed else TYPE_HASH
@@ -80,17 +80,21 @@ class HashType(ValueType):
         assert isinstance(value, Hash)
         if value.next_due_ms():
             return (PAIR + DUE_ELEMENTS) * value.count()
-        return 0 if value.table is None else PAIR * value.count()
+        return 0 if value.is_listpack() else PAIR * value.count()
 
     def write(self, value: Value, is_compressed: bool, out: list[bytes]) -> None:
         assert isinstance(value, Hash)
         if value.next_due_ms() or has_disputed_entry(value.packed):
             super().write(value, is_compressed, out)
             return
-        if value.table is None:
+        if value.is_listpack():
             write_text(value.packed, is_compressed, out)
             return
         write_length(value.count(), out)
+        if value.table is None:
+            for word in value.words():
+                write_text(word, is_compressed, out)
+            return
         # Avoid `pairs`, so that only one compressed value is decompressed at a time.
         for bucket in value.table.buckets:
             for field, stored in bucket.values.items():
@@ -112,7 +116,7 @@ class HashType(ValueType):
             return
         if not isinstance(view, HashView):
             assert isinstance(view.value, Hash)
-            if has_disputed_entry(view.value.packed):
+            if view.value.is_packed_table or has_disputed_entry(view.value.packed):
                 yield from self.write_in_steps(_unpacked_view(view.value), steps)
             elif view.value.next_due_ms():
                 write_pack_with_times(view.value, steps.is_compressed, steps.out)
@@ -162,7 +166,7 @@ class HashType(ValueType):
 
 
 def _unpacked_view(value: Hash) -> SnapshotView:
-    """Return a view of a copy as a table, because some servers would misread the listpack."""
+    """Return a view of a copy as a table, for a packed table or a listpack that some servers misread."""
     clone = value.copy()
     assert isinstance(clone, Hash)
     clone.unpack()

@@ -184,8 +184,10 @@ class OldTimedHashReader(ValueReader):
 
 def put_loaded(source: RdbSource, value: Hash, field: bytes, text: bytes) -> None:
     """Add a loaded field, and convert the hash to a table if the current limits require that."""
-    if len(field) > source.limits.hash_bytes or len(text) > source.limits.hash_bytes:
-        value.unpack()
     limits = source.limits
-    if not value.put(field, text, limits.hash_fields, limits.compression):
+    if value.table is None:
+        is_new = value.put_all([field, text], limits) == 1
+    else:
+        is_new = value.put(field, text, limits.hash_fields, limits.compression)
+    if not is_new:
         raise source.corrupt("each field once", f"{field!r} twice")
