@@ -5,6 +5,11 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
+from redoubt.data.vector_sets.imported_graph import GRAPH_SHIFT, ImportedGraph
+from redoubt.data.vector_sets.members import Members
+from redoubt.data.vector_sets.quantization import quantize
+from redoubt.data.vector_sets.shape import BIN, NOQUANT, Q8, Element, Shape
+from redoubt.data.vectors.codecs import codec_for
 from redoubt.data.vectors.options import Algorithm, ElementType, Metric, VectorOptions
 from redoubt.data.vectors.segments import NO_LINK
 from redoubt.data.vectors.store import EXACT, VectorStore
@@ -90,3 +95,62 @@ def test_a_vector_set_keeps_its_graph_through_restarts() -> None:
         exact, found = (finish(store.nearest(query, 10, ef=ef))[0] for ef in (EXACT, 20))
         hits += len({*exact} & {*found})
     assert hits > 0.95 * 500
+
+
+def test_a_vector_that_several_nodes_name_is_taken_once(parts: list[Nodes]) -> None:
+    store = filled()
+    draft = Draft(store.table)
+    for nodes in parts:
+        ids, checksums = (column[:4] * 2 + column[8:] for column in (nodes.vector_ids, nodes.checksums))
+        draft.add(nodes._replace(vector_ids=ids, checksums=checksums))
+    for _ in draft.adopt():
+        assert np.array_equal([store.get(number) for number in range(COUNT)], VECTORS)
+    assert len(draft.graph.masked) == store.pending_count() == len(parts)
+
+
+@pytest.mark.parametrize("metric", Metric)
+@pytest.mark.parametrize("element_type", ElementType)
+def test_a_batch_has_the_codes_of_single_vectors(element_type: ElementType, metric: Metric) -> None:
+    codec = codec_for(VectorOptions(75, element_type, metric, Algorithm.HNSW, M, 20))
+    vectors = abs(VECTORS.reshape(-1, 75) * 9).round()
+    vectors[3] = -0.0
+    assert codec.encode_all(vectors).tobytes() == b"".join(map(codec.encode, vectors))
+
+
+@pytest.mark.parametrize("quantization", [NOQUANT, Q8, BIN])
+def test_a_batch_of_elements_equals_single_elements(quantization: int) -> None:
+    shape = Shape(75, quantization, M, 0)
+    vectors = enumerate(VECTORS.reshape(-1, 75))
+    elements = [Element(b"%d" % n, b"{}" * (n % 2), *quantize(shape, n * vector)) for n, vector in vectors]
+    single, batched = Members(shape), Members(shape)
+    for element in elements:
+        single.put(element)
+    for batch in (elements[:1], elements[1:]):
+        names, attributes, blobs, scales = map(list, zip(*batch, strict=True))
+        batched.extend(names, attributes, blobs, b"".join(scales))
+    assert list(batched) == elements and batched.id_of(b"7") == 7
+    assert np.array_equal(batched.store.table.buffer.codes, single.store.table.buffer.codes)
+    for name in ("sorted_names", "serials", "last_serial", "attribute_count", "text_bytes"):
+        assert getattr(batched, name) == getattr(single, name)
+
+
+def test_imported_links_stay_in_their_graph_whatever_the_parameters_are() -> None:
+    a, b, other = 1 << GRAPH_SHIFT | 1, 1 << GRAPH_SHIFT | 3, 2 << GRAPH_SHIFT | 2
+    nodes = [[a, 1, 2, 8, other, b, 0, 4, 0], [other, 0, 1, 8, a, 0], [b, 0, 9, 9, *[a] * 9, 0]]
+
+    def imported(parameters: np.ndarray) -> VectorStore:
+        store = VectorStore(VectorOptions(8, ElementType.FLOAT32, Metric.L2, Algorithm.HNSW, M, 20))
+        store.extend([0, 1, 2], VECTORS[:3])
+        graph = ImportedGraph(store)
+        graph.add(parameters, np.array([len(node) for node in nodes]))
+        graph.finish()
+        finish(store.adopt_drafts())
+        return store
+
+    table = imported(np.concatenate(nodes)).table
+    assert [table.segment_of(n).links(table.rows[n]) for n in range(3)] == [[[2], []], [[]], [[0] * 2 * M]]
+    for position in range(sum(map(len, nodes))):
+        for wrong in (-1, 0, 3, 31, b, 2**63 - 1):
+            parameters = np.concatenate(nodes)
+            parameters[position] = wrong
+            assert sorted(finish(imported(parameters).nearest(VECTORS[0], 3))[0]) == [0, 1, 2]

@@ -15,7 +15,7 @@ from sortedcontainers import SortedList
 
 from redoubt.data.storage.sizes import PACKED, size_of_bytes
 from redoubt.data.types.element_table import ElementTable
-from redoubt.data.vector_sets.quantization import SCALES, store_options, to_blob, to_stored
+from redoubt.data.vector_sets.quantization import SCALES, all_to_stored, store_options, to_blob, to_stored
 from redoubt.data.vector_sets.shape import Element, Shape
 from redoubt.data.vectors.decoding import Vector
 from redoubt.data.vectors.store import VectorStore
@@ -75,6 +75,20 @@ class Members:
         self.scales[_scales_of(member_id)] = element.scales
         self.set_attributes(member_id, element.attributes)
 
+    def extend(self, names: list[bytes], attributes: list[bytes], blobs: list[bytes], scales: bytes) -> None:
+        """Add elements with distinct new names under the next IDs. Raise InvalidVector before any change."""
+        ids = list(range(len(self.names), len(self.names) + len(names)))
+        self.store.extend(ids, all_to_stored(self.shape, blobs, scales))
+        self.names += names
+        self.attributes += attributes
+        self.scales += scales
+        self.serials.extend(range(self.last_serial + 1, self.last_serial + 1 + len(ids)))
+        self.last_serial += len(ids)
+        for member_id, name in zip(ids, names, strict=True):
+            self._index_name(member_id, name)
+        self.attribute_count += len(attributes) - attributes.count(b"")
+        self.text_bytes += sum(map(size_of_bytes, filter(None, attributes)))
+
     def set_attributes(self, member_id: int, attributes: bytes) -> None:
         for text, sign in ((self.attributes[member_id], -1), (attributes, 1)):
             if text:
@@ -111,6 +125,9 @@ class Members:
             self.names.append(name)
             self.serials.append(self.last_serial)
             self.attributes.append(b"")
+        self._index_name(member_id, name)
+
+    def _index_name(self, member_id: int, name: bytes) -> None:
         self.ids_by_name.put(name, member_id)
         self.sorted_names.add(name)
         self.text_bytes += _name_bytes(name)

@@ -55,10 +55,21 @@ def to_stored(shape: Shape, element: Element) -> Vector:
     if len(element.blob) != shape.blob_bytes() or len(element.scales) != SCALES.size:
         raise InvalidVector(f"a vector of {len(element.blob)} bytes")
     components = _unpacked(shape, element.blob)
-    is_unit = shape.quantization != NOQUANT or np.abs(components).max() <= _PEAK_MAX
-    if not is_unit or not math.isfinite(sum(SCALES.unpack(element.scales))):
-        raise InvalidVector("a vector that is NaN, infinite or not normalized")
+    _require_unit(shape, components, math.isfinite(sum(SCALES.unpack(element.scales))))
     return components * _step(element.scales) if shape.quantization == Q8 else components
+
+
+def all_to_stored(shape: Shape, blobs: list[bytes], scales: bytes) -> Vector:
+    """Apply `to_stored` to many elements, whose scales are joined. Return a row for each element."""
+    if {*map(len, blobs)} != {shape.blob_bytes()}:
+        raise InvalidVector("a vector of the wrong size")
+    components = _unpacked(shape, b"".join(blobs)).reshape(len(blobs), -1)
+    numbers = np.frombuffer(scales, "<f4")
+    _require_unit(shape, components, bool(np.isfinite(numbers).all()))
+    if shape.quantization == Q8:
+        steps = numbers[1::2].astype(np.float64).clip(_PEAK_MIN, _PEAK_MAX) / Q8_MAX
+        components *= steps.astype(np.float32)[:, None]
+    return components
 
 
 def to_blob(shape: Shape, stored: Vector, scales: bytes) -> bytes:
@@ -76,6 +87,12 @@ def approximation(shape: Shape, element: Element) -> Vector:
         return components if shape.quantization == BIN else components * length
 
 
+def _require_unit(shape: Shape, components: Vector, has_finite_scales: bool) -> None:
+    is_unit = shape.quantization != NOQUANT or np.abs(components).max() <= _PEAK_MAX
+    if not (is_unit and has_finite_scales):
+        raise InvalidVector("a vector that is NaN, infinite or not normalized")
+
+
 def _step(scales: bytes) -> float:
     peak: float = SCALES.unpack(scales)[1]
     return min(max(peak, _PEAK_MIN), _PEAK_MAX) / Q8_MAX
@@ -88,7 +105,9 @@ def _packed(shape: Shape, components: Vector) -> bytes:
 
 
 def _unpacked(shape: Shape, blob: bytes) -> Vector:
+    """Return the components of one blob, or of several joined blobs."""
     if shape.quantization == BIN:
-        bits = np.unpackbits(np.frombuffer(blob, np.uint8), count=shape.dimensions, bitorder="little")
+        rows = np.frombuffer(blob, np.uint8).reshape(-1, shape.blob_bytes())
+        bits = np.unpackbits(rows, axis=1, count=shape.dimensions, bitorder="little").ravel()
         return bits.astype(np.float32) * 2 - 1
     return np.frombuffer(blob, np.int8 if shape.quantization == Q8 else np.float32).astype(np.float32)

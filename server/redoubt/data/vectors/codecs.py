@@ -56,6 +56,15 @@ def normalized(vector: Vector) -> tuple[Vector, float]:
     return (wide / length).astype(np.float32) if length else np.zeros_like(vector), length
 
 
+def _normalized_rows(vectors: Vector) -> Vector:
+    wide = vectors.astype(np.float64)
+    lengths = np.sqrt(wide[:, None, :] @ wide[:, :, None]).ravel()  # sums in the same order as `dot`
+    is_zero = lengths == 0
+    wide[is_zero], lengths[is_zero] = 0, 1
+    wide /= lengths[:, None]
+    return wide.astype(np.float32)
+
+
 class Codec:
     """Stores float32 components."""
 
@@ -73,6 +82,10 @@ class Codec:
 
     def encode(self, vector: Vector) -> bytes:
         return self.query(vector).tobytes()
+
+    def encode_all(self, vectors: Vector) -> Codes:
+        """Encode each row. Stored graphs have checksums of codes, so the result must match `encode`."""
+        return (_normalized_rows(vectors) if self.is_cosine else vectors).view(np.uint8)
 
     def decode(self, codes: Codes) -> Vector:
         return codes.view(np.float32)
@@ -139,6 +152,9 @@ class ScalarCodec(Codec):
     def encode(self, vector: Vector) -> bytes:
         return self._code(vector).tobytes()
 
+    def encode_all(self, vectors: Vector) -> Codes:
+        return self._quantized(_normalized_rows(vectors) if self.is_cosine else vectors, len(vectors))
+
     def decode(self, codes: Codes) -> Vector:
         vectors = np.empty((len(codes), self.options.dimensions), np.float32)
         self.quantizer.decode_c(pointer(codes), pointer(vectors), len(codes))
@@ -170,10 +186,12 @@ class ScalarCodec(Codec):
         return faiss.ScalarQuantizer(self.options.dimensions, _QUANTIZERS[stored_type])
 
     def _code(self, vector: Vector) -> Codes:
-        vector = super().query(vector)
-        code = np.empty((1, self.code_bytes), np.uint8)
-        self.quantizer.compute_codes_c(pointer(vector), pointer(code), 1)
-        return code
+        return self._quantized(super().query(vector), 1)
+
+    def _quantized(self, vectors: Vector, count: int) -> Codes:
+        codes = np.empty((count, self.code_bytes), np.uint8)
+        self.quantizer.compute_codes_c(pointer(vectors), pointer(codes), count)
+        return codes
 
 
 def _correct_zero_vectors(distances: Distances, query: Operand, codes: Codes) -> None:
@@ -217,6 +235,11 @@ class BitCodec(Codec):
     def __init__(self, options: VectorOptions) -> None:
         super().__init__(options)
         self.code_bytes = (options.dimensions + 63) // 64 * 8
+
+    def encode_all(self, vectors: Vector) -> Codes:
+        bits = np.zeros((len(vectors), 8 * self.code_bytes), np.bool_)
+        bits[:, : self.options.dimensions] = vectors > 0
+        return np.packbits(bits, axis=1, bitorder="little")
 
     def decode(self, codes: Codes) -> Vector:
         bits = np.unpackbits(codes, axis=1, count=self.options.dimensions, bitorder="little")

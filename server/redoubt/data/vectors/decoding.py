@@ -36,10 +36,14 @@ def from_blob(options: VectorOptions, blob: bytes) -> Vector:
         raise InvalidVector(
             f"vector blob size ({len(blob)}) does not match index's expected size ({options.blob_bytes()})"
         )
-    elements = np.frombuffer(blob, _FORMATS[options.element_type][0])
-    if options.element_type is ElementType.BFLOAT16:
-        elements = (elements.astype(np.uint32) << 16).view(np.float32)
-    return _checked(options, elements)
+    return _decoded(options, blob)
+
+
+def from_blobs(options: VectorOptions, blobs: list[bytes]) -> Vector:
+    """Decode one or more blobs into the rows of a matrix. Raise InvalidVector if any blob is invalid."""
+    if {*map(len, blobs)} != {options.blob_bytes()}:
+        raise InvalidVector("a vector blob does not have the index's expected size")
+    return _decoded(options, b"".join(blobs)).reshape(len(blobs), -1)
 
 
 def from_numbers(options: VectorOptions, numbers: Sequence[object]) -> Vector:
@@ -52,6 +56,13 @@ def from_numbers(options: VectorOptions, numbers: Sequence[object]) -> Vector:
     if options.element_type in (ElementType.INT8, ElementType.UINT8) and (vector % 1).any():
         raise InvalidVector("vector has an element that is not an integer")
     return vector
+
+
+def _decoded(options: VectorOptions, data: bytes) -> Vector:
+    elements = np.frombuffer(data, _FORMATS[options.element_type][0])
+    if options.element_type is ElementType.BFLOAT16:
+        elements = (elements.astype(np.uint32) << 16).view(np.float32)
+    return _checked(options, elements)
 
 
 def _checked(options: VectorOptions, elements: NDArray[Any]) -> Vector:

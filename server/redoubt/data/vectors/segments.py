@@ -64,6 +64,28 @@ class Buffer:
         self.members.add(vector_id)
         return len(self.ids) - 1
 
+    def extend(self, ids: list[int], codes: Codes) -> int:
+        """Add vectors and return the first of their rows."""
+        first = len(self.ids)
+        self.data.resize(self.data.size + codes.size)
+        self.codes[first:] = codes
+        self.ids.fromlist(ids)
+        self.members.update(ids)
+        return first
+
+    def remove_all(self, rows: NDArray[Any]) -> tuple[NDArray[Any], NDArray[Any]]:
+        """Replace distinct rows with the last rows. Return the IDs that moved, and their new rows."""
+        count = len(self.ids) - len(rows)
+        is_kept = np.ones(len(rows), np.bool_)
+        is_kept[rows[rows >= count] - count] = False
+        gaps, last_rows = rows[rows < count], count + is_kept.nonzero()[0]
+        moved_codes, moved_ids = self.codes[last_rows], np.frombuffer(self.ids, np.uint32)[last_rows]
+        self.data.resize(count * self.code_bytes)  # the last allocation that can fail
+        self.members -= BitMap(np.frombuffer(self.ids, np.uint32)[rows].tolist())
+        self.codes[gaps], np.frombuffer(self.ids, np.uint32)[gaps] = moved_codes, moved_ids
+        del self.ids[count:]
+        return moved_ids, gaps
+
     def remove(self, row: int) -> int:
         """Replace a row with the last row, and return the ID of the vector that moved."""
         size, memory, end = self.code_bytes, self.data.memory, self.data.size

@@ -78,6 +78,13 @@ class VectorStore(Buildable):
             self.compact(STEPS_PER_WRITE)
         self.request_building()
 
+    def extend(self, ids: list[int], vectors: Vector) -> None:
+        """Add the rows of a matrix under distinct new IDs. A load uses this method instead of `put`."""
+        assert vectors.shape == (len(ids), self.options.dimensions)
+        assert not self.table.members.intersect(BitMap(ids))
+        self.table.extend(ids, self.table.codec.encode_all(vectors))
+        self.request_building()
+
     def remove(self, vector_id: int) -> None:
         """Remove a vector if it exists."""
         if vector_id in self.table.members:
@@ -153,6 +160,7 @@ class VectorStore(Buildable):
         return self.compaction is not None
 
     def _next_compaction(self) -> Work[None] | None:
+        """Choose the next draft, or else the due graph with the most masked rows and no running job."""
         if self.drafts:
             return None if self.awaits_vectors else _adopt_last(self.drafts)
         for graph in sorted(filter(compaction.is_due, self.table.graphs), key=lambda one: -len(one.masked)):

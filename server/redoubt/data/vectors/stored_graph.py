@@ -14,7 +14,9 @@ from zlib import crc32
 
 import numpy as np
 from numpy.typing import NDArray
+from pyroaring import BitMap
 
+from redoubt.data.vectors.codecs import Codes
 from redoubt.data.vectors.regions import Region
 from redoubt.data.vectors.segments import MASKED, NO_LINK, Graph
 from redoubt.data.vectors.table import VectorTable
@@ -23,9 +25,11 @@ from redoubt.data.work import Work
 # Each of these takes about 0.2 ms.
 SLOTS_PER_STEP: Final = 4096
 BYTES_PER_STEP: Final = 128 << 10
-ROWS_PER_STEP: Final = 64
+ROWS_PER_STEP: Final = 256
 # A graph that has lost more of its vectors is built again.
 MASKED_SHARE_MAX: Final = 1 / 4
+# The columns of a draft, in the order of `Nodes`.
+_LABELS, _VECTOR_IDS, _CHECKSUMS, _LEVELS, _LINKS = range(5)
 
 
 class Nodes(NamedTuple):
@@ -51,13 +55,18 @@ def nodes_of(table: VectorTable, graph: Graph) -> Iterator[Nodes | None]:
         )
 
 
+def checksums_of(codes: Codes) -> NDArray[np.uint32]:
+    """Return the numbers by which nodes recognize their vectors."""
+    return np.fromiter(map(crc32, codes), np.uint32, len(codes))
+
+
 def _nodes(table: VectorTable, graph: Graph, ids: NDArray[np.int32]) -> Nodes:
     rows, m = np.frombuffer(table.rows, np.int32)[ids], graph.m
     levels = graph.level_loan.view()[rows]
-    groups = np.repeat(graph.offsets()[rows] // m, levels + 1) + _ranks(levels + 1)
+    groups = np.repeat(graph.offsets()[rows] // m, levels + 1) + ranks_in(levels + 1)
     slots = graph.link_loan.view().reshape(-1, m)[groups]
     links = np.where(slots == NO_LINK, NO_LINK, np.frombuffer(graph.ids, np.int32)[slots])
-    checksums = np.fromiter(map(crc32, graph.codes[rows]), np.uint32, len(rows))
+    checksums = checksums_of(graph.codes[rows])
     return Nodes(ids.tobytes(), ids.tobytes(), checksums.tobytes(), levels.tobytes(), links.tobytes())
 
 
@@ -76,7 +85,7 @@ class Draft:
     def add(self, nodes: Nodes) -> None:
         """Append nodes. Raise ValueError if they are not consistent."""
         labels, vector_ids, checksums, levels, links = (np.frombuffer(part, np.int32) for part in nodes)
-        previous = self._view(0)[-1] if self.count else NO_LINK
+        previous = self._view(_LABELS)[-1] if self.count else NO_LINK
         if not (
             len(labels) == len(vector_ids) == len(checksums) == len(levels)
             and (np.diff(labels.astype(np.int64), prepend=previous) > 0).all()
@@ -96,9 +105,9 @@ class Draft:
         count, end = max(4 * SLOTS_PER_STEP // self.graph.m, 1), 0
         for first in range(0, self.count, count):
             part = slice(first, first + count)
-            start, end = end, end + int((self._view(3)[part] + 1).sum()) * self.graph.m
-            columns = [self._view(number)[part].tobytes() for number in range(4)]
-            yield Nodes._make([*columns, self._view(4)[start:end].tobytes()])
+            start, end = end, end + int((self._view(_LEVELS)[part] + 1).sum()) * self.graph.m
+            columns = [self._view(number)[part].tobytes() for number in range(_LINKS)]
+            yield Nodes._make([*columns, self._view(_LINKS)[start:end].tobytes()])
 
     def adopt(self) -> Work[None]:
         """Move the vectors from the buffer into the graph. No insertion or compaction may run meanwhile.
@@ -123,46 +132,59 @@ class Draft:
         self.table.drop_empty_graphs()
 
     def _take_vectors(self, first: int, past: int) -> None:
-        table, graph, buffer = self.table, self.graph, self.table.buffer
-        size = graph.codec.code_bytes
-        graph.code_loan.truncate(past * size)
+        """Append these rows to the graph. Mask each row whose vector is missing or has changed."""
+        table, graph = self.table, self.graph
+        graph.code_loan.truncate(past * graph.codec.code_bytes)
         if graph not in table.graphs:
             table.graphs = [*table.graphs, graph]
         graph.ids.extend([MASKED] * (past - first))
-        codes, checksums = graph.code_loan.region.memory, self._view(2)[first:past].view(np.uint32).tolist()
-        for row, vector_id in enumerate(self._view(1)[first:past].tolist(), first):
-            start = table.rows[vector_id] * size if vector_id in buffer.members else -1
-            if (
-                start >= 0
-                and crc32(code := buffer.data.memory[start : start + size]) == checksums[row - first]
-            ):
-                table.move(vector_id, graph, row)
-            else:
-                # Searches pass through a masked row, and zeros would be near to all other vectors.
-                code = codes[(row - 1) * size : row * size] if row else buffer.data.memory[:size]
-                graph.masked.add(row)
-            codes[row * size : (row + 1) * size] = code.ljust(size, b"\0")
+        graph.masked.add_range(first, past)
+        rows, codes = self._intact_rows(first, past)
+        if len(rows) < past - first:
+            graph.codes[first:] = codes[0] if len(rows) else self._any_code(first)
+        graph.codes[rows] = codes
+        table.move_all(self._view(_VECTOR_IDS)[rows], graph, rows)
+        graph.masked -= BitMap(rows.tolist())
+
+    def _intact_rows(self, first: int, past: int) -> tuple[NDArray[Any], Codes]:
+        """Return the rows whose vectors are in the buffer with the stored checksum, and their codes."""
+        buffer, ids = self.table.buffer, self._view(_VECTOR_IDS)
+        # If several nodes name the same vector, only one of them gets the vector.
+        row_by_id = {
+            one: row for row, one in enumerate(ids[first:past].tolist(), first) if one in buffer.members
+        }
+        rows = np.fromiter(row_by_id.values(), np.intp)
+        codes = buffer.codes[np.frombuffer(self.table.rows, np.int32)[ids[rows]]]
+        is_intact = checksums_of(codes) == self._view(_CHECKSUMS)[rows].view(np.uint32)
+        return rows[is_intact], codes[is_intact]
+
+    def _any_code(self, row_count: int) -> Codes | int:
+        """Return a code for masked rows. Searches pass through them, and zeros would be near all others."""
+        codes = self.graph.codes[:row_count] if row_count else self.table.buffer.codes
+        return codes[-1:] if len(codes) else 0
 
     def _resolve_links(self, rows: slice, offsets: Region) -> None:
         """Replace labels with rows, and drop each link to a node that is not in the link's layer."""
-        labels, levels, m = self._view(0), self._view(3), self.graph.m
+        labels, levels, m = self._view(_LABELS), self._view(_LEVELS), self.graph.m
         group_counts = levels[rows] + 1  # layer 0 has two groups of m slots
         start = offsets.view(np.int64)[rows.start]
         ends = offsets.view(np.int64)[1:][rows] = start + group_counts.cumsum() * m
-        links = self._view(4)[start : ends[-1]]
-        ranks = _ranks(group_counts)
-        targets = labels.searchsorted(links).clip(max=self.count - 1)
+        links = self._view(_LINKS)[start : ends[-1]]
+        ranks = ranks_in(group_counts)
+        has_gaps = labels[-1] - labels[0] >= self.count
+        targets = (labels.searchsorted(links) if has_gaps else links - labels[0]).clip(0, self.count - 1)
         is_valid = (labels[targets] == links) & (levels[targets] > np.repeat((ranks - 1).clip(0), m))
         # NO_LINK ends the list of a layer, so the valid links must come first.
         lists = np.repeat((ranks != 1).cumsum(), m)
         links[:] = np.where(is_valid, targets, NO_LINK)[(2 * lists + ~is_valid).argsort(kind="stable")]
 
     def _commit(self, offsets: Region) -> None:
+        """Lend the validated links to faiss, which makes the graph searchable."""
         graph = self.graph
-        graph.hnsw.entry_point = entry = int(self._view(3).argmax())
-        graph.hnsw.max_level = int(self._view(3)[entry]) - 1
-        graph.level_loan.exchange(self._columns[3])
-        graph.link_loan.exchange(self._columns[4])
+        graph.hnsw.entry_point = entry = int(self._view(_LEVELS).argmax())
+        graph.hnsw.max_level = int(self._view(_LEVELS)[entry]) - 1
+        graph.level_loan.exchange(self._columns[_LEVELS])
+        graph.link_loan.exchange(self._columns[_LINKS])
         graph.offset_loan.exchange(offsets)
         graph.index.ntotal = graph.storage.ntotal = self.count
         graph.measure()
@@ -172,7 +194,7 @@ class Draft:
         return self._columns[column].view(np.int32)
 
 
-def _ranks(counts: NDArray[Any]) -> NDArray[Any]:
+def ranks_in(counts: NDArray[Any]) -> NDArray[Any]:
     """Return 0, 1, ... up to each count."""
     ranks: NDArray[Any] = np.arange(counts.sum()) - np.repeat(counts.cumsum() - counts, counts)
     return ranks

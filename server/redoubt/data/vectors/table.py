@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 from array import array
 from collections.abc import Iterator
-from typing import Final
+from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
@@ -48,13 +48,19 @@ class VectorTable:
         if vector_id in self.buffer.members:
             self.buffer.codes[self.rows[vector_id]] = np.frombuffer(code, np.uint8)
             return
-        if vector_id >= len(self.rows):
-            self.rows.frombytes(bytes(self.rows.itemsize * (vector_id + 1 - len(self.rows))))
+        self._reserve(vector_id)
         row = self.buffer.append(vector_id, code)
         if exists:
             self._vacate(vector_id)
         self.rows[vector_id] = row
         self.members.add(vector_id)
+
+    def extend(self, ids: list[int], codes: Codes) -> None:
+        """Add the codes of distinct new IDs."""
+        self._reserve(max(ids))
+        first = self.buffer.extend(ids, codes)
+        np.frombuffer(self.rows, np.int32)[ids] = np.arange(first, first + len(ids))
+        self.members.update(ids)
 
     def remove(self, vector_id: int) -> None:
         self._vacate(vector_id)
@@ -68,6 +74,14 @@ class VectorTable:
         self.rows[vector_id] = row
         graph.ids[row] = vector_id
         graph.members.add(vector_id)
+
+    def move_all(self, ids: NDArray[Any], graph: Graph, rows: NDArray[Any]) -> None:
+        """Replace distinct vectors of the buffer with their copies in a graph."""
+        rows_by_id = np.frombuffer(self.rows, np.int32)
+        moved_ids, gaps = self.buffer.remove_all(rows_by_id[ids])
+        rows_by_id[moved_ids], rows_by_id[ids] = gaps, rows
+        np.frombuffer(graph.ids, np.int32)[rows] = ids
+        graph.members.update(ids.tolist())
 
     def keep_unlinked(self, vector_id: int) -> None:
         """Keep a vector in the buffer until the vector changes."""
@@ -108,7 +122,12 @@ class VectorTable:
             size += graph.size_bytes()
         return size
 
+    def _reserve(self, vector_id: int) -> None:
+        if vector_id >= len(self.rows):
+            self.rows.frombytes(bytes(self.rows.itemsize * (vector_id + 1 - len(self.rows))))
+
     def _vacate(self, vector_id: int) -> None:
+        """Give up a vector's row. The buffer closes the gap, and a graph masks the row."""
         segment, row = self.segment_of(vector_id), self.rows[vector_id]
         if isinstance(segment, Buffer):
             self.rows[segment.remove(row)] = row

@@ -326,10 +326,18 @@ class RdbSource:
         if first < 0x80:
             return (first & 0x3F) << 8 | self.byte()
         if first == 0x80:
-            return int.from_bytes(self.take(4), "big")
+            return self._big_endian_32()
         if first == 0x81:
-            return int.from_bytes(self.take(8), "big")
+            return self._big_endian_32() << 32 | self._big_endian_32()
         raise self.corrupt("a length", f"the byte {first:#04x}")
+
+    def _big_endian_32(self) -> int:
+        """Compiled, this allocates nothing. A vector set has a long integer for each link."""
+        buffer, at = self._buffer, self._at
+        if at + 4 > len(buffer):
+            self._raise_underrun(4)
+        self._at = at + 4
+        return buffer[at] << 24 | buffer[at + 1] << 16 | buffer[at + 2] << 8 | buffer[at + 3]
 
     def _checked(self, size: int) -> int:
         if size > self.text_bytes_max:

@@ -10,14 +10,17 @@ links that Redoubt wrote (`imported_graph`). For other vectors, the server build
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Iterator
 from functools import partial
 from typing import Final
 
+import numpy as np
+
 from redoubt.data.vector_sets.exported_graph import ExportedGraph
 from redoubt.data.vector_sets.imported_graph import ImportedGraph
 from redoubt.data.vector_sets.projection import matrix_bytes, matrix_slice
-from redoubt.data.vector_sets.quantization import SCALES
+from redoubt.data.vector_sets.quantization import to_stored
 from redoubt.data.vector_sets.shape import M_DEFAULT, Element, Shape
 from redoubt.data.vector_sets.value import VectorSet, VectorSetView
 from redoubt.data.vectors.decoding import InvalidVector
@@ -31,6 +34,11 @@ HAS_ATTRIBUTES: Final = 2
 # A node with one empty layer, and more than a node with the largest M in every layer.
 PARAMETERS_MIN: Final = 5
 PARAMETERS_MAX: Final = 1 << 19
+# A batch ends at this many elements, or this many components and link slots. Adding it takes under 1 ms.
+BATCH_ELEMENTS: Final = 128
+BATCH_NUMBERS: Final = 1 << 16
+# The memory budget does not see a batch, so a batch also ends after this much input.
+BATCH_BYTES: Final = 256 << 10
 
 
 def write_set(view: VectorSetView, out: ModuleWriter) -> Iterator[None]:
@@ -59,12 +67,24 @@ def write_set(view: VectorSetView, out: ModuleWriter) -> Iterator[None]:
             yield from out.pause()
 
 
+class _Batch:
+    """Elements that have been read, but not yet validated and added to their set."""
+
+    def __init__(self) -> None:
+        self.blobs: dict[bytes, bytes] = {}  # by name
+        self.attributes: list[bytes] = []
+        self.parameters = array("Q")
+        self.parameter_counts: list[int] = []
+        self.size_bytes = 0
+
+
 class VectorSetReader(ValueReader):
-    """Reads a set, one element at a time."""
+    """Reads a set one element at a time, and converts the vectors and links in batches."""
 
     def __init__(self) -> None:
         self.vector_set: VectorSet | None = None
         self.graph: ImportedGraph
+        self.batch = _Batch()
         self.count = 0
         self.has_attributes = False
 
@@ -75,7 +95,8 @@ class VectorSetReader(ValueReader):
             source.commit()
         vector_set = self.vector_set
         while vector_set.count() < self.count:
-            self._read_element(source, vector_set)
+            self._fill_batch(source, vector_set)
+            self._add_batch(source, vector_set)
             source.commit()
         if not self.count:
             raise source.empty()
@@ -102,23 +123,48 @@ class VectorSetReader(ValueReader):
             raise source.unsupported("Redis's projection matrix", "a vector set with another REDUCE matrix")
         return shape
 
-    def _read_element(self, source: RdbSource, vector_set: VectorSet) -> None:
-        fields = ModuleSource(source)
-        name = fields.string()
-        attributes = fields.string() if self.has_attributes else b""
-        blob = fields.string()
-        parameter_count = fields.unsigned()
-        if not PARAMETERS_MIN <= parameter_count <= PARAMETERS_MAX:
-            raise source.corrupt("the links of a vector", f"{parameter_count} parameters")
-        parameters = fields.unsigned_list(parameter_count)
-        scales = parameters[-1].to_bytes(SCALES.size, "little")
-        if vector_set.members.id_of(name) is not None:
-            raise source.corrupt("distinct elements in a vector set", f"{name[:64]!r} twice")
+    def _fill_batch(self, source: RdbSource, vector_set: VectorSet) -> None:
+        fields, batch, shape = ModuleSource(source), self.batch, vector_set.shape
+        count = min(BATCH_ELEMENTS, BATCH_NUMBERS // (shape.dimensions + 2 * shape.m) + 1)
+        count = min(count, self.count - vector_set.count())
+        while len(batch.blobs) < count and batch.size_bytes < BATCH_BYTES:
+            name = fields.string()
+            attributes = fields.string() if self.has_attributes else b""
+            blob = fields.string()
+            parameter_count = fields.unsigned()
+            if not PARAMETERS_MIN <= parameter_count <= PARAMETERS_MAX:
+                raise source.corrupt("the links of a vector", f"{parameter_count} parameters")
+            batch.parameters.fromlist(fields.unsigned_list(parameter_count))  # the last possible Underrun
+            if name in batch.blobs or vector_set.members.id_of(name) is not None:
+                raise source.corrupt("distinct elements in a vector set", f"{name[:64]!r} twice")
+            batch.blobs[name] = blob
+            batch.attributes.append(attributes)
+            batch.parameter_counts.append(parameter_count)
+            batch.size_bytes += len(name) + len(attributes) + len(blob) + 8 * parameter_count
+            source.commit()
+
+    def _add_batch(self, source: RdbSource, vector_set: VectorSet) -> None:
+        batch, self.batch = self.batch, _Batch()
+        parameters, counts = np.frombuffer(batch.parameters, np.int64), np.array(batch.parameter_counts)
+        scales = parameters[counts.cumsum() - 1].astype("<i8")
         try:
-            vector_set.put(Element(name, attributes, blob, scales))
-        except InvalidVector as error:
-            raise source.unsupported("a valid vector", f"{error} in the element {name[:64]!r}") from None
-        self.graph.add(vector_set.count() - 1, parameters)
+            vector_set.members.extend(
+                [*batch.blobs], batch.attributes, [*batch.blobs.values()], scales.tobytes()
+            )
+        except InvalidVector:
+            for row, (name, blob) in enumerate(batch.blobs.items()):
+                _require_valid(
+                    source, vector_set.shape, Element(name, b"", blob, scales[row : row + 1].tobytes())
+                )
+            raise
+        self.graph.add(parameters, counts)
+
+
+def _require_valid(source: RdbSource, shape: Shape, element: Element) -> None:
+    try:
+        to_stored(shape, element)
+    except InvalidVector as error:
+        raise source.unsupported("a valid vector", f"{error} in the element {element.name[:64]!r}") from None
 
 
 def _is_standard_matrix(shape: Shape, matrix: bytes) -> bool:
