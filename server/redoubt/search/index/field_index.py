@@ -13,7 +13,7 @@ from typing import Any, Final, TypeVar
 
 from pyroaring import BitMap
 
-from redoubt.data.work import Work
+from redoubt.data.work import Work, finish
 from redoubt.resp.replies import CommandError
 from redoubt.search.index.columns import Column
 from redoubt.search.languages import lowered, shown
@@ -22,6 +22,8 @@ from redoubt.search.schema import Field
 T = TypeVar("T")
 # Indexing this many values takes about one step of a `Work`.
 VALUES_PER_STEP: Final = 96
+# A longer value can have too many tags to be stored without a pause.
+_QUICK_VALUE_BYTES_MAX: Final = 64
 
 
 class FieldIndex(ABC):
@@ -40,6 +42,18 @@ class FieldIndex(ABC):
     @abstractmethod
     def store(self, document_id: int, values: list[Any]) -> Work[None]:
         """Replace the values of a document. A new id is the next one, unless it is reserved."""
+
+    def verify(self, values: dict[int, bytes | None]) -> list[int]:
+        """Bring documents from an image up to date with their hash values, without a pause.
+
+        Return the ids that still need `parse` and `store`, because their values are invalid or take long.
+        An image has only texts and links, so most field types store the values here.
+        """
+        remaining = []
+        for document_id, value in values.items():
+            if value is not None and not self._store_quickly(document_id, value):
+                remaining.append(document_id)
+        return remaining
 
     def reserve(self, id_count: int) -> None:
         """Let `store` take any id below this count."""
@@ -65,6 +79,16 @@ class FieldIndex(ABC):
     def free(self) -> Work[None]:
         """Release the memory in steps."""
         yield from self.sort_texts.free()
+
+    def _store_quickly(self, document_id: int, value: bytes) -> bool:
+        if len(value) > _QUICK_VALUE_BYTES_MAX:
+            return False
+        try:
+            parsed = self.parse([value])
+        except CommandError:
+            return False
+        finish(self.store(document_id, parsed))
+        return True
 
     def _sort_text(self, texts: list[bytes]) -> bytes | None:
         first = texts[0] if texts else None

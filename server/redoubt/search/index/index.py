@@ -19,6 +19,7 @@ from numpy.typing import NDArray
 from pyroaring import BitMap
 
 from redoubt.commands.arguments import number
+from redoubt.data.types.hash import Hash
 from redoubt.data.vectors.store import VectorStore
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError
@@ -136,6 +137,38 @@ class Index:
         if self.definition.score_field is not None:
             pad(self._scores, ids[-1] + 1)
 
+    def verify(self, hashes: dict[int, Hash]) -> set[int]:
+        """Complete unverified documents field by field. Return the ids that the caller must still `put`.
+
+        The hashes have no field TTLs, and `can_verify` holds. No text changes, so an image in progress stays
+        valid. Each document gets only this one attempt, because some fields may already have stored it.
+        """
+        self.unverified -= BitMap(hashes)
+        remaining: set[int] = set()
+        for field_index in self.fields.values():
+            field = field_index.field
+            is_read = field.is_indexed or self.has_sort_values(field)
+            values = {one: value.get(field.path) if is_read else None for one, value in hashes.items()}
+            remaining.update(field_index.verify(values))
+            if b"INDEXMISSING" in field.flags:
+                field_index.missing.update([one for one, value in values.items() if value is None])
+        return remaining
+
+    def can_verify(self) -> bool:
+        """Return whether there are unverified hashes that depend only on the fields of the schema."""
+        definition = self.definition
+        others = (
+            definition.filter,
+            definition.language_field,
+            definition.score_field,
+            definition.payload_field,
+        )
+        if not self.unverified or self._changes or definition.is_json:
+            return False
+        # One shape takes as long as a whole batch of other values.
+        has_shapes = any(field.type is FieldType.GEOSHAPE for field in definition.fields)
+        return not has_shapes and all(other is None for other in others)
+
     def id_of(self, key: bytes) -> int | None:
         return self._table.id_of(key)
 
@@ -249,6 +282,7 @@ class Index:
             raise
 
     def _enqueue(self, document_id: int, values: list[list[Any] | None], language: bytes) -> None:
+        """Queue a change, and report its id to the running queries and images."""
         for changed in (*self._pins.values(), *self._watches.values()):
             changed.add(document_id)
         self.unverified.discard(document_id)

@@ -45,6 +45,7 @@ class Corpus:
         self.position_count = 0
         # The language of the document that is being stored.
         self.language = definition.language
+        self.default_language = definition.language
 
     def sequences_of(self, ids: NDArray[np.uint32]) -> tuple[bytes, bytes]:
         """Return the entry numbers of all fields of some documents, and where each document starts."""
@@ -116,6 +117,16 @@ class TextIndex(FieldIndex):
         if self.field.is_indexed:
             yield from self._add(document_id, values)
 
+    def verify(self, values: dict[int, bytes | None]) -> list[int]:
+        changed = []
+        for document_id, value in values.items():
+            texts = [] if value is None else [value]
+            if _fingerprint(self._corpus.default_language, texts) != self._fingerprints[document_id]:
+                changed.append(document_id)
+            elif self.field.is_sortable:
+                self.sort_texts.put(document_id, self._sort_text(texts))
+        return changed
+
     def reserve(self, id_count: int) -> None:
         for column in (self._fingerprints, self._corpus.lengths, self._corpus.peaks):
             pad(column, id_count)
@@ -148,6 +159,7 @@ class TextIndex(FieldIndex):
                 yield
 
     def _add(self, document_id: int, texts: list[bytes]) -> Work[None]:
+        """Add the postings of a document that has none in this field, and then its sequence."""
         corpus = self._corpus
         add, stop_words = corpus.lexicon.add, corpus.stop_words
         suffix = key_suffix(self.number, corpus.language)

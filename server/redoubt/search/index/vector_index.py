@@ -19,7 +19,7 @@ from pyroaring import BitMap
 
 from redoubt.data.json.path_parser import parse_path
 from redoubt.data.vectors.compression import is_represented, learn_ranges
-from redoubt.data.vectors.decoding import InvalidVector, Vector, from_blob, from_numbers
+from redoubt.data.vectors.decoding import InvalidVector, Vector, from_blob, from_blobs, from_numbers
 from redoubt.data.vectors.neighbors import Neighbors
 from redoubt.data.vectors.options import Algorithm, ElementType, Metric, VectorOptions
 from redoubt.data.vectors.store import VectorStore
@@ -92,6 +92,16 @@ class VectorIndex(FieldIndex):
                         self._place(moved_id, vector)
                 yield
 
+    def verify(self, values: dict[int, bytes | None]) -> list[int]:
+        blobs = {document_id: blob for document_id, blob in values.items() if blob is not None}
+        if not blobs or self.schema.training_threshold:  # COMPRESSION chooses a store for each vector
+            return list(blobs)
+        try:
+            self.exact.extend(list(blobs), from_blobs(self.options, list(blobs.values())))
+        except InvalidVector:
+            return list(blobs)
+        return []
+
     def nearest(self, vector: Vector, count: int, allowed: BitMap | None, ef: int) -> Work[dict[int, float]]:
         """Return the distances of the nearest `count` documents, in ascending order."""
         found = dict(zip(*(yield from self.exact.nearest(vector, count, allowed, ef)), strict=True))
@@ -144,6 +154,7 @@ class VectorIndex(FieldIndex):
             other.remove(document_id)
 
     def _store_further(self, store: VectorStore, document_id: int, values: list[Vector]) -> Work[None]:
+        """Replace the vectors after the first. The document keeps the ids that it no longer needs."""
         ids = array("I", self._further_ids.get(document_id) or ())
         while len(ids) < len(values) - 1:
             ids.append(len(self._owners))
@@ -158,6 +169,7 @@ class VectorIndex(FieldIndex):
                 yield
 
     def _further_of(self, allowed: BitMap | None) -> Work[BitMap | None]:
+        """Convert allowed document ids to the ids of their further vectors."""
         if allowed is None:
             return None
         ids = BitMap()

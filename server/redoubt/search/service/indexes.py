@@ -134,6 +134,7 @@ class Indexes(KeyListener):
         return stored
 
     def _redefine(self, database: int, name: bytes, live: LiveIndex | None) -> None:
+        """Create, rebuild or drop an index after a change of its record."""
         record = self.catalog.get(database, INDEX, name)
         if record is None:
             self.cursors.close_all(database, name)
@@ -157,6 +158,7 @@ class Indexes(KeyListener):
                 log.warning("Index %r is kept but cannot be built: %s", name.decode(errors="replace"), reason)
 
     def _create(self, record: Record, is_new: bool, failure: Failure | None = None) -> LiveIndex:
+        """Start an index, from its image if the load had one. With a failure, the index stays empty."""
         self.load_libraries()
         from redoubt.search.service.live_index import LiveIndex
 
@@ -334,7 +336,8 @@ class Indexes(KeyListener):
     def count_step(self, live: LiveIndex) -> None:
         """Measure an index after every few steps of indexing. The next tick measures the rest."""
         live.steps += 1
-        if not live.steps % STEPS_PER_MEASUREMENT:
+        # One step can verify a whole batch of documents.
+        if not live.steps % STEPS_PER_MEASUREMENT or live.index.unverified:
             self.measure_one(live)
 
     def measure(self) -> None:
@@ -351,6 +354,7 @@ class Indexes(KeyListener):
         self._sizes[live] = size_bytes
 
     def _fail_excess(self) -> None:
+        """Replace each index that does not fit in memory with an empty index that reports the failure."""
         while (excess := self.memory.excess()) is not None:
             live, failure = excess
             log.warning("%s", failure.text.decode("latin-1"))
@@ -383,6 +387,7 @@ class Indexes(KeyListener):
         return [live for live in self._active if _steps_of(live, has_room or not live.is_backfilling)]
 
     def _update(self) -> Work[None]:
+        """Give the lagging indexes a few steps each, in turns, until none lags."""
         while lagging := self._lagging():
             for live in lagging:
                 has_room = self.may_scan(live)

@@ -8,6 +8,9 @@ queues name the keys to read, so a key may be named twice and in any order:
 - scans: the backfill, and the slots that lost all their keys at once,
 - leftovers of an aborted slot import. Queries exclude the slots of other shards, and so need not wait.
 
+After a load, the backfill first checks hashes against the index's image in batches (`Index.verify`). It then
+names only the keys that differ, or that a batch cannot handle.
+
 `step` works on the queues. Background time slices call it, and so does a query that needs the result.
 """
 
@@ -48,6 +51,9 @@ RELIEVED_KEYS: Final = 224
 CHANGED_KEYS_MAX: Final = 512
 KEYS_PER_SCAN: Final = 64
 VERIFIED_PER_STEP: Final = 4
+# A batch of hashes ends at this many field values or bytes, and takes about half a millisecond.
+BATCH_VALUES: Final = 64
+BATCH_BYTES: Final = 128 << 10
 # An index counts as built with this many vectors outside its graphs. Brute force searches them about as fast.
 PENDING_VECTORS_MAX: Final = 1024
 # A document that needs more memory can fail like an invalid one. The margins below the hard limit cover this
@@ -203,11 +209,41 @@ class LiveIndex:
         cursor = 0
         while True:
             cursor, keys = scan_keys(keyspace, cursor, KEYS_PER_SCAN)
-            yield from filter(self.definition.covers, keys)
+            covered = deque(filter(self.definition.covers, keys))
+            while covered and keyspace is self.keyspace and self.index.can_verify():
+                yield from self._verify_batch(covered)
+                if covered:
+                    yield None
+            yield from covered
             self._keys_scanned += len(keys)
             if not cursor:
                 return
             yield None
+
+    def _verify_batch(self, keys: deque[bytes]) -> list[bytes]:
+        """Remove the first keys and check them against the image. Return the keys that must still be read."""
+        index, keyspace = self.index, self.keyspace
+        hashes: dict[int, Hash] = {}
+        taken: list[tuple[bytes, int | None]] = []
+        count, size_bytes = BATCH_VALUES // len(index.fields) or 1, 0
+        while keys and len(taken) < count and size_bytes < BATCH_BYTES:
+            key = keys.popleft()
+            value, document_id, due_ms = keyspace.get(key), index.id_of(key), keyspace.expire_at(key)
+            taken.append((key, document_id))
+            if document_id is None or document_id not in index.unverified or 0 < due_ms < self.state.now_ms:
+                continue
+            if isinstance(value, Hash) and value.deadlines is None and value.size_bytes() < BATCH_BYTES:
+                hashes[document_id] = value
+                size_bytes += value.size_bytes()
+                if due_ms:
+                    self._deadlines.set(key, due_ms)
+        try:
+            verified = hashes.keys() - index.verify(hashes)
+        except Exception:
+            # An exception would end the scan. `_index_key` tries each key again, and counts the failures.
+            log.exception("Index %r could not verify some keys", self.name.decode(errors="replace"))
+            verified = set()
+        return [key for key, document_id in taken if document_id not in verified]
 
     def _unverified_keys(self) -> Iterator[bytes | None]:
         """Name the documents of an image that the backfill has not found, and then release the graphs."""
@@ -245,7 +281,7 @@ class LiveIndex:
         """Work on the next key of the scans, or on several keys whose texts an image already has."""
         corpus = self.index.corpus
         position_count = corpus.position_count
-        for _ in range(VERIFIED_PER_STEP if self.index.unverified else 1):
+        for _ in range(VERIFIED_PER_STEP if self.index.unverified and not self.index.can_verify() else 1):
             self._step(self._scanned_key)
             if self._update is not None or not self._scans or corpus.position_count != position_count:
                 break
@@ -263,6 +299,7 @@ class LiveIndex:
         finish(self.index.settle())
 
     def _step(self, next_key: Callable[[], bytes | None]) -> None:
+        """Continue the unfinished document, or else begin the document of the next key."""
         if self._update is None:
             key = next_key()
             if key is None:
@@ -296,6 +333,7 @@ class LiveIndex:
             return None
 
     def _index_key(self, key: bytes) -> Work[None]:
+        """Put or remove the document of a key, and note when a TTL changes the document."""
         try:
             document, due_ms = self._read(self._holder(key), key)
             if document is not None and self.state.memory.limit_bytes:

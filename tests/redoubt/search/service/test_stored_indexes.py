@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import struct
+import sys
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -17,6 +18,7 @@ from redoubt.persist.rdb.writer import RdbWriter
 from redoubt.persist.replay.markers import INDEX_IMAGE_FIELD
 from redoubt.persist.snapshot.forkless import begin_snapshot
 from redoubt.search.index import image, text_index, tokenizer
+from redoubt.search.index.index import Index
 from redoubt.search.service import stored_indexes
 from testbed.preloaded import server_process
 from testbed.process_cluster import ask
@@ -46,6 +48,15 @@ def small_records(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(image, "DOCUMENTS_PER_RECORD", 16)
     monkeypatch.setattr(image, "WORDS_PER_RECORD", 16)
     monkeypatch.setattr(stored_indexes, "PIECE_BYTES", 1500)
+
+
+@pytest.fixture(params=["by document", "in batches"])
+def verification(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Also run a test on an index without the options that rule out batches."""
+    if request.param == "in batches":
+        plain = CREATE.replace("SCORE_FIELD rank ", "").replace("area GEOSHAPE FLAT ", "")
+        monkeypatch.setattr(sys.modules[__name__], "CREATE", plain)
+        monkeypatch.setattr(sys.modules[__name__], "QUERIES", QUERIES[:-1])
 
 
 @pytest.fixture
@@ -138,6 +149,7 @@ def saved(client: SearchClient) -> Contents:
 
 
 @pytest.mark.parametrize("route", ["RDB", "AOF", "full sync", "during the backfill"])
+@pytest.mark.usefixtures("verification")
 def test_a_load_neither_splits_texts_nor_inserts_vectors(work: dict[str, int], route: str) -> None:
     network, directives = Network(), ("--appendonly", "yes" if route == "AOF" else "no")
     server = network.add(1, *directives)
@@ -159,6 +171,7 @@ def test_a_load_neither_splits_texts_nor_inserts_vectors(work: dict[str, int], r
 
 
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.usefixtures("verification")
 def test_an_image_is_right_although_the_index_changes_at_every_step(work: dict[str, int], seed: int) -> None:
     client, random, chunks = filled(Harness()), Random(seed), []
     snapshot = begin_snapshot(client.session.state)
@@ -182,6 +195,7 @@ def test_an_image_is_right_although_the_index_changes_at_every_step(work: dict[s
     assert answers(restored) == answers(built)
 
 
+@pytest.mark.usefixtures("verification")
 def test_the_image_of_other_data_does_no_harm() -> None:
     client = filled(Harness())
     outdated = saved(client).pieces
@@ -190,6 +204,27 @@ def test_the_image_of_other_data_does_no_harm() -> None:
     client.ask("DEL", *[f"item:{number}" for number in range(50)])
     assert answers(saved(client).loaded(outdated)) == answers(client)
     client.pipeline("FT.DROPINDEX items", CREATE.replace("WEIGHT 2", "WEIGHT 5"))
+    assert answers(saved(client).loaded(outdated)) == answers(client)
+
+
+@pytest.mark.parametrize("verification", ["in batches"], indirect=True)
+def test_only_unusual_hashes_are_read_singly(verification: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    client = filled(Harness())
+    outdated, put, keys = saved(client).pieces, Index.put, []
+    client.pipeline("HSET item:1 price none", "HSET item:2 title cats", f"HSET item:3 color {'c1,' * 50}")
+    client.pipeline("HEXPIRE item:4 5 FIELDS 2 title body", "EXPIRE item:5 5", "SET item:6 text")
+    client.pipeline("HDEL item:7 v color price")
+    contents = saved(client)
+    monkeypatch.setattr(Index, "put", lambda index, key, value: keys.append(key) or put(index, key, value))
+    restored = contents.loaded(outdated)
+    restored.harness.advance(1000)
+    assert sorted(keys) == [b"item:1", b"item:2", b"item:3", b"item:4"]
+    assert answers(restored) == answers(client)
+    for one in (restored, client):
+        one.harness.advance(6000)
+    assert answers(restored) == answers(client)
+    client.pipeline("HSET item:8 v short", "HDEL item:9 title body")
+    client.ask("HSET", "item:10", "v", b"\xff" * 16)
     assert answers(saved(client).loaded(outdated)) == answers(client)
 
 
