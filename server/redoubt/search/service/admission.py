@@ -5,8 +5,9 @@ and only the first in line run. The cost of a query is unknown until the query h
 lines: for the first time slice, for a few more, and for the rest. The lines take turns, so a short query
 passes the long queries.
 
-A line refuses a query if its oldest query has already waited long. The slices of a refused query are wasted.
-When they exceed a tenth of all slices, the line before refuses queries too, which wastes less.
+A line refuses a query if its oldest query has already waited long. The time that a refused query has used
+is wasted. When the waste exceeds 5% of all query time, the line before refuses queries too, which wastes
+less. Waste is measured in time, because a first slice plans its query and can be as long as five others.
 """
 
 from __future__ import annotations
@@ -20,10 +21,10 @@ from typing import Final, Generic, Protocol, TypeVar
 LINES: Final = ((1, 1), (16, 1), (sys.maxsize, 2))
 # A line is congested for a query when its oldest query has waited for this share of that query's timeout.
 CONGESTED_SHARE: Final = 1 / 4
-# A wasted slice is paid off by this many other slices.
-SLICES_PER_WASTED: Final = 9
-# A line can owe this many slices before the line before it refuses queries.
-DEBT_SLICES_MAX: Final = 512
+# Wasted time is paid off by this multiple of query time.
+DEBT_PER_WASTE: Final = 20
+# A line can owe this much time before the line before it refuses queries.
+DEBT_US_MAX: Final = 256_000
 
 
 class Query(Protocol):
@@ -31,6 +32,7 @@ class Query(Protocol):
 
     is_done: bool
     slices: int
+    used_us: int
     queued_ms: int
     waited_ms: int
     wait_ms_max: int
@@ -47,7 +49,8 @@ class Line(Generic[Q]):
         self.running_max = running_max
         self.running: deque[Q] = deque()
         self.waiting: deque[Q] = deque()
-        self.paid_at_slice = 0
+        self.turns_to_skip = 0
+        self.paid_at_us = 0  # the total query time at which the debt is paid
 
     def is_congested(self, query: Q, now_ms: int) -> bool:
         while self.waiting and self.waiting[0].is_done:
@@ -70,7 +73,7 @@ class Admission(Generic[Q]):
 
     def __init__(self) -> None:
         self.lines = [Line[Q](*limits) for limits in LINES]
-        self._slices = 0
+        self._used_us = 0
 
     def __len__(self) -> int:
         return sum([len(line.running) + len(line.waiting) for line in self.lines])
@@ -82,20 +85,17 @@ class Admission(Generic[Q]):
         """Return the number of queries that have run, and therefore hold memory."""
         return len(self) - len(self.lines[0].waiting)
 
-    def count_slice(self, query: Q) -> None:
+    def count_slice(self, query: Q, used_us: int) -> None:
         query.slices += 1
-        self._slices += 1
+        query.used_us += used_us
+        self._used_us += used_us
 
     def is_open(self, query: Q, now_ms: int) -> bool:
-        """Return whether a query may have its next slices."""
-        lines = [line for line in self.lines if query.slices < line.slices_max]
-        for line in lines:
-            if line is not lines[0] and line.paid_at_slice - self._slices <= DEBT_SLICES_MAX:
-                break
-            if line.is_congested(query, now_ms):
-                debt_start = max(lines[0].paid_at_slice, self._slices)
-                lines[0].paid_at_slice = debt_start + SLICES_PER_WASTED * query.slices
-                return False
+        """Return whether a query may have its next slices. A refusal adds its wasted time to the debt."""
+        own, *following = [line for line in self.lines if query.slices < line.slices_max]
+        if own.is_congested(query, now_ms) or self._is_closed(following, query, now_ms):
+            own.paid_at_us = max(own.paid_at_us, self._used_us) + DEBT_PER_WASTE * query.used_us
+            return False
         return True
 
     def enter(self, query: Q, now_ms: int) -> bool:
@@ -112,3 +112,12 @@ class Admission(Generic[Q]):
         return [
             query for query in waiting if 0 < query.wait_ms_max < query.waited_ms + now_ms - query.queued_ms
         ]
+
+    def _is_closed(self, following: list[Line[Q]], query: Q, now_ms: int) -> bool:
+        """Return whether a later line would refuse a query, and the lines up to that line are in debt."""
+        for line in following:
+            if line.paid_at_us - self._used_us <= DEBT_US_MAX:
+                return False
+            if line.is_congested(query, now_ms):
+                return True
+        return False

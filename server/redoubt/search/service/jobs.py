@@ -31,6 +31,9 @@ SLICE_US: Final = 500
 STEPS_PER_SLICE: Final = 256
 # Queries begin inside their commands until they have used this much of one event-loop iteration.
 DIRECT_US_MAX: Final = 2 * SLICE_US
+# A line skips turns after an overlong slice. Otherwise long first slices would begin more queries than the
+# other lines can finish. The limit keeps a stall of the whole process from counting against one line.
+SKIPPED_TURNS_MAX: Final = 4
 # Each paused query holds some memory that no check has seen. Only this many may wait on a full server.
 QUERIES_WITHOUT_BUDGET_MAX: Final = 8
 _SHED: Final = b"OOM the query was stopped to stay within the memory limit of %d bytes"
@@ -53,9 +56,11 @@ class Job(Generic[T]):
         self.account: Account | None = None  # pays for the time slices
         self.is_done = False
         self.slices = 0
+        self.used_us = 0
         self.queued_ms = 0
         self.waited_ms = 0
         self.wait_ms_max = 0
+        self.yielded_us = 0  # the time slices of other queries since this query left the waiting line
 
     def cancel(self) -> None:
         """End the job without calling its callback."""
@@ -113,11 +118,10 @@ class Scheduler(MemoryHolder):
         is_first = self._direct_us < DIRECT_US_MAX and not self.queries.lines[0].waiting
         if is_first and (not self.state.search.is_behind or self.queries.is_open(job, self.steady_ms())):
             began_us = self.clock_us()
-            self.queries.count_slice(job)
             try:
                 self.advance(job.work, job.footprint)
             finally:
-                self._direct_us += self.clock_us() - began_us
+                self._direct_us += self._count_slice(job, began_us)
                 # Only a time slice shows that the iteration has ended.
                 self.state.search.is_behind |= self._direct_us >= DIRECT_US_MAX
         if not self.queries.enter(job, self.steady_ms()):
@@ -176,7 +180,7 @@ class Scheduler(MemoryHolder):
         return self.clock_us() // 1000 or self.state.now_ms
 
     def running_ms(self) -> int:
-        """Read a clock that stands still while the current job waits in line."""
+        """Read a clock that stands still while the current job waits in line, or for its turn."""
         return self.steady_ms() - self._waited_ms
 
     def _large_queries(self) -> list[tuple[int, Job[Any]]]:
@@ -186,7 +190,7 @@ class Scheduler(MemoryHolder):
 
     def _next_turn(self) -> bool:
         """Advance one job of the next line that has any. Return False if there is no job."""
-        for _ in range(len(self._turns)):
+        for _ in range(len(self._turns) * (SKIPPED_TURNS_MAX + 1)):
             line = self._turns[0]
             self._turns.rotate(-1)
             if line is None and self._jobs:
@@ -194,19 +198,35 @@ class Scheduler(MemoryHolder):
                 if not self._take_turn(job):
                     self._jobs.append(job)
                 return True
-            if line is not None and (query := line.next_query(self.steady_ms())) is not None:
+            if line is not None and line.turns_to_skip:
+                line.turns_to_skip -= 1
+            elif line is not None and (query := line.next_query(self.steady_ms())) is not None:
                 self._advance_query(line, query)
                 return True
         return False
 
     def _advance_query(self, line: Line[Job[Any]], job: Job[Any]) -> None:
-        self.queries.count_slice(job)
-        if self._take_turn(job):
+        """Run one time slice. A query that has used the slices of its line moves on, or is refused."""
+        began_us = self.clock_us()
+        has_ended = self._take_turn(job)
+        overrun_us = max(self._count_slice(job, began_us) - SLICE_US, 0)
+        line.turns_to_skip = min(overrun_us // SLICE_US, SKIPPED_TURNS_MAX)
+        if has_ended:
             return
         if job.slices < line.slices_max:
             line.running.append(job)
         elif not self.queries.enter(job, self.steady_ms()):
             self._refuse(job)
+
+    def _count_slice(self, job: Job[Any], began_us: int) -> int:
+        """Account for the time slice of a query that has just run, and return its duration."""
+        used_us = self.clock_us() - began_us
+        self.queries.count_slice(job, used_us or SLICE_US)  # a simulation has no running clock
+        # If this slice counted toward their timeouts, the queries that run together could all time out.
+        for line in self.queries.lines:
+            for other in line.running:
+                other.yielded_us += used_us
+        return used_us
 
     def _refuse(self, job: Job[Any]) -> None:
         if not job.is_done:
@@ -219,7 +239,7 @@ class Scheduler(MemoryHolder):
         if job.is_done:
             return True
         result: T | ErrorReply
-        self._waited_ms = job.waited_ms
+        self._waited_ms = job.waited_ms + job.yielded_us // 1000
         began_us = self.clock_us()
         try:
             self.advance(job.work, job.footprint)

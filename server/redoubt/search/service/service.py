@@ -188,6 +188,7 @@ class SearchService(SearchHook):
     def _start(
         self, ctx: Session, work: Work[Reply], on_done: Callable[[Reply], None], wait_ms_max: int
     ) -> Reply:
+        """Return an immediate reply, or block the client until `on_done` and return NO_REPLY."""
         scheduler = self.scheduler
         job = Job(self._sendable(work), on_done, scheduler.new_footprint())
         job.account = ctx.account
@@ -241,6 +242,7 @@ class SearchService(SearchHook):
         return ShardView(live.index, live.name, database, live.document, state.now_ms, clock_us, state.config)
 
     def _update(self, live: LiveIndex, operation: Operation, wait_ms: int) -> Work[None]:
+        """Help with the scans for up to `wait_ms`, and then index the writes so far."""
         until_ms = self.scheduler.steady_ms() + wait_ms
         while True:
             while live.is_building and operation.needs_complete_index:

@@ -6,6 +6,7 @@ A simulated millisecond has one time slice, so these tests count work in slices.
 from __future__ import annotations
 
 from functools import partial
+from math import ceil
 
 import pytest
 
@@ -28,6 +29,8 @@ class Load:
         self.server = Harness("--search-timeout", str(TIMEOUT_MS))
         self.service = service_of(self.server.node.state)
         self.now_us = 1000
+        self.planning_us = 0  # the first step of each query takes this much longer
+        self.slice_us = SLICE_US  # longer while other processes take the CPU
         self.service.scheduler.clock_us = lambda: self.now_us
         self.idle: list[SearchClient] = []
         self.waiting: dict[SearchClient, tuple[int, int]] = {}
@@ -65,10 +68,11 @@ class Load:
         self.idle.append(client)
 
     def _work(self, slices: int) -> Work[Reply]:
+        self.now_us += self.planning_us
         for done in range(slices):
             if done:
                 yield
-            self.now_us += SLICE_US
+            self.now_us += self.slice_us
         return OK
 
 
@@ -96,6 +100,44 @@ def test_twice_the_sustainable_rate_keeps_most_of_that_rate(slices: int) -> None
     assert ErrorReply(TIMED_OUT) not in replies
     refused_us = sorted(waited_us for _, reply, waited_us in load.results if reply == OVERLOADED)
     assert slices == 1 or refused_us[len(refused_us) // 2] < TIMEOUT_MS * 1000 / 2
+
+
+@pytest.mark.parametrize("slices", [4, 12, 40, 90])
+def test_an_overload_keeps_most_of_the_rate_of_a_shared_cpu(slices: int) -> None:
+    """Other processes change the sustainable rate, so the arrivals and the goal follow the server's turns."""
+    load, turns, sent = Load(), 0, 0
+    while turns < 4800:
+        began_us, load.slice_us = load.now_us, SLICE_US * (1, 3, 1, 2)[turns // 600 % 4]
+        while sent * slices <= 2 * turns:
+            load.send(slices)
+            sent += 1
+        load.run_until(load.now_us + 1)
+        turns += ceil((load.now_us - began_us) / load.slice_us)  # an idle turn also counts
+    replies = load.replies(slices)
+    assert set(replies) == {OK, OVERLOADED}
+    assert replies.count(OK) >= 0.8 * turns / slices
+
+
+@pytest.mark.parametrize("slices", [4, 8, 20])
+def test_an_overload_keeps_most_of_the_rate_although_first_slices_are_long(slices: int) -> None:
+    load, sent = Load(), 0
+    load.planning_us = 4 * SLICE_US
+    cost_us = load.planning_us + slices * SLICE_US
+    while load.now_us < 5 * TIMEOUT_MS * 1000:
+        for _ in range(2 * load.now_us // cost_us - sent):
+            load.send(slices)
+            sent += 1
+        load.run_until(load.now_us + 1)
+    assert load.replies(slices).count(OK) * cost_us / load.now_us >= 0.8
+
+
+@pytest.mark.parametrize(("share", "reply"), [(0.9, OK), (1.1, ErrorReply(TIMED_OUT))])
+def test_other_queries_do_not_use_up_a_timeout(share: float, reply: Reply) -> None:
+    load, slices = Load(), int(share * TIMEOUT_MS * 1000 / SLICE_US)
+    load.send(slices)
+    load.send(slices)
+    load.run_until(2 * (TIMEOUT_MS + 5) * 1000)
+    assert load.replies(slices) == [reply, reply]
 
 
 def test_short_queries_pass_long_ones() -> None:
