@@ -7,6 +7,7 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import islice
+from pathlib import Path
 from statistics import median
 from typing import Any, Final
 
@@ -60,6 +61,11 @@ class Node:
     def cpu_s(self) -> float:
         return time.clock_gettime(~self.server.process.pid << 3 | 2)  # the ID of clock_getcpuclockid(3)
 
+    def available_s(self) -> float:
+        """Read a clock that stops while the event loop waits for a CPU. Idle time counts."""
+        waited_ns = Path(f"/proc/{self.server.process.pid}/schedstat").read_text(encoding="ascii").split()[1]
+        return time.perf_counter() - int(waited_ns) / 1e9
+
     def round_ms(self, queries: Sequence[Command]) -> float:
         """Return the average time of some queries."""
         before_s = self.cpu_s()
@@ -87,6 +93,8 @@ class Node:
 
 @contextmanager
 def running(command: list[str], *directives: str) -> Iterator[Node]:
+    # ServerProcess puts the source tree on PYTHONPATH, where the sources would hide a compiled build.
+    command = ["env", "-u", "PYTHONPATH", *command]
     server = ServerProcess(command, ("--bind", "127.0.0.1", *directives), free_port())
     try:
         yield Node(server)

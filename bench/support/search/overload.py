@@ -1,11 +1,16 @@
-"""The answered rate of an overloaded server, and the latency of GET beside ingestion and heavy queries."""
+"""The answered rate of an overloaded server, and the latency of GET beside ingestion and heavy queries.
+
+On a shared machine, the server's share of a CPU and the speed of that CPU change within seconds. Rates by the
+wall clock would compare those changes. The sustainable rate is therefore per second of CPU time. An overload
+runs on `Node.available_s`, so a server that idles instead of answering still loses. The two alternate.
+"""
 
 from __future__ import annotations
 
 import selectors
 import statistics
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ProcessPoolExecutor
 from contextlib import closing
 from itertools import cycle
@@ -20,6 +25,7 @@ from redoubt.resp.replies import ErrorReply
 from testbed.processes import Connection, as_bytes
 
 DURATION_S: Final = 10
+OVERLOAD_ROUNDS: Final = 3
 CONNECTIONS_MAX: Final = 900
 INGESTED_KEYS: Final = 4000
 HEAVY_CLIENTS: Final = 4
@@ -32,8 +38,7 @@ def measure(node: Node) -> Iterator[Row]:
     """Load a filled server. The ingestion replaces documents, so this comes last."""
     port, words = node.server.port, corpus.common_terms()[0]
     for name, query in (("`GROUPBY`", GROUPING), ("any of eight words", search("|".join(words[:8])))):
-        sustainable = answered_rate(port, query, None)
-        answered = answered_rate(port, query, 2 * sustainable)
+        answered, sustainable = overload_rates(node, query)
         yield Row(
             f"Answers at twice the sustainable rate, {name}", answered, sustainable, "a second", "sustainable"
         )
@@ -54,13 +59,25 @@ def measure(node: Node) -> Iterator[Row]:
     yield Row("GET p99 beside ingestion and `GROUPBY`", p99_ms, GOAL_MS, "ms", "limit")
 
 
-def answered_rate(port: int, query: Command, rate: float | None) -> float:
+def overload_rates(node: Node, query: Command) -> tuple[float, float]:
+    """Return the mean rate of answers at twice the sustainable rate, and the mean sustainable rate."""
+    answered, sustainable = [], []
+    for _ in range(OVERLOAD_ROUNDS):
+        sustainable.append(answered_rate(node.server.port, query, None, node.cpu_s))
+        answered.append(answered_rate(node.server.port, query, 2 * sustainable[-1], node.available_s))
+    return statistics.mean(answered), statistics.mean(sustainable)
+
+
+def answered_rate(
+    port: int, query: Command, rate: float | None, clock_s: Callable[[], float] = time.perf_counter
+) -> float:
     """Send queries at a fixed rate, or else from a few waiting clients. Return the answers in each second."""
     request, selector = encoded(list(map(as_bytes, query))), selectors.DefaultSelector()
     idle: list[Connection] = []
     sent = ended = answered = 0
-    began_s = time.perf_counter()
-    while (elapsed_s := time.perf_counter() - began_s) < DURATION_S:
+    began_s, until_s = clock_s(), time.perf_counter() + DURATION_S
+    while time.perf_counter() < until_s:
+        elapsed_s = clock_s() - began_s
         while sent < min(
             ended + CONNECTIONS_MAX, ended + HEAVY_CLIENTS if rate is None else rate * elapsed_s
         ):
@@ -73,9 +90,10 @@ def answered_rate(port: int, query: Command, rate: float | None) -> float:
             answered += not isinstance(key.data.read(), ErrorReply)
             ended += 1
             idle.append(key.data)
+    elapsed_s = clock_s() - began_s
     for key in list(selector.get_map().values()):
         key.data.close()
-    return answered / DURATION_S
+    return answered / elapsed_s
 
 
 def ingest(port: int, batches: list[bytes]) -> int:
