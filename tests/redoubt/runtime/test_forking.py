@@ -233,3 +233,51 @@ def test_a_shutdown_kills_the_child(how: str) -> None:
         until(lambda: not Path(f"/proc/{child}").exists(), "the child has exited")
         assert os.listdir(server.directory).count("dump.rdb") == (how == "SAVE")
         assert [name for name in os.listdir(server.directory) if "temp" in name] == []
+
+
+@pytest.mark.parametrize("steps", [1, 2], ids=["after its exit", "before its rename"])
+def test_a_finished_child_that_is_cancelled_leaves_the_newer_file(tmp_path: Path, steps: int) -> None:
+    job, path = Job([b"old"]), tmp_path / "dump.rdb"
+
+    async def work() -> None:
+        loop, calls = asyncio.get_running_loop(), []
+        children = Children(loop, lambda: 7)
+
+        def cancel_and_save() -> None:
+            children.kill(str(path))
+            path.write_bytes(b"newer")
+
+        async def in_thread(_, function, *arguments):
+            calls.append(function)
+            if len(calls) == steps == 2:
+                cancel_and_save()
+            result = function(*arguments)
+            if len(calls) == steps == 1:
+                cancel_and_save()
+            return result
+
+        loop.run_in_executor = in_thread
+        children.begin(ForkSave(job, str(path), True), 7)
+        while not calls:
+            await asyncio.sleep(0.005)
+        assert not children.running
+
+    asyncio.run(work())
+    assert (job.outcomes, [file.read_bytes() for file in tmp_path.iterdir()]) == ([], [b"newer"])
+
+
+def test_a_signal_to_a_new_child_does_not_reach_the_parent(tmp_path: Path) -> None:
+    job, received, is_armed = Job([b"data"]), [], [True]
+    os.register_at_fork(after_in_child=lambda: is_armed and os.kill(os.getpid(), signal.SIGTERM))
+
+    async def work() -> None:
+        loop = asyncio.get_running_loop()
+        loop.add_signal_handler(signal.SIGTERM, received.append, "SIGTERM")
+        try:
+            Children(loop, lambda: 7).begin(ForkSave(job, str(tmp_path / "dump.rdb"), True), 7)
+        finally:
+            is_armed.clear()
+        await until_done(job)
+
+    asyncio.run(work())
+    assert (job.outcomes, received) == (["terminated by signal 15"], [])

@@ -33,6 +33,7 @@ DESCRIPTORS_MAX: Final = 1 << 20
 NEWLINE: Final = "\n"
 WRITTEN: Final = b"written"
 PROGRESS: Final = b"progress"
+HANDLED_SIGNALS: Final = (signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1, signal.SIGINT)
 
 
 class Child:
@@ -48,6 +49,7 @@ class Child:
         self.error = ""
         self.has_written = False
         self.is_killed = False
+        self.is_renaming = False
 
 
 class Children:
@@ -78,7 +80,7 @@ class Children:
         # Keep both processes' collectors away from existing objects, which would unshare their pages.
         gc.freeze()
         try:
-            pid = os.fork()
+            pid = fork_with_blocked_signals()
         except OSError as error:
             for descriptor in (output, reading, writing):
                 os.close(descriptor)
@@ -101,7 +103,10 @@ class Children:
         for child in self.running.values():
             if child.path == path and not child.is_killed:
                 child.is_killed = True
-                os.kill(child.pid, signal.SIGKILL)
+                if child.is_renaming:
+                    disk.remove(child.temporary)  # A late rename would replace the result of a newer save.
+                else:
+                    os.kill(child.pid, signal.SIGKILL)
 
     def kill_all(self) -> None:
         """Kill all children at exit, because their files would never be renamed. Init reaps the children."""
@@ -136,7 +141,8 @@ class Children:
 
     async def reap(self, child: Child) -> None:
         """Wait for a child in a thread, rename its file, and notify the job."""
-        status = await self.loop.run_in_executor(None, wait_for_exit, child.pid)
+        await self.loop.run_in_executor(None, wait_for_exit, child.pid)
+        _, status = os.waitpid(child.pid, 0)
         error = child.error
         if os.WIFSIGNALED(status):
             killer = os.WTERMSIG(status)
@@ -146,15 +152,27 @@ class Children:
         if child.is_killed or error:
             disk.remove(child.temporary)
         else:
+            child.is_renaming = True
             error = await self.loop.run_in_executor(None, disk.rename_durably, child.temporary, child.path)
         del self.running[child.pid]
         if not child.is_killed:
             child.job.done(error, self.begin_iteration())
 
 
-def wait_for_exit(pid: int) -> int:
-    """Wait for a child and return its status. Runs in a thread."""
-    return os.waitpid(pid, 0)[1]
+def fork_with_blocked_signals() -> int:
+    """Fork. Until `detach_from_parent`, the child's handlers would pass its signals to the parent's loop."""
+    pid, before = -1, signal.pthread_sigmask(signal.SIG_BLOCK, HANDLED_SIGNALS)
+    try:
+        pid = os.fork()
+    finally:
+        if pid != 0:
+            signal.pthread_sigmask(signal.SIG_SETMASK, before)
+    return pid
+
+
+def wait_for_exit(pid: int) -> None:
+    """Wait for a child in a thread. The child stays a zombie, so that `kill` can still use its pid."""
+    os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
 
 
 def do_nothing() -> None:
@@ -182,9 +200,10 @@ def write_and_exit(effect: ForkSave, output: int, pipe: int, on_fork: Callable[[
 def detach_from_parent(output: int, pipe: int) -> None:
     """Reset the signal handlers and close the inherited descriptors."""
     signal.set_wakeup_fd(-1)
-    for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1):
+    for number in HANDLED_SIGNALS:
         signal.signal(number, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # a terminal sends SIGINT to the whole process group
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, HANDLED_SIGNALS)
     first = FIRST_DESCRIPTOR
     for kept in sorted((output, pipe)):
         os.closerange(first, kept)
