@@ -46,7 +46,7 @@ ROWS: Final[list[Directive]] = [
     Directive(
         "shutdown-timeout",
         Integer(0, INT_MAX),
-        "Maximum seconds that a shutdown waits for lagging replicas to catch up.",
+        "Maximum seconds that a shutdown waits until all writes are sent to the replicas.",
     ),
     Directive(
         "busy-reply-threshold",
