@@ -202,6 +202,8 @@ class ReplicationLink:
         client.socket.settimeout(ACKNOWLEDGE_S)
         received_s, acknowledged_s = time.monotonic(), 0.0
         self.problem = ""
+        # `recv` would allocate the full size and shrink it. That fragments the heap of a long-lived process.
+        buffer = memoryview(bytearray(READ_BYTES))
         while not self._is_stopped:
             now_s = time.monotonic()
             if now_s - acknowledged_s >= ACKNOWLEDGE_S:
@@ -209,7 +211,7 @@ class ReplicationLink:
                 client.send([b"REPLCONF", b"ACK", b"%d" % self._acknowledged()])
                 acknowledged_s = now_s
             try:
-                data = client.socket.recv(READ_BYTES)
+                data = bytes(buffer[: client.socket.recv_into(buffer)])
             except TimeoutError:
                 if now_s - received_s > READ_TIMEOUT_S:
                     raise client.disconnect(
