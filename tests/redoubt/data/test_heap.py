@@ -102,7 +102,10 @@ def test_blocks_of_every_size_stay_apart_while_they_grow_and_shrink():
 def test_a_compaction_returns_the_gaps_between_values(size):
     reopen()
     before, moved_before = anonymous_bytes(), heap.moved_bytes()
-    values = [bytes(size) + b"%d" % number for number in range(40 * MB // size)][::10]
+    values = [b""] * (40 * MB // size)  # ASan would keep each outgrown buffer of a growing list.
+    for number in range(len(values)):
+        values[number] = bytes(size) + b"%d" % number
+    values = values[::10]
     heap.count_slabs(0, ALL)
     assert heap.sparse_bytes() > 30 * MB
     close_sparse_slabs()
