@@ -32,6 +32,7 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as project:
         shutil.copy(Path(__file__).with_name("mkdocs.yml"), project)
         stage(Path(project, "docs"))
+        shutil.copy(Path(__file__).with_name("tables.css"), Path(project, "docs"))
         code = subprocess.call([sys.executable, "-m", "zensical", "build", "--strict"], cwd=project)
         if code == 0:
             shutil.copytree(Path(project, "site"), site, dirs_exist_ok=True)
