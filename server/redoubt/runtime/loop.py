@@ -214,13 +214,10 @@ class Runtime(Reactor):
         try:
             effects = node.take_effects()
             while effects:
-                for effect in effects:
-                    self.perform(effect)
+                self.perform_each(effects)
                 effects = node.take_effects()
         except ListenError:
-            if not self.is_serving:
-                raise
-            self.fault("listening")
+            raise
         except Exception:
             self.fault("finishing an event-loop iteration")
 
@@ -279,13 +276,19 @@ class Runtime(Reactor):
     def perform_pending(self) -> None:
         """Perform the effects queued so far, in the middle of an iteration, without resuming clients."""
         state = self.node.state
-        try:
-            while state.effects:
-                effects, state.effects = state.effects, []
-                for effect in effects:
-                    self.perform(effect)
-        except Exception:
-            self.fault("performing I/O during an event-loop iteration")
+        while state.effects:
+            effects, state.effects = state.effects, []
+            self.perform_each(effects)
+
+    def perform_each(self, effects: list[Effect]) -> None:
+        """Perform effects in order. The node never repeats one, so a failure must not drop the others."""
+        for effect in effects:
+            try:
+                self.perform(effect)
+            except Exception as error:
+                if isinstance(error, ListenError) and not self.is_serving:
+                    raise
+                self.fault(f"performing {type(effect).__name__}")
 
     def perform(self, effect: Effect) -> None:
         if isinstance(effect, SaveFile):

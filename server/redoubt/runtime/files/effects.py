@@ -43,11 +43,11 @@ class FileEffects:
             writer.append(effect.chunks)
             if effect.syncs_early and writer.wants_sync():
                 self.reactor.spawn(self.sync_chunks(writer))
-        except OSError as error:
+        except Exception as error:  # Otherwise a file that lacks these chunks would replace a good one.
             failed = self.writers.pop(effect.path, None)
             if failed is not None:
                 failed.abandon()
-            effect.job.done(disk.error_text(error), self.reactor.now_ms)
+            effect.job.done(_write_error(error, effect.path), self.reactor.now_ms)
             return
         if effect.is_last:
             del self.writers[effect.path]
@@ -80,11 +80,11 @@ class FileEffects:
                 file.append(effect.chunks)
             if effect.is_synced:
                 file.sync()
-        except OSError as error:
+        except Exception as error:  # Otherwise the job would never learn that the bytes are missing.
             failed = self.appended.pop(path, None)
             if failed is not None:
                 failed.close()
-            effect.job.done(disk.error_text(error), self.reactor.now_ms)
+            effect.job.done(_write_error(error, path), self.reactor.now_ms)
             return
         effect.job.done("", self.reactor.now_ms)
 
@@ -134,6 +134,13 @@ class FileEffects:
             job.done(_read_error(fault, path, is_open), self.reactor.begin_iteration())
             return
         job.done("", self.reactor.begin_iteration())
+
+
+def _write_error(fault: Exception, path: str) -> str:
+    if isinstance(fault, OSError):
+        return disk.error_text(fault)
+    log.error("Unexpected error while writing %s", path, exc_info=fault)
+    return f"internal error ({type(fault).__name__})"
 
 
 def _read_error(fault: Exception, path: str, is_open: bool) -> str:
