@@ -93,6 +93,7 @@ def flags(session: Session) -> str:
         ("B", tracking is not None and tracking.is_broadcast),
         ("d", session.watched is not None and session.watched.is_changed),
         ("c", session.closes_after_flush),
+        ("U", session.peer.startswith("/")),
         ("r", session.is_readonly),
         ("e", session.is_eviction_exempt),
         ("I", session.is_import_source),

@@ -56,7 +56,7 @@ def monitor_line(now_ms: int, ctx: Session, name: str, argv: list[bytes]) -> byt
     """Format a command as a MONITOR line."""
     words = " ".join([quoted(word) for word in without_secrets(name, argv)]).encode()
     seconds, milliseconds = divmod(now_ms, 1000)
-    who = (ctx.peer or "lua").encode()
+    who = (f"unix:{ctx.peer[:-2]}" if ctx.peer.startswith("/") else ctx.peer or "lua").encode("latin-1")
     return b"+%d.%06d [%d %b] %b\r\n" % (seconds, milliseconds * 1000, ctx.database, who, words)
 
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import errno
 import logging
+import os
 import resource
 import socket
 from collections.abc import Callable
@@ -54,6 +55,7 @@ class Acceptor(Watched):
         self.config = poller.reactor.config
         self.listener = listener
         self.is_local = listener.family == socket.AF_UNIX
+        self.unix_address = unix_address(listener) if self.is_local else ""
         self.make = make
         self.refuse = refuse
         self.next_connection: Callable[[int], tuple[int, str, str] | None] = receiving.accept
@@ -74,6 +76,8 @@ class Acceptor(Watched):
             if accepted is None:
                 return
             descriptor, peer, local = accepted
+            if self.is_local:
+                peer = local = self.unix_address
             if self.refuse is not None and is_spare(descriptor):
                 self.refuse(descriptor)
             else:
@@ -108,6 +112,14 @@ class Acceptor(Watched):
         self.poller.watch(self, 0)
         self.descriptor = -1
         self.listener.close()
+
+
+def unix_address(listener: socket.socket) -> str:
+    """Return "path:0", which is the address of both ends of a Unix connection, as in Redis.
+
+    The core recognizes such a client by the leading slash, and encodes addresses as Latin-1.
+    """
+    return os.fsencode(os.path.abspath(listener.getsockname())).decode("latin-1") + ":0"
 
 
 def is_spare(descriptor: int) -> bool:
