@@ -34,84 +34,10 @@ from redoubt.cluster.commands import (  # noqa: F401 - register commands
 )
 from redoubt.cluster.message_handler import create_cluster
 from redoubt.command_table.gates import GATE_LOADING
-
-# Importing a command module registers its commands.
-from redoubt.commands import (
-    acl,  # noqa: F401
-    acl_records,  # noqa: F401
-    append_only,  # noqa: F401
-    array,  # noqa: F401
-    array_reading,  # noqa: F401
-    array_search,  # noqa: F401
-    bitfield,  # noqa: F401
-    bitmap,  # noqa: F401
-    bloom,  # noqa: F401
-    bloom_inspection,  # noqa: F401
-    bounded_counter,  # noqa: F401
-    client,  # noqa: F401
-    client_tracking,  # noqa: F401
-    commandlog,  # noqa: F401
-    configuration,  # noqa: F401
-    connection,  # noqa: F401
-    counter,  # noqa: F401
-    database,  # noqa: F401
-    debug,  # noqa: F401
-    dump,  # noqa: F401
-    expiry,  # noqa: F401
-    function,  # noqa: F401
-    generic,  # noqa: F401
-    geo,  # noqa: F401
-    geo_search,  # noqa: F401
-    hash,  # noqa: F401
-    hash_expiry,  # noqa: F401
-    hash_field_values,  # noqa: F401
-    hash_reading,  # noqa: F401
-    hot_keys,  # noqa: F401
-    hyperloglog,  # noqa: F401
-    introspection,  # noqa: F401
-    iteration,  # noqa: F401
-    latency,  # noqa: F401
-    lcs,  # noqa: F401
-    list_blocking,  # noqa: F401
-    list_index,  # noqa: F401
-    lolwut,  # noqa: F401
-    memory,  # noqa: F401
-    migrate,  # noqa: F401
-    module,  # noqa: F401
-    monitor,  # noqa: F401
-    objects,  # noqa: F401
-    persistence,  # noqa: F401
-    pubsub,  # noqa: F401
-    script,  # noqa: F401
-    server,  # noqa: F401
-    set,  # noqa: F401
-    set_algebra,  # noqa: F401
-    slowlog,  # noqa: F401
-    sort,  # noqa: F401
-    sorted_set,  # noqa: F401
-    sorted_set_algebra,  # noqa: F401
-    sorted_set_blocking,  # noqa: F401
-    sorted_set_range,  # noqa: F401
-    stream,  # noqa: F401
-    stream_deletion,  # noqa: F401
-    stream_group,  # noqa: F401
-    stream_idempotency,  # noqa: F401
-    stream_info,  # noqa: F401
-    stream_pending,  # noqa: F401
-    stream_range,  # noqa: F401
-    stream_reading,
-    stream_release,  # noqa: F401
-    stream_trimming,  # noqa: F401
-    string,  # noqa: F401
-    string_deletion,  # noqa: F401
-    string_digest,  # noqa: F401
-    string_range,  # noqa: F401
-    transaction,  # noqa: F401
-)
-from redoubt.commands import list as list_commands  # noqa: F401
-from redoubt.commands.json import arrays, inspection, reading, scalars, writing  # noqa: F401
-from redoubt.commands.key_transfer import Transfers
+from redoubt.commands import registration  # noqa: F401 - registers commands
+from redoubt.commands.keys.key_transfer import Transfers
 from redoubt.commands.reply_size import check_reply_size, size_of
+from redoubt.commands.streams import stream_reading
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.dispatch.dispatcher import CommandDispatcher

@@ -16,7 +16,7 @@ from typing import Final
 
 import redoubt.node  # noqa: F401 - registers all commands, INFO fields and metrics
 from redoubt.command_table.declare import ROWS, Row
-from redoubt.commands.introspection import subcommands
+from redoubt.commands.administration.introspection import subcommands
 from redoubt.config.config import Config, Directive
 from redoubt.config.directives import table
 from redoubt.config.kinds import Secret

@@ -15,7 +15,7 @@ import pytest
 
 import redoubt.node  # noqa: F401 - declares every command of a node
 from redoubt.command_table.declare import CONTAINERS, ROWS, run_help
-from redoubt.commands.introspection import docs_reply, info_reply, subcommands
+from redoubt.commands.administration.introspection import docs_reply, info_reply, subcommands
 from redoubt.resp.replies import MapReply, SetReply, SimpleString
 from testbed.processes import Connection, redis_process
 from testbed.reference_servers import reference_program

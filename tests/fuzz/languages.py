@@ -20,7 +20,7 @@ JSON_TESTS: Final = (
     "redoubt/data/test_json_paths.py",
     "redoubt/data/test_json_nodes.py",
     "redoubt/data/test_json_scan.py",
-    "redoubt/commands/test_json.py",
+    "redoubt/commands/json/test_json.py",
 )
 LUA_TESTS: Final = ("differential/lua_sources.py", "differential/lua_programs.py")
 SHOP: Final = (

@@ -172,7 +172,7 @@ def payload_seeds() -> tuple[bytes, ...]:
             server.require("DEL", KEY)
     recorded = [
         json.loads(line)
-        for path in sorted(TESTS.glob("redoubt/*/*_values.jsonl"))
+        for path in sorted(TESTS.glob("redoubt/**/*_values.jsonl"))
         for line in path.read_text(encoding="utf-8").splitlines()
     ]
     payloads += [bytes.fromhex(row["dump"]) for row in recorded if "dump" in row]

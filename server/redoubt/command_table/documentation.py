@@ -1,6 +1,7 @@
 """The descriptive part of a command's declaration, and the cache of the replies that describe commands.
 
-`redoubt.command_table.declare` clears the cache, and `redoubt.commands.introspection` fills it.
+`redoubt.command_table.declare` clears the cache, and `redoubt.commands.administration.introspection` fills
+it.
 """
 
 from __future__ import annotations

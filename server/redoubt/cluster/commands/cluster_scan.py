@@ -19,7 +19,7 @@ from redoubt.cluster.slots import SLOTS, key_slot, mask_of
 from redoubt.command_table.declare import CLUSTER, NOT_KEY, READONLY, ROUTED_BY_CURSOR, KeySpec, command
 from redoubt.command_table.type_catalog import CATALOG
 from redoubt.commands.arguments import Arguments
-from redoubt.commands.iteration import ScanOptions, parse_scan_option, selected_keys
+from redoubt.commands.keys.iteration import ScanOptions, parse_scan_option, selected_keys
 from redoubt.data.key_slot import SLOT_BITS, pattern_slot
 from redoubt.data.keyspace.scan import scan_keys
 from redoubt.resp.replies import CommandError, Reply

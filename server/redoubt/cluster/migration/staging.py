@@ -13,7 +13,7 @@ from redoubt.access.databases import database_in, named_database
 from redoubt.cluster.migration.stream import EntryReader, read_commands
 from redoubt.command_table.declare import TABLE, Row, find
 from redoubt.command_table.renaming import with_original_name
-from redoubt.commands.generic import copy_key, move_key
+from redoubt.commands.keys.generic import copy_key, move_key
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.codec.source import Underrun

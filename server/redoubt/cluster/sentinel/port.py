@@ -23,7 +23,7 @@ from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.sentinel.view import ClientOrigin, Fields, SentinelView, health_of
 from redoubt.command_table.declare import WRONG_ARITY, unknown_command
 from redoubt.command_table.gates import GATE_AUTH, GATE_SUBSCRIBER
-from redoubt.commands.pubsub import subscribe_to, unsubscribe_from
+from redoubt.commands.connections.pubsub import subscribe_to, unsubscribe_from
 from redoubt.dispatch.admission import NOAUTH, subscriber_refusal
 from redoubt.dispatch.pipeline import TURN_COMMANDS_MAX, TURN_INLINE_BYTES_MAX, interrupt
 from redoubt.interfaces import Link, LinkOwner

@@ -13,7 +13,8 @@ from functools import reduce
 from math import inf
 from typing import Final
 
-# The numbers of the operations. `redoubt.commands.array_search` and `sparse_slots.pyx` use the same order.
+# The numbers of the operations. `redoubt.commands.arrays.array_search` and `sparse_slots.pyx` use the same
+# order.
 SUM, MIN, MAX, AND, OR, XOR = range(6)
 DIGITS: Final = 17
 MANTISSA_BITS: Final = 64

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import command, container
-from redoubt.commands.configuration import ADMIN_FLAGS, config_set
+from redoubt.commands.administration.configuration import ADMIN_FLAGS, config_set
 from redoubt.data.algorithms.glob import Glob
 from redoubt.resp.replies import CommandError, MapReply, Reply
 

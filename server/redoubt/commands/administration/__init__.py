@@ -1,0 +1,1 @@
+"""Commands that configure, inspect, save and stop the server. Start with `server`."""

@@ -1,0 +1,1 @@
+"""Commands on arrays. Start with `array`."""

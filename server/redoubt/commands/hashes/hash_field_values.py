@@ -1,0 +1,142 @@
+"""HGETEX, HSETEX and HGETDEL: access field values and their TTLs in one command.
+
+The commands propagate their effects. HGETEX becomes HPEXPIREAT, HPERSIST or HDEL for the affected fields.
+HSETEX propagates with an absolute time and no condition, or as HDEL if the time has passed. `hash_expiry`
+describes field TTLs.
+
+Reference: the "hash" commands of Redis 8.8, and Valkey 9.1 for HSETEX NX and XX. The checks run in the same
+order as in redis-server.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from redoubt.command_table.declare import ACCESS, DELETE, DENYOOM, FAST, HASH, RW, UPDATE, WRITE, command
+from redoubt.commands.hash_replicas import admit_field_ttls, admit_hsetex
+from redoubt.commands.hashes.hash import put_fields, remove_fields, writable_hash
+from redoubt.commands.hashes.hash_expiry import (
+    DistinctFields,
+    expire_fields,
+    persist_fields,
+    set_field_expiry,
+)
+from redoubt.commands.hashes.hash_field_options import FieldOptions, parse_fields, parse_value_options
+from redoubt.commands.hashes.hash_reading import values_of
+from redoubt.data.types.hash import Hash
+from redoubt.resp.doubles import integer_text
+from redoubt.resp.replies import Reply
+
+if TYPE_CHECKING:
+    from redoubt.state.server import Session
+
+_EXPIRY_USAGE: Final = "EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds"
+
+
+@command(
+    "HGETDEL",
+    "key FIELDS (numfields:integer field...)",
+    group=HASH,
+    flags=WRITE | FAST,
+    key_flags=RW | ACCESS | DELETE,
+    since="8.0.0",
+    complexity="O(N) for N fields",
+    summary="Return the values of hash fields and delete the fields.",
+)
+def hgetdel(ctx: Session, argv: list[bytes]) -> Reply:
+    key = argv[1]
+    found = writable_hash(ctx, key, argv, 4)
+    fields = parse_fields(argv)
+    if found is None:
+        return [None] * len(fields)
+    deleted = DistinctFields()
+    values: list[Reply] = []
+    for field in fields:
+        value = None if deleted.has(field) else found.get(field)
+        values.append(value)
+        if value is not None:
+            deleted.add(field)
+    if deleted.fields:
+        remove_fields(ctx, key, found, deleted.fields)
+        ctx.rewrite([b"HDEL", key, *deleted.fields])
+    return values
+
+
+@command(
+    "HGETEX",
+    f"key [{_EXPIRY_USAGE} | PERSIST] FIELDS (numfields:integer field...)",
+    group=HASH,
+    flags=WRITE | FAST,
+    key_flags=RW | ACCESS | UPDATE,
+    since="8.0.0",
+    complexity="O(N) for N fields",
+    summary="Return the values of hash fields and optionally set or remove their TTL.",
+)
+def hgetex(ctx: Session, argv: list[bytes]) -> Reply:
+    key = argv[1]
+    found = writable_hash(ctx, key, argv, 4)
+    options = parse_value_options(argv, ctx.origin_ms(), is_set=False)
+    fields = options.words
+    if found is None:
+        return [None] * len(fields)
+    values = values_of(ctx, found, fields, 0)
+    if not options.has_time and not options.has_ttl_keyword:
+        return values
+    is_past = options.has_time and options.due_ms <= ctx.now_ms
+    affected = DistinctFields()
+    for index in range(len(fields)):
+        if values[index] is not None and (options.has_time or found.due_ms(fields[index])):
+            is_new = affected.add(fields[index])
+            if is_past and not is_new:  # The call has already deleted this field.
+                values[index] = None
+    if affected.fields and options.has_time:
+        if not is_past:
+            admit_field_ttls(ctx, "A hash field TTL")
+        expire_fields(ctx, key, found, affected.fields, options.due_ms, is_past)
+    elif affected.fields:
+        persist_fields(ctx, key, found, affected.fields)
+    return values
+
+
+@command(
+    "HSETEX",
+    f"key [NX | XX] [FNX | FXX] [{_EXPIRY_USAGE} | KEEPTTL] FIELDS (numfields:integer (field value)...)",
+    group=HASH,
+    flags=WRITE | DENYOOM | FAST,
+    key_flags=RW | UPDATE,
+    since="8.0.0",
+    complexity="O(N) for N fields",
+    summary="Set the values of hash fields and optionally their TTL.",
+)
+def hsetex(ctx: Session, argv: list[bytes]) -> Reply:
+    options = parse_value_options(argv, ctx.origin_ms(), is_set=True)
+    key, pairs = argv[1], options.words
+    found = writable_hash(ctx, key, pairs, 0, 2)
+    distinct = DistinctFields()
+    for index in range(0, len(pairs), 2):
+        distinct.add(pairs[index])
+    if not _conditions_hold(options, found, distinct.fields):
+        return 0
+    admit_hsetex(ctx, "HSETEX")
+    found = put_fields(ctx, key, found, pairs, b"hset", keeps_ttl=options.has_time or options.has_ttl_keyword)
+    count = integer_text(len(pairs) // 2)
+    if options.has_ttl_keyword:
+        ctx.rewrite([b"HSETEX", key, b"KEEPTTL", b"FIELDS", count, *pairs])
+    elif not options.has_time:
+        ctx.rewrite([b"HSETEX", key, b"FIELDS", count, *pairs])
+    elif options.due_ms <= ctx.now_ms and not ctx.is_master_link:
+        expire_fields(ctx, key, found, distinct.fields, options.due_ms, is_past=True)
+    else:
+        set_field_expiry(ctx, key, found, distinct.fields, options.due_ms)
+        ctx.rewrite([b"HSETEX", key, b"PXAT", integer_text(options.due_ms), b"FIELDS", count, *pairs])
+    return 1
+
+
+def _conditions_hold(options: FieldOptions, found: Hash | None, fields: list[bytes]) -> bool:
+    """Check NX or XX against the key, and FNX or FXX against the fields."""
+    if options.key_condition and (found is None) != (options.key_condition == b"NX"):
+        return False
+    if not options.condition:
+        return True
+    must_exist = options.condition == b"FXX"
+    return all((found is not None and found.has(field)) == must_exist for field in fields)

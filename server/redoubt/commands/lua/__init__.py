@@ -1,0 +1,1 @@
+"""Commands that load and run Lua scripts and functions. Start with `script`."""

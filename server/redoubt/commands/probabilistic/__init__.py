@@ -1,0 +1,1 @@
+"""Commands on Bloom filters and HyperLogLogs. Start with `bloom` or `hyperloglog`."""

@@ -1,0 +1,337 @@
+"""Commands on a single set: SADD, SREM, SPOP, SMEMBERS, SSCAN and their variants.
+
+Removing the last member deletes the key. SPOP propagates as SREM, or as DEL if a count empties the set.
+Commands that combine sets are in `set_algebra`.
+
+Reference: the "set" commands of Redis 7.2.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from redoubt.clients.keyspace_events import EVENT_GENERIC, EVENT_SET
+from redoubt.command_table.declare import (
+    ACCESS,
+    DELETE,
+    DENYOOM,
+    FAST,
+    INSERT,
+    READONLY,
+    RO,
+    RW,
+    SET,
+    WRITE,
+    command,
+)
+from redoubt.command_table.tips import ANY_ORDER, NONDETERMINISTIC
+from redoubt.commands.arguments import SYNTAX_ERROR, Arguments
+from redoubt.commands.keys.iteration import parse_cursor, parse_scan_options
+from redoubt.commands.lookup import WRONG_TYPE, read
+from redoubt.commands.reply_size import (
+    ELEMENT_BYTES,
+    REPLY_BYTES_UNCHECKED,
+    SAMPLE_BYTES,
+    check_random_count,
+    check_reply_size,
+    require_elements,
+)
+from redoubt.data.keyspace import fast_paths
+from redoubt.data.keyspace.fast_paths import NOT_HANDLED
+from redoubt.data.types.set import MemberSet
+from redoubt.resp.doubles import integer_text
+from redoubt.resp.replies import CommandError, Reply, SetReply
+
+if TYPE_CHECKING:
+    from redoubt.state.server import Session
+
+
+def readable_set(ctx: Session, key: bytes) -> MemberSet | None:
+    """Look up a set for reading. Raise CommandError for another type."""
+    value = read(ctx, key)
+    if value is None or isinstance(value, MemberSet):
+        return value
+    raise CommandError(WRONG_TYPE)
+
+
+def writable_set(ctx: Session, key: bytes) -> MemberSet | None:
+    """Look up a set for writing. Raise CommandError for another type."""
+    value = ctx.db.lookup(key, ctx.now_ms)
+    if value is None or isinstance(value, MemberSet):
+        return value
+    raise CommandError(WRONG_TYPE)
+
+
+def _add_members(ctx: Session, key: bytes, found: MemberSet | None, members: list[bytes]) -> int:
+    """Add members to the set that a lookup found, or to a new set. Return the number of new members."""
+    limits = ctx.state.limits
+    if found is None:
+        created = MemberSet()
+        created.expect(members[0], len(members), limits)
+        added = created.add_all(members, limits)
+        ctx.db.set(key, created)
+        ctx.elements = added
+        ctx.notify(EVENT_SET, b"sadd", key)
+        return added
+    size_before = ctx.db.begin_change(key, found)
+    if len(members) > 1:
+        found.expect(members[0], len(members), limits)
+    added = found.add_all(members, limits)
+    if added == 0:
+        ctx.db.end_quietly(found, size_before, False)  # `expect` may have changed the encoding
+        return 0
+    ctx.db.end_change(found, size_before)
+    ctx.elements = added
+    ctx.notify(EVENT_SET, b"sadd", key)
+    return added
+
+
+def remove_members(
+    ctx: Session, key: bytes, found: MemberSet, members: list[bytes], event: bytes = b"srem"
+) -> int:
+    """Remove members, and delete the key if the set becomes empty. Return the number removed."""
+    size_before = ctx.db.begin_change(key, found)
+    removed = found.remove_all(members)
+    if not removed:
+        ctx.db.end_quietly(found, size_before, False)
+        return 0
+    ctx.db.end_change(found, size_before)
+    ctx.elements = removed
+    ctx.notify(EVENT_SET, event, key)
+    if found.count() == 0:
+        ctx.db.delete(key)
+        ctx.notify(EVENT_GENERIC, b"del", key)
+    return removed
+
+
+@command(
+    "SADD",
+    "key member [member ...]",
+    group=SET,
+    flags=WRITE | DENYOOM | FAST,
+    key_flags=RW | INSERT,
+    since="1.0.0",
+    complexity="O(N) for N members",
+    summary="Add members to a set. A missing key is created.",
+)
+def sadd(ctx: Session, argv: list[bytes]) -> Reply:
+    key = argv[1]
+    limits = ctx.state.limits
+    if len(argv) == 3 and limits.allows_inline and len(argv[2]) <= limits.set_bytes:
+        is_new = fast_paths.add_member(ctx.db, key, argv[2], ctx.now_ms)
+        if is_new != NOT_HANDLED:
+            if is_new:
+                ctx.notify(EVENT_SET, b"sadd", key)
+            return is_new
+    return _add_members(ctx, key, writable_set(ctx, key), argv[2:])
+
+
+@command(
+    "SREM",
+    "key member [member ...]",
+    group=SET,
+    flags=WRITE | FAST,
+    key_flags=RW | DELETE,
+    since="1.0.0",
+    complexity="O(N) for N members",
+    summary="Remove members of a set.",
+)
+def srem(ctx: Session, argv: list[bytes]) -> Reply:
+    found = writable_set(ctx, argv[1])
+    return 0 if found is None else remove_members(ctx, argv[1], found, argv[2:])
+
+
+@command(
+    "SMOVE",
+    "source:key destination:key member",
+    group=SET,
+    flags=WRITE | FAST,
+    key_flags=(RW | ACCESS | DELETE, RW | INSERT),
+    since="1.0.0",
+    complexity="O(1)",
+    summary="Move a member from one set to another.",
+)
+def smove(ctx: Session, argv: list[bytes]) -> Reply:
+    source, target = writable_set(ctx, argv[1]), ctx.db.lookup(argv[2], ctx.now_ms)
+    if source is None:
+        return 0
+    if target is not None and not isinstance(target, MemberSet):
+        raise CommandError(WRONG_TYPE)
+    member = argv[3]
+    if argv[1] == argv[2]:
+        return 1 if source.has(member) else 0
+    if remove_members(ctx, argv[1], source, [member]) == 0:
+        return 0
+    ctx.elements = 1 + _add_members(ctx, argv[2], target, [member])
+    return 1
+
+
+@command(
+    "SPOP",
+    "key [count]",
+    group=SET,
+    flags=WRITE | FAST,
+    key_flags=RW | ACCESS | DELETE,
+    since="1.0.0",
+    complexity="O(N) for N members returned",
+    summary="Pop random members from a set.",
+    tips=NONDETERMINISTIC,
+)
+def spop(ctx: Session, argv: list[bytes]) -> Reply:
+    key = argv[1]
+    if len(argv) == 2:
+        found = writable_set(ctx, key)
+        if found is None:
+            return None
+        size_before = ctx.db.begin_change(key, found)
+        member = found.pop_random(ctx.db.random)
+        ctx.db.end_change(found, size_before)
+        ctx.notify(EVENT_SET, b"spop", key)
+        if found.count() == 0:
+            ctx.db.delete(key)
+            ctx.notify(EVENT_GENERIC, b"del", key)
+        ctx.rewrite([b"SREM", key, member])
+        return member
+    if len(argv) > 3:
+        raise CommandError(SYNTAX_ERROR)
+    count = Arguments(argv, 2).natural()
+    found = writable_set(ctx, key)
+    if found is None or count == 0:
+        return SetReply([])
+    require_elements(ctx, found, count, SAMPLE_BYTES)
+    if count >= found.count():
+        members = found.members()
+        ctx.elements = len(members)
+        ctx.db.delete(key)
+        ctx.notify(EVENT_SET, b"spop", key)
+        ctx.notify(EVENT_GENERIC, b"del", key)
+        ctx.rewrite([b"DEL", key])
+    else:
+        members = found.random_members(ctx.db.random, count)
+        remove_members(ctx, key, found, members, b"spop")
+        ctx.rewrite([b"SREM", key, *members])
+    return SetReply(members)
+
+
+@command(
+    "SRANDMEMBER",
+    "key [count]",
+    group=SET,
+    flags=READONLY,
+    key_flags=RO | ACCESS,
+    since="1.0.0",
+    complexity="O(N) for N members returned",
+    summary="Return random members of a set.",
+    tips=NONDETERMINISTIC,
+)
+def srandmember(ctx: Session, argv: list[bytes]) -> Reply:
+    if len(argv) == 2:
+        found = readable_set(ctx, argv[1])
+        return None if found is None else found.random_member(ctx.db.random)
+    count, _ = Arguments(argv, 2).random_count()
+    found = readable_set(ctx, argv[1])
+    if found is None or count == 0:
+        return []
+    if count >= found.count():
+        return found.members()
+    if count > 0:
+        return found.random_members(ctx.db.random, count)
+    return _sample_with_repetition(ctx, found, -count)
+
+
+def _sample_with_repetition(ctx: Session, found: MemberSet, count: int) -> list[Reply]:
+    """Sample `count` members. Raise CommandError if the reply grows too large."""
+    check_random_count(count, found.count())
+    random = ctx.db.random
+    members = found.members() if found.table is None else []
+    drawn: list[Reply] = []
+    size, size_max = 0, REPLY_BYTES_UNCHECKED
+    for _ in range(count):
+        member = members[int(random.random() * len(members))] if members else found.random_member(random)
+        size += len(member) + ELEMENT_BYTES
+        if size > size_max:
+            size_max = check_reply_size(ctx, size)
+        drawn.append(member)
+    return drawn
+
+
+@command(
+    "SISMEMBER",
+    "key member",
+    group=SET,
+    flags=READONLY | FAST,
+    key_flags=RO,
+    since="1.0.0",
+    complexity="O(1)",
+    summary="Check whether a value is a member of a set.",
+)
+def sismember(ctx: Session, argv: list[bytes]) -> Reply:
+    found = readable_set(ctx, argv[1])
+    return 1 if found is not None and found.has(argv[2]) else 0
+
+
+@command(
+    "SMISMEMBER",
+    "key member [member ...]",
+    group=SET,
+    flags=READONLY | FAST,
+    key_flags=RO | ACCESS,
+    since="6.2.0",
+    complexity="O(N) for N members",
+    summary="Check each of several values for membership in a set.",
+)
+def smismember(ctx: Session, argv: list[bytes]) -> Reply:
+    found = readable_set(ctx, argv[1])
+    return [1 if found is not None and found.has(member) else 0 for member in argv[2:]]
+
+
+@command(
+    "SMEMBERS",
+    "key",
+    group=SET,
+    flags=READONLY,
+    key_flags=RO | ACCESS,
+    since="1.0.0",
+    complexity="O(N) for N members",
+    summary="Return all members of a set.",
+    tips=ANY_ORDER,
+)
+def smembers(ctx: Session, argv: list[bytes]) -> Reply:
+    found = readable_set(ctx, argv[1])
+    return SetReply([] if found is None else found.members())
+
+
+@command(
+    "SCARD",
+    "key",
+    group=SET,
+    flags=READONLY | FAST,
+    key_flags=RO,
+    since="1.0.0",
+    complexity="O(1)",
+    summary="Return the number of members of a set.",
+)
+def scard(ctx: Session, argv: list[bytes]) -> Reply:
+    found = readable_set(ctx, argv[1])
+    return 0 if found is None else found.count()
+
+
+@command(
+    "SSCAN",
+    "key cursor [MATCH pattern] [COUNT count]",
+    group=SET,
+    flags=READONLY,
+    key_flags=RO | ACCESS,
+    since="2.8.0",
+    complexity="O(1) per call, O(N) for a whole iteration over N members",
+    summary="Iterate over the members of a set.",
+    tips=NONDETERMINISTIC,
+)
+def sscan(ctx: Session, argv: list[bytes]) -> Reply:
+    cursor = parse_cursor(argv[2])
+    found = readable_set(ctx, argv[1])
+    if found is None:  # Redis ignores the options for a missing key
+        return [b"0", []]
+    options = parse_scan_options(Arguments(argv, 3))
+    cursor, members = found.scan(cursor, options.count)
+    return [integer_text(cursor), members if options.glob is None else options.glob.select(members)]

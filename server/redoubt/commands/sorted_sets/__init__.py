@@ -1,0 +1,1 @@
+"""Commands on sorted sets, which also store geospatial indexes. Start with `sorted_set`."""

@@ -1,0 +1,1 @@
+"""Commands on streams and their consumer groups. Start with `stream`."""

@@ -1,0 +1,1 @@
+"""Commands on strings, including counters and bitmaps. Start with `string`."""
