@@ -65,5 +65,5 @@ def command() -> list[str]:
 if __name__ == "__main__":
     activate(active())
     if is_sanitized():  # Any memory limit would enable the slab heap, in which ASan sees no overflow.
-        vars(import_module("redoubt.data.native.heap"))["enable"] = lambda _: False
+        vars(import_module("redoubt.data.native.memory.heap"))["enable"] = lambda _: False
     sys.exit(import_module("redoubt.main").main())

@@ -1,7 +1,7 @@
 """Run tests with the Cython modules and the embedded Lua under ASan and UBSan.
 
     python -m tests.sanitizers                                       # the step `sanitizers` of tools/proof
-    python -m tests.sanitizers tests/redoubt/data/test_entries.py    # any arguments of pytest
+    python -m tests.sanitizers tests/redoubt/data/native/buckets/test_entries.py    # any arguments of pytest
 
 Python itself is not instrumented. ASan's runtime is preloaded, and PYTHONMALLOC=malloc gives each object its
 own block with red zones. The slab heap would hide these blocks, so it stays off outside its own tests. A

@@ -19,7 +19,7 @@ KEY: Final = b"key"
 JSON_TESTS: Final = (
     "redoubt/data/test_json_paths.py",
     "redoubt/data/test_json_nodes.py",
-    "redoubt/data/test_json_scan.py",
+    "redoubt/data/native/text/test_json_scan.py",
     "redoubt/commands/json/test_json.py",
 )
 LUA_TESTS: Final = ("differential/lua_sources.py", "differential/lua_programs.py")

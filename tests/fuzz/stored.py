@@ -10,7 +10,7 @@ from functools import cache
 from typing import Final
 
 from redoubt.data.encodings import intset, listpack
-from redoubt.data.native import listpack_ops
+from redoubt.data.native.listpacks import listpack_ops
 from redoubt.persist.codec import constants
 from redoubt.persist.rdb.payload import FOOTER_BYTES, dump, sealed
 from redoubt.persist.value_types.registry import TYPES

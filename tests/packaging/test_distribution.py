@@ -100,14 +100,14 @@ def test_source_archive_has_manifests_charts_docs_and_the_commit(archive: Path) 
     } <= members
     assert {"server/redoubt/main.py", "operator/redoubt_operator/main.py", "LICENSE"} <= members
     assert {
-        "server/redoubt/data/native/entries.pyx",
-        "server/redoubt/data/native/allocation.pxd",
-        "server/redoubt/data/native/entry_numbers.pxi",
+        "server/redoubt/data/native/buckets/entries.pyx",
+        "server/redoubt/data/native/memory/allocation.pxd",
+        "server/redoubt/data/native/buckets/entry_numbers.pxi",
         "server/redoubt/scripting/binding/embedded_lua.h",
         "server/redoubt_build/LICENSE-Lua.txt",
     } <= members  # for compiling
     assert {
-        "server/redoubt/data/native/entries.pyi",
+        "server/redoubt/data/native/buckets/entries.pyi",
         "server/redoubt_build/backend.py",
         "bench/hot_path.py",
         "bench/training.py",

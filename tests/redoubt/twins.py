@@ -12,7 +12,7 @@ from types import ModuleType
 
 import pytest
 
-from redoubt.data.native.entries import IS_PACKED
+from redoubt.data.native.buckets.entries import IS_PACKED
 from testbed import native_loader
 from tests.native import SERVER
 

@@ -21,7 +21,7 @@ from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.slots import SLOTS, ranges_of, slots_of
 from redoubt.command_table import declare
-from redoubt.data.native.slot_crc import share_slot
+from redoubt.data.native.buckets.slot_crc import share_slot
 from redoubt.resp.replies import NO_REPLY, ErrorReply, NoReply
 from redoubt.state.server import ServerState
 

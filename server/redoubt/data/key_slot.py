@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from redoubt.data.native.slot_crc import tag_checksum
+from redoubt.data.native.buckets.slot_crc import tag_checksum
 
 SLOTS: Final = 16384
 SLOT_BITS: Final = 14

@@ -1,7 +1,7 @@
 """Stops a command whose result would not fit in the memory budget, while the result is being built.
 
 The size of most results is unknown until they are complete. A read, or the first part of a write such as
-SUNIONSTORE, therefore runs under the allocator's guard (`redoubt.data.native.heap`). The guard raises
+SUNIONSTORE, therefore runs under the allocator's guard (`redoubt.data.native.memory.heap`). The guard raises
 MemoryError instead of crossing the budget, and the partial result is dropped. Other writes cannot be stopped
 halfway, so they estimate their needs beforehand (`Session.require_growth`).
 

@@ -34,7 +34,7 @@ NO_PRESSURE: Final = 0
 RECLAIMING: Final = 1
 LIMITING: Final = 2
 
-# Values of `MemoryBudget.guard_state`. They equal those in `redoubt.data.native.heap`.
+# Values of `MemoryBudget.guard_state`. They equal those in `redoubt.data.native.memory.heap`.
 UNGUARDED: Final = 0
 GUARDED: Final = 1
 REFUSED: Final = 3
@@ -87,7 +87,7 @@ class MemoryBudget:
         self.dataset_limit_bytes = 0
         # The largest dataset that this server could hold, for its master. 0 if unknown or unlimited.
         self.capacity_bytes = 0
-        # Whether the allocator may refuse the running work. See `redoubt.data.native.heap`.
+        # Whether the allocator may refuse the running work. See `redoubt.data.native.memory.heap`.
         self.guard_state = UNGUARDED
 
     def note(self, size_bytes: int) -> None:

@@ -13,7 +13,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from typing import Final
 
-from redoubt.data.native.gc_tracking import untracked
+from redoubt.data.native.memory.gc_tracking import untracked
 
 # Small chunks are joined into blocks, because a chunk of one short command would double its size in memory.
 BLOCK_BYTES: Final = 64 * 1024

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-from redoubt.data.native.info_text import joined_fields
+from redoubt.data.native.text.info_text import joined_fields
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from redoubt.command_table.declare import TOTAL_DURATION
-from redoubt.data.native.info_text import fixed_point
+from redoubt.data.native.text.info_text import fixed_point
 from redoubt.maintenance.dataset import Maintenance
 from redoubt.reports import info
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from redoubt.data.keyspace.memory import parts_of
-from redoubt.data.native.info_text import fixed_point
+from redoubt.data.native.text.info_text import fixed_point
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState

@@ -18,7 +18,7 @@ from redoubt.clients import hot_keys, key_waits, pauses, watches
 from redoubt.command_table.built_in_modules import MODULE_VERSION, MODULES
 from redoubt.command_table.declare import DURATION_BITS_MAX, Row, all_rows
 from redoubt.config.kinds import format_percentile
-from redoubt.data.native.info_text import fixed_point
+from redoubt.data.native.text.info_text import fixed_point
 from redoubt.hooks.memory import RECLAIMING
 from redoubt.reports import info
 from redoubt.reports.info import Fields

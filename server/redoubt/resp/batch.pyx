@@ -8,7 +8,7 @@ from cpython.ref cimport Py_INCREF
 from libc.string cimport memcmp
 
 cdef enum:
-    # The prefetched data of this many keys fits into the L1 cache (`redoubt.data.native.prefetch`).
+    # The prefetched data of this many keys fits into the L1 cache (`redoubt.data.native.buckets.prefetch`).
     COMMANDS_MAX = 32
     WORDS_MAX = 512
     # A batch starts no command after BYTES_MAX bytes, and accepts lengths of up to DIGITS_MAX digits.

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from redoubt.data.encodings import listpack
 from redoubt.data.encodings.back_lengths import has_disputed_entry, in_long_form, in_short_form
 from redoubt.data.encodings.list_chunk import plain
-from redoubt.data.native import listpack_ops
+from redoubt.data.native.listpacks import listpack_ops
 from redoubt.data.storage.limits import Limits
 from redoubt.data.types.list import TextList
 from redoubt.persist.rdb.payload import dump, read_value, source_of

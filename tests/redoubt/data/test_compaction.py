@@ -7,10 +7,15 @@ import pytest
 from redoubt.data.keyspace import compaction as compaction_module
 from redoubt.data.keyspace.compaction import Compaction
 from redoubt.data.keyspace.memory import used_memory
-from redoubt.data.native import heap
+from redoubt.data.native.memory import heap
 from redoubt.data.storage.sizes import PACKED
 from redoubt.resp.replies import ErrorReply
-from tests.redoubt.data.test_heap import ALL, close_sparse_slabs, reopen, slabs  # noqa: F401 - a fixture
+from tests.redoubt.data.native.memory.test_heap import (
+    ALL,
+    close_sparse_slabs,
+    reopen,
+    slabs,  # noqa: F401 - a fixture
+)
 from tests.redoubt.harness import Harness
 from tests.redoubt.twins import is_compiled
 from tests.redoubt.value_types.samples import SAMPLES, on_key

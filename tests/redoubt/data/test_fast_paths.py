@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 from redoubt.data.keyspace import fast_paths
 from redoubt.data.keyspace.database import ACCESS_LFU, ACCESS_LRU, Keyspace
 from redoubt.data.keyspace.fast_paths import NOT_HANDLED
-from redoubt.data.native import entries
-from redoubt.data.native.zadd_outcome import ADDED, SAME, UPDATED
+from redoubt.data.native.buckets import entries
+from redoubt.data.native.sorted_sets.zadd_outcome import ADDED, SAME, UPDATED
 from redoubt.data.storage.limits import Limits
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.list import TextList

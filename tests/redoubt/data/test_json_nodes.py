@@ -13,7 +13,7 @@ from redoubt.data.encodings.json_text import JsonError
 from redoubt.data.json import nodes
 from redoubt.data.json.builder import parse
 from redoubt.data.json.tree import Node, length_of, memory_of
-from redoubt.data.native.json_scan import canonical
+from redoubt.data.native.text.json_scan import canonical
 from tests.effort import effort
 from tests.redoubt.json_values import minified
 

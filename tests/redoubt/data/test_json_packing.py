@@ -12,7 +12,7 @@ from redoubt.data.encodings.json_text import JsonError
 from redoubt.data.json import nodes
 from redoubt.data.json.builder import Builder, parse
 from redoubt.data.json.tree import depths_in, length_of, memory_of
-from redoubt.data.native.json_scan import canonical, items
+from redoubt.data.native.text.json_scan import canonical, items
 from tests.effort import effort
 from tests.redoubt.harness import Harness
 

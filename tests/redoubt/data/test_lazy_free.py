@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from redoubt.data.keyspace.lazy_free import LONG_STRING_BYTES, STRING_BYTES_AT_ONCE
-from redoubt.data.native.entries import IS_PACKED
+from redoubt.data.native.buckets.entries import IS_PACKED
 from tests.redoubt.harness import Client, Harness
 
 

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from redoubt.data.encodings import listpack
-from redoubt.data.native import listpack_ops
+from redoubt.data.native.listpacks import listpack_ops
 
 POWERS = [7, 12, 15, 23, 31, 63]
 EDGES = [0, 1, -1, *(sign * 2**power + add for power in POWERS for sign in (1, -1) for add in (-1, 0, 1))]

@@ -8,7 +8,7 @@ from redoubt.command_table.declare import all_rows
 from redoubt.command_table.memory_use import ACCUMULATING, BUILDERS
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.data.keyspace.snapshot_cursor import SnapshotCursor
-from redoubt.data.native import heap
+from redoubt.data.native.memory import heap
 from redoubt.hooks.memory import SHED_BUFFERS, SHED_CACHES, SHED_READERS, MemoryHolder
 from redoubt.hooks.process import ProcessHook
 from redoubt.maintenance.memory.levels import Levels

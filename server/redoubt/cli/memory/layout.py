@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.cli.memory.sampling import Sample, Samples
-from redoubt.data.native.object_sizes import size_of_length
+from redoubt.data.native.memory.object_sizes import size_of_length
 from redoubt.data.storage.sizes import EXPIRY_BYTES, size_of_name, size_of_text
 from redoubt.data.types.value import INLINE_MAX, STRUCTURE_BYTES
 

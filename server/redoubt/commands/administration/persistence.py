@@ -32,7 +32,7 @@ from redoubt.commands.administration.append_only import (
     whole_seconds,
 )
 from redoubt.commands.arguments import SYNTAX_ERROR
-from redoubt.data.native.info_text import fixed_point
+from redoubt.data.native.text.info_text import fixed_point
 from redoubt.interfaces import FileJob
 from redoubt.persist.dump.background import ForkedSave
 from redoubt.persist.dump.file import DumpFile

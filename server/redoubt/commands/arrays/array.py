@@ -27,7 +27,7 @@ from redoubt.commands.arguments import (
 )
 from redoubt.commands.lookup import WRONG_TYPE
 from redoubt.data.encodings.integers import short_natural
-from redoubt.data.native.sparse_slots import Slots
+from redoubt.data.native.arrays.sparse_slots import Slots
 from redoubt.data.types.array import INDEX_MAX, SparseArray
 from redoubt.data.types.value import Value
 from redoubt.resp.replies import BigNumber, CommandError, Reply

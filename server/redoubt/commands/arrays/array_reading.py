@@ -27,7 +27,7 @@ from redoubt.commands.arrays.array import ARRAY, as_array, index_reply, parse_in
 from redoubt.commands.lookup import NO_SUCH_KEY, read
 from redoubt.commands.reply_size import ELEMENT_BYTES, REPLY_BYTES_UNCHECKED, check_reply_size
 from redoubt.data.encodings.integers import INTEGER_MAX
-from redoubt.data.native.sparse_slots import SLICE_ELEMENTS, Slots
+from redoubt.data.native.arrays.sparse_slots import SLICE_ELEMENTS, Slots
 from redoubt.data.types.array import INDEX_MAX, SparseArray
 from redoubt.resp.replies import CommandError, FlatMap, Reply
 

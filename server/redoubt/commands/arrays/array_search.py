@@ -21,8 +21,8 @@ from redoubt.commands.arguments import (
 from redoubt.commands.arrays.array import ARRAY, index_reply, parse_index
 from redoubt.commands.arrays.array_reading import UNLIMITED, parse_limit, readable_array
 from redoubt.data.algorithms.posix_regex import InvalidRegex, compile_regex, required_text
-from redoubt.data.native.glob_match import Matcher
-from redoubt.data.native.sparse_slots import CALLS, CONTAINS, EQUALS
+from redoubt.data.native.arrays.sparse_slots import CALLS, CONTAINS, EQUALS
+from redoubt.data.native.text.glob_match import Matcher
 from redoubt.resp.replies import CommandError, Reply
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 # Both limits are those of Redis.
 PREDICATES_MAX: Final = 250
 REGEX_BYTES_MAX: Final = 2048
-# The numbers are those of `redoubt.data.native.aggregation`.
+# The numbers are those of `redoubt.data.native.arrays.aggregation`.
 _OPERATIONS: Final = {b"SUM": 0, b"MIN": 1, b"MAX": 2, b"AND": 3, b"OR": 4, b"XOR": 5}
 
 

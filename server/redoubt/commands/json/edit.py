@@ -19,7 +19,7 @@ from redoubt.data.json.changes import changed
 from redoubt.data.json.exact_paths import exact_paths
 from redoubt.data.json.query import COST_MAX, Path, Step
 from redoubt.data.json.tree import LEAF_BYTES, Node, length_of, memory_of
-from redoubt.data.native.json_scan import depth
+from redoubt.data.native.text.json_scan import depth
 from redoubt.data.types.json_document import JsonDocument
 from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.resp.replies import CommandError, Reply

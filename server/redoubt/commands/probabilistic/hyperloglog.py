@@ -31,7 +31,7 @@ from redoubt.commands.arguments import is_keyword
 from redoubt.commands.lookup import read_text, writable_text
 from redoubt.commands.strings.bitmap import buffer_of
 from redoubt.data.algorithms import hyperloglog as hll
-from redoubt.data.native import hll_ops
+from redoubt.data.native.probabilistic import hll_ops
 from redoubt.data.types.value import GrowableText, Text, text_bytes
 from redoubt.resp.replies import OK, CommandError, ErrorReply, Reply, SimpleString
 

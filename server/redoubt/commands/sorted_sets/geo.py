@@ -24,7 +24,7 @@ from redoubt.command_table.declare import (
 from redoubt.commands.arguments import Arguments, number
 from redoubt.commands.sorted_sets.sorted_set import readable_sorted_set, zadd
 from redoubt.data.algorithms.geohash import LATITUDE_MAX, LONGITUDE_MAX, Point
-from redoubt.data.native import geo_ops
+from redoubt.data.native.sorted_sets import geo_ops
 from redoubt.resp.doubles import integer_text
 from redoubt.resp.replies import NULL_ARRAY, CommandError, Double, Reply
 

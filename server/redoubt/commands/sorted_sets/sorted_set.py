@@ -42,8 +42,8 @@ from redoubt.commands.reply_size import (
 )
 from redoubt.data.keyspace import fast_paths
 from redoubt.data.keyspace.fast_paths import NOT_HANDLED
-from redoubt.data.native import packed_scores
-from redoubt.data.native.zadd_outcome import ADDED, SAME, UPDATED
+from redoubt.data.native.sorted_sets import packed_scores
+from redoubt.data.native.sorted_sets.zadd_outcome import ADDED, SAME, UPDATED
 from redoubt.data.types.sampling import distinct_indexes
 from redoubt.data.types.sorted_set import SortedSet
 from redoubt.resp.doubles import double_text, integer_text

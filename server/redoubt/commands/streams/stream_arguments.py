@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.lookup import WRONG_TYPE, read
 from redoubt.data.encodings.stream_id import ID_MAX, SEQUENCE_MAX
-from redoubt.data.native import stream_ops
+from redoubt.data.native.listpacks import stream_ops
 from redoubt.data.types.stream import Stream
 from redoubt.data.types.stream_group import Group
 from redoubt.data.types.stream_trim import DELETE_REFERENCES, KEEP_REFERENCES, ONLY_ACKNOWLEDGED

@@ -31,7 +31,7 @@ from redoubt.commands.arguments import SYNTAX_ERROR, integer, is_keyword, upper
 from redoubt.commands.lookup import read_text, writable_text
 from redoubt.commands.strings.string_range import overwrite
 from redoubt.data.encodings.integers import INTEGER_MAX, parse_integer
-from redoubt.data.native import bit_ops
+from redoubt.data.native.strings import bit_ops
 from redoubt.data.types.string import text_slice
 from redoubt.data.types.value import GrowableText, Text, text_bytes
 from redoubt.resp.replies import CommandError, Reply

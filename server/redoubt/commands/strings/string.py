@@ -51,7 +51,7 @@ from redoubt.commands.strings.string_options import (
     StringOptions,
     due_time,
 )
-from redoubt.data.native.prefetch import KEYS_MAX, PREFETCH_MIN_TABLE_KEYS, prefetch_keys
+from redoubt.data.native.buckets.prefetch import KEYS_MAX, PREFETCH_MIN_TABLE_KEYS, prefetch_keys
 from redoubt.data.types.string import text_length
 from redoubt.data.types.value import GrowableText, Structure, Text, text_bytes
 from redoubt.resp.replies import OK, CommandError, Reply

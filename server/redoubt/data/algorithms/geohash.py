@@ -2,8 +2,8 @@
 
 Longitude and latitude are each bisected 26 times. Their bits are interleaved, with the longitude in the
 higher bit of each pair. Points that share their first 2n bits lie in the same cell of a 2^n by 2^n grid, so a
-search area maps to a few score ranges. `cells_around` selects the cells, and `redoubt.data.native.geo_ops`
-filters their points.
+search area maps to a few score ranges. `cells_around` selects the cells, and
+`redoubt.data.native.sorted_sets.geo_ops` filters their points.
 
 The arithmetic follows Redis operation by operation, so scores and distances match to the last bit.
 
@@ -17,7 +17,7 @@ from typing import Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.data.native.geo_ops import Area, distance, interleave
+from redoubt.data.native.sorted_sets.geo_ops import Area, distance, interleave
 
 LONGITUDE_MAX: Final = 180.0
 LATITUDE_MAX: Final = 85.05112878

@@ -1,6 +1,6 @@
 """Glob patterns for KEYS, SCAN, CONFIG GET, PSUBSCRIBE and ACL rules.
 
-`redoubt.data.native.glob_match` defines the syntax and does the matching.
+`redoubt.data.native.text.glob_match` defines the syntax and does the matching.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from redoubt.data.native.glob_match import Matcher
+from redoubt.data.native.text.glob_match import Matcher
 
 # Bound once, because compiled code would otherwise look up the method on every call.
 _matches: Final[Callable[[Matcher, bytes], bool]] = Matcher.matches

@@ -15,8 +15,8 @@ least significant first. The sparse encoding is a sequence of opcodes:
 A sparse string becomes dense when a value exceeds 32 or the size would exceed hll-sparse-max-bytes. Every
 update produces exactly the same bytes as Redis, so RDB files and DUMP payloads are interchangeable.
 
-This module has the rarely used operations. `redoubt.data.native.hll_ops` hashes, updates, merges and
-estimates.
+This module has the rarely used operations. `redoubt.data.native.probabilistic.hll_ops` hashes, updates,
+merges and estimates.
 
 Sources: Redis `src/hyperloglog.c`, MurmurHash64A by A. Appleby, and O. Ertl, "New cardinality estimation
 algorithms for HyperLogLog sketches", arXiv:1702.01284.
@@ -26,7 +26,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from redoubt.data.native import hll_ops
+from redoubt.data.native.probabilistic import hll_ops
 
 REGISTERS: Final = 16384
 REGISTER_MAX: Final = 63

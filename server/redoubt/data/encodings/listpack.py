@@ -9,7 +9,7 @@ files, DUMP and full syncs use the stored bytes directly.
 
 A canonical 64-bit integer is stored in 1 to 9 bytes and decodes to the same text. Positions are byte offsets.
 The first entry is at `FIRST`, and the position after the last entry holds `END`.
-`redoubt.data.native.listpack_ops` implements changes, each of which copies at most a few KiB.
+`redoubt.data.native.listpacks.listpack_ops` implements changes, each of which copies at most a few KiB.
 
 A listpack from an external source must pass `is_valid` first, because other functions check no bounds.
 Before that, `redoubt.data.encodings.back_lengths` converts the back lengths of newer servers.

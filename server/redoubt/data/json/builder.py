@@ -22,7 +22,7 @@ from redoubt.data.json import nodes, tree
 from redoubt.data.json.packed_floats import packed
 from redoubt.data.json.query import UNCHECKED_BYTES_MAX
 from redoubt.data.json.tree import LEAF_BYTES, OBJECT, TEXT_BYTES_MAX, Member, Node, Piece, length_of
-from redoubt.data.native import json_scan
+from redoubt.data.native.text import json_scan
 
 # An RDB file stores a document as one string, and this is the limit of such a string.
 DOCUMENT_BYTES_MAX: Final = 512 * 1024 * 1024

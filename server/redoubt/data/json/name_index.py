@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from redoubt.data.native.gc_tracking import untracked
+from redoubt.data.native.memory.gc_tracking import untracked
 
 HASH_BYTES: Final = 4
 TAG_BYTES: Final = 6

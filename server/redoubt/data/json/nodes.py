@@ -16,7 +16,7 @@ from redoubt.data.json import tree
 from redoubt.data.json.name_index import NameIndex
 from redoubt.data.json.packed_floats import element_at, is_packed
 from redoubt.data.json.tree import ARRAY, OBJECT, STRING, TEXT_BYTES_MAX, Member, Node, Piece, Tree, length_of
-from redoubt.data.native import json_scan
+from redoubt.data.native.text import json_scan
 
 # After this many additions to an object, a new tag begins. That bounds the leaves that a lookup searches.
 ADDITIONS_PER_TAG: Final = 64

@@ -21,7 +21,7 @@ from typing import Final
 from redoubt.data.encodings.json_text import JsonError, decoded, encoded
 from redoubt.data.json import filters
 from redoubt.data.json.query import Filter, Path, Selector, Step
-from redoubt.data.native.json_scan import canonical
+from redoubt.data.native.text.json_scan import canonical
 
 # These limits bound the time and the recursion of the parser.
 PATH_BYTES_MAX: Final = 64 * 1024

@@ -16,9 +16,9 @@ from typing import Final
 
 from redoubt.data.json.name_index import NameIndex
 from redoubt.data.json.packed_floats import is_packed, unpacked
-from redoubt.data.native import json_scan
-from redoubt.data.native.gc_tracking import untracked
-from redoubt.data.native.object_sizes import size_of_length
+from redoubt.data.native.memory.gc_tracking import untracked
+from redoubt.data.native.memory.object_sizes import size_of_length
+from redoubt.data.native.text import json_scan
 
 # A value up to this length is stored as text. Searching such a text takes a few microseconds.
 TEXT_BYTES_MAX: Final = 4096

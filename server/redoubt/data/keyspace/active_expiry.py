@@ -19,7 +19,7 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.data.keyspace.database import Keyspace
-from redoubt.data.native.entries import Numbers
+from redoubt.data.native.buckets.entries import Numbers
 
 # As in Redis: keys per loop, and the expired share that ends the cycle (10% at effort 1, 1% at effort 10).
 KEYS_PER_LOOP: Final = 20

@@ -11,9 +11,9 @@ from typing import Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.data.native.gc_tracking import untracked
-from redoubt.data.native.list_growth import grown
-from redoubt.data.native.object_sizes import INTEGER_BYTES
+from redoubt.data.native.memory.gc_tracking import untracked
+from redoubt.data.native.memory.list_growth import grown
+from redoubt.data.native.memory.object_sizes import INTEGER_BYTES
 from redoubt.data.storage.hash_table import Bucket
 from redoubt.data.storage.sizes import BUCKET_BASE_BYTES, PACKED
 

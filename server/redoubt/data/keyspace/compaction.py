@@ -1,8 +1,8 @@
 """Walks over all data in small steps, and moves every block that lies in a closed slab of the heap.
 
-A move copies the bytes of a block and updates its only reference (`redoubt.data.native.heap`). No value
-changes, so snapshots, WATCH and replication need no notice. Commands run between the steps. The walk may then
-miss a block or visit it twice, which costs only some of the gain.
+A move copies the bytes of a block and updates its only reference (`redoubt.data.native.memory.heap`). No
+value changes, so snapshots, WATCH and replication need no notice. Commands run between the steps. The walk
+may then miss a block or visit it twice, which costs only some of the gain.
 
 `PARTS` lists the attributes through which each class owns more memory. The parts of other classes stay where
 they are: vector sets, suggestions, the consumer groups of a stream, and the terms of search indexes.
@@ -15,10 +15,10 @@ from typing import Any, Final
 from redoubt.data.json.name_index import NameIndex
 from redoubt.data.json.tree import Piece, Tree
 from redoubt.data.keyspace.database import Keyspace
-from redoubt.data.native import heap
-from redoubt.data.native.entries import Entries, move_entries
-from redoubt.data.native.score_index import ScoreIndex
-from redoubt.data.native.sparse_slots import Slots
+from redoubt.data.native.arrays.sparse_slots import Slots
+from redoubt.data.native.buckets.entries import Entries, move_entries
+from redoubt.data.native.memory import heap
+from redoubt.data.native.sorted_sets.score_index import ScoreIndex
 from redoubt.data.storage.compression import CompressedText
 from redoubt.data.storage.hash_table import Bucket, Table
 from redoubt.data.types.array import SparseArray

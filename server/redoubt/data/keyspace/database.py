@@ -22,7 +22,7 @@ from redoubt.data.keyspace.key_tables import KeyTables
 from redoubt.data.keyspace.lazy_free import LazyFreeQueue
 from redoubt.data.keyspace.lfu import frequency_after_access, initial_frequency
 from redoubt.data.keyspace.listener import KeyListener
-from redoubt.data.native import entries
+from redoubt.data.native.buckets import entries
 from redoubt.data.storage.compression import Compression
 from redoubt.data.storage.hash_table import Bucket, Table
 from redoubt.data.storage.sizes import SHORT_MAX, size_of_key
@@ -469,7 +469,7 @@ class Keyspace(KeyTables):
 
 
 def _size_and_expiry(old: Any) -> int:
-    """Reduce the description of a removed value to a number. See `redoubt.data.native.entries`."""
+    """Reduce the description of a removed value to a number. See `redoubt.data.native.buckets.entries`."""
     if isinstance(old, int):
         return old
     has_expiry: int = old[1]

@@ -39,7 +39,7 @@ from redoubt.data.keyspace.database import ACCESS_LFU, ACCESS_LRU, ACCESS_UNTRAC
 from redoubt.data.keyspace.lfu import decayed_counter, initial_frequency
 from redoubt.data.keyspace.listener import KeyListener
 from redoubt.data.keyspace.memory import used_memory
-from redoubt.data.native.entries import Numbers, first_expiring
+from redoubt.data.native.buckets.entries import Numbers, first_expiring
 from redoubt.data.storage.hash_table import Bucket
 
 # maxmemory-eviction-tenacity, as in Redis. Each step adds 50 us up to 10, and 15% above 10. 100 is unlimited.

@@ -1,8 +1,8 @@
 """Fast paths for counters and for single-element operations on inline structures.
 
-Commands try these functions first. `redoubt.data.native.inline_ops` changes a structure inside its bucket,
-and this module does the bookkeeping of `Keyspace.end_change`. For a large structure, another type or a
-missing key, a function changes nothing and returns NOT_HANDLED or None. The command then takes its general
+Commands try these functions first. `redoubt.data.native.buckets.inline_ops` changes a structure inside its
+bucket, and this module does the bookkeeping of `Keyspace.end_change`. For a large structure, another type or
+a missing key, a function changes nothing and returns NOT_HANDLED or None. The command then takes its general
 path.
 
 List pushes and pops, sorted set pops and set additions are handled here at any size.
@@ -14,9 +14,9 @@ from collections.abc import Callable
 from typing import Any, Final, cast
 
 from redoubt.data.keyspace.database import ACCESS_UNTRACKED, LARGE_BYTES, Keyspace
-from redoubt.data.native import inline_ops
-from redoubt.data.native.entries import Entries
-from redoubt.data.native.zadd_outcome import SAME
+from redoubt.data.native.buckets import inline_ops
+from redoubt.data.native.buckets.entries import Entries
+from redoubt.data.native.sorted_sets.zadd_outcome import SAME
 from redoubt.data.storage.hash_table import Bucket
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import SHORT_MAX

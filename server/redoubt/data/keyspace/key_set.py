@@ -9,7 +9,7 @@ from typing import Final
 
 from redoubt.data.key_slot import SLOTS
 from redoubt.data.keyspace.lazy_free import LazyFreeQueue
-from redoubt.data.native import entries
+from redoubt.data.native.buckets import entries
 from redoubt.data.storage.hash_table import Table
 from redoubt.data.storage.sizes import BUCKET_BYTES, size_of_key
 

@@ -16,8 +16,8 @@ from typing import Final
 
 from redoubt.data.key_slot import SLOTS, key_slot
 from redoubt.data.keyspace.bucket_list import BucketList, measure_buckets
-from redoubt.data.native.entries import expiry_of
-from redoubt.data.native.gc_tracking import untracked
+from redoubt.data.native.buckets.entries import expiry_of
+from redoubt.data.native.memory.gc_tracking import untracked
 from redoubt.data.storage.hash_table import Bucket, Table, value_in
 from redoubt.data.storage.sizes import BUCKET_BYTES, TABLE_BYTES
 from redoubt.data.types.expiry_index import ExpiryIndex

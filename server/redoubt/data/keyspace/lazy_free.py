@@ -16,8 +16,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from redoubt.data.native.gc_tracking import untracked
-from redoubt.data.native.page_release import drop_pages
+from redoubt.data.native.memory.gc_tracking import untracked
+from redoubt.data.native.memory.page_release import drop_pages
 from redoubt.data.storage.compression import CompressedText
 from redoubt.data.storage.hash_table import Bucket, Table
 from redoubt.data.types.expiry_index import ExpiryIndex

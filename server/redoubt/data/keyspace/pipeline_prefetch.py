@@ -1,7 +1,7 @@
 """Prefetch the keys of a pipeline, or the elements of the one large structure that the pipeline accesses.
 
 The choice is a guess from the first and last commands, before any validation. A wrong guess only costs a
-little time. `redoubt.data.native.prefetch` issues the prefetches.
+little time. `redoubt.data.native.buckets.prefetch` issues the prefetches.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.data.keyspace.database import Keyspace
-from redoubt.data.native.prefetch import PREFETCH_MIN_TABLE_KEYS, prefetch_commands
+from redoubt.data.native.buckets.prefetch import PREFETCH_MIN_TABLE_KEYS, prefetch_commands
 from redoubt.data.types.value import ELEMENT_ARGUMENT, Structure
 
 # The usual position of a command's key.

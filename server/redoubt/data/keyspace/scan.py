@@ -14,7 +14,7 @@ from typing import Final
 from redoubt.data.algorithms.glob import Glob
 from redoubt.data.key_slot import SLOT_BITS, SLOTS, pattern_slot
 from redoubt.data.keyspace.database import Keyspace
-from redoubt.data.native.entries import append_keys
+from redoubt.data.native.buckets.entries import append_keys
 
 # As in Redis, visit at most ten buckets per requested key, even in a sparse table.
 BUCKETS_PER_KEY: Final = 10

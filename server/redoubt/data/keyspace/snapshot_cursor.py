@@ -20,8 +20,8 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.data.keyspace.database import ChangeReceiver, Keyspace
 from redoubt.data.keyspace.key_set import KeySet
-from redoubt.data.native.entries import expiry_of
-from redoubt.data.native.gc_tracking import untracked
+from redoubt.data.native.buckets.entries import expiry_of
+from redoubt.data.native.memory.gc_tracking import untracked
 from redoubt.data.storage.hash_table import Bucket, Table, index_of, value_in
 from redoubt.data.types.value import Value
 

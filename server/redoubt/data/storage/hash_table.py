@@ -1,9 +1,9 @@
 """A hash table of small buckets that grows and shrinks one bucket at a time.
 
 Resizing one dict of ten million keys blocks the server for a second. This table spreads the keys over buckets
-of about 64 (`redoubt.data.native.entries`), selected by the low bits of the key's cached hash. The directory
-doubles incrementally by linear hashing (Litwin, 1980). Each split moves half of one bucket to a new bucket at
-the end. Buckets that the current round has not split yet are addressed with one bit less.
+of about 64 (`redoubt.data.native.buckets.entries`), selected by the low bits of the key's cached hash. The
+directory doubles incrementally by linear hashing (Litwin, 1980). Each split moves half of one bucket to a new
+bucket at the end. Buckets that the current round has not split yet are addressed with one bit less.
 
 SCAN visits the keys in the order of their bit-reversed hashes, and the cursor is a position in that order. A
 bucket covers one contiguous range of the order, and a split halves the range. The cursor is therefore
@@ -20,10 +20,17 @@ from typing import Any, Final
 
 from mypy_extensions import i64, mypyc_attr
 
-from redoubt.data.native.entries import EXPIRIES, FREQUENCIES, Entries, Numbers, bucket_in, scan_entries
-from redoubt.data.native.gc_tracking import untracked
-from redoubt.data.native.glob_match import Matcher
-from redoubt.data.native.list_growth import grown
+from redoubt.data.native.buckets.entries import (
+    EXPIRIES,
+    FREQUENCIES,
+    Entries,
+    Numbers,
+    bucket_in,
+    scan_entries,
+)
+from redoubt.data.native.memory.gc_tracking import untracked
+from redoubt.data.native.memory.list_growth import grown
+from redoubt.data.native.text.glob_match import Matcher
 
 # Small enough for fast splits, and large enough that a bucket's access order approximates global LRU. Buckets
 # of 16 keys lose up to a point of hit rate.

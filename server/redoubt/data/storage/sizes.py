@@ -1,15 +1,15 @@
 """The number of bytes that keys, strings and buckets occupy.
 
-In the compiled server these are parts of packed entries (`redoubt.data.native.entries`). In the interpreted
-server they are CPython objects on a 64-bit machine.
+In the compiled server these are parts of packed entries (`redoubt.data.native.buckets.entries`). In the
+interpreted server they are CPython objects on a 64-bit machine.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from redoubt.data.native import entries
-from redoubt.data.native.object_sizes import INTEGER_BYTES, size_of_length
+from redoubt.data.native.buckets import entries
+from redoubt.data.native.memory.object_sizes import INTEGER_BYTES, size_of_length
 
 # Whether keys and short values are packed into their bucket, which is fixed for a build.
 PACKED: Final = bool(entries.IS_PACKED)

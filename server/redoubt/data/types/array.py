@@ -9,7 +9,7 @@ from typing import Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.data.native.sparse_slots import Slots
+from redoubt.data.native.arrays.sparse_slots import Slots
 from redoubt.data.types.digest import Digest
 from redoubt.data.types.value import STRUCTURE_BYTES, SnapshotView, Structure
 

@@ -14,7 +14,7 @@ from typing import Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.data.native import bloom_ops
+from redoubt.data.native.probabilistic import bloom_ops
 from redoubt.data.types.digest import Digest
 from redoubt.data.types.value import PAGE_BYTES, GrowableText, SnapshotView, Structure, TextView
 

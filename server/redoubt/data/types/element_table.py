@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.data.native.entries import Entries, append_keys, discard, put
+from redoubt.data.native.buckets.entries import Entries, append_keys, discard, put
 from redoubt.data.storage.hash_table import (
     KEYS_PER_BUCKET,
     RANDOM_TRIES_MAX,

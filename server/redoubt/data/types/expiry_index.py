@@ -12,7 +12,7 @@ from typing import Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.data.native.zadd_outcome import SAME
+from redoubt.data.native.sorted_sets.zadd_outcome import SAME
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes
 from redoubt.data.types.sorted_set import Bound, SortedSet

@@ -25,7 +25,7 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.data.encodings import listpack
 from redoubt.data.encodings.listpack import EMPTY, FIRST
-from redoubt.data.native import listpack_batch, listpack_ops
+from redoubt.data.native.listpacks import listpack_batch, listpack_ops
 from redoubt.data.storage.compression import Compression
 from redoubt.data.storage.hash_table import Bucket, Table
 from redoubt.data.storage.limits import Limits

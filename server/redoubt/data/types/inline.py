@@ -1,8 +1,9 @@
 """Convert small hashes, sets, sorted sets, lists and JSON documents to and from their inline form.
 
 For a hash of five fields, the objects take as much memory as the fields. The compiled server therefore stores
-a short listpack or intset directly in the key's entry, after a type byte (`redoubt.data.native.entries`).
-Each lookup creates a new temporary object, and `Keyspace.end_change` writes any changes back.
+a short listpack or intset directly in the key's entry, after a type byte
+(`redoubt.data.native.buckets.entries`). Each lookup creates a new temporary object, and `Keyspace.end_change`
+writes any changes back.
 
 The keyspace registers these functions with the entries module.
 """

@@ -27,9 +27,9 @@ from mypy_extensions import mypyc_attr
 from redoubt.data.encodings import listpack
 from redoubt.data.encodings.back_lengths import TEXT_BYTES_MIN, has_disputed_entry, is_disputed
 from redoubt.data.encodings.list_chunk import compressed, is_compressed, is_lone_disputed, plain
-from redoubt.data.native import list_ops, listpack_batch
-from redoubt.data.native.gc_tracking import untracked
-from redoubt.data.native.list_growth import grown
+from redoubt.data.native.listpacks import list_ops, listpack_batch
+from redoubt.data.native.memory.gc_tracking import untracked
+from redoubt.data.native.memory.list_growth import grown
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes
 from redoubt.data.types.digest import OBJECT_LIST, Digest

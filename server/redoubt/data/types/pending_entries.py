@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.data.native.gc_tracking import untracked
+from redoubt.data.native.memory.gc_tracking import untracked
 
 # Bounds the cost of an insert. Smaller chunks would make lookups more expensive.
 CHUNK_IDS_MAX: Final = 512

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from redoubt.data.native.score_index import ScoreIndex
+from redoubt.data.native.sorted_sets.score_index import ScoreIndex
 from redoubt.data.types.element_table import PRESENT, ElementTable
 from redoubt.data.types.value import SnapshotView, Structure
 

@@ -16,7 +16,7 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.data.encodings import intset, listpack
 from redoubt.data.encodings.integers import parse_integer
-from redoubt.data.native import intset_ops, listpack_batch, listpack_ops
+from redoubt.data.native.listpacks import intset_ops, listpack_batch, listpack_ops
 from redoubt.data.storage.hash_table import Table
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes

@@ -11,8 +11,8 @@ from collections import deque
 from collections.abc import Iterator
 from typing import Final
 
-from redoubt.data.native.gc_tracking import untracked
-from redoubt.data.native.list_growth import grown
+from redoubt.data.native.memory.gc_tracking import untracked
+from redoubt.data.native.memory.list_growth import grown
 from redoubt.data.storage.hash_table import Bucket, Table
 from redoubt.data.storage.sizes import BUCKET_BYTES, size_of_bytes
 from redoubt.data.types.value import SnapshotView, Structure

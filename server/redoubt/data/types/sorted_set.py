@@ -2,7 +2,7 @@
 
 Within zset-max-listpack-entries and zset-max-listpack-value, one listpack holds alternating members and
 scores, ordered by score and then by member. In a larger set, an `ElementTable` maps members to scores, and
-`redoubt.data.native.score_index` orders the members. A large set never converts back.
+`redoubt.data.native.sorted_sets.score_index` orders the members. A large set never converts back.
 
 Source: Redis `src/t_zset.c`.
 """
@@ -16,10 +16,11 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.data.encodings import listpack
 from redoubt.data.encodings.listpack import EMPTY
-from redoubt.data.native import listpack_ops, packed_scores
-from redoubt.data.native.prefetch import PREFETCH_MIN_TABLE_KEYS, prefetch_keys
-from redoubt.data.native.score_index import ScoreIndex, ScoreIndexBuilder
-from redoubt.data.native.zadd_outcome import ADDED, SAME, UPDATED
+from redoubt.data.native.buckets.prefetch import PREFETCH_MIN_TABLE_KEYS, prefetch_keys
+from redoubt.data.native.listpacks import listpack_ops
+from redoubt.data.native.sorted_sets import packed_scores
+from redoubt.data.native.sorted_sets.score_index import ScoreIndex, ScoreIndexBuilder
+from redoubt.data.native.sorted_sets.zadd_outcome import ADDED, SAME, UPDATED
 from redoubt.data.storage.hash_table import Table
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes

@@ -22,9 +22,9 @@ from typing import Any, Final
 from redoubt.data.encodings import stream_node
 from redoubt.data.encodings.back_lengths import has_disputed_entry
 from redoubt.data.encodings.stream_id import ID_MAX, SEQUENCE_BITS, milliseconds_of, sequence_of
-from redoubt.data.native import stream_ops
-from redoubt.data.native.gc_tracking import untracked
-from redoubt.data.native.list_growth import grown
+from redoubt.data.native.listpacks import stream_ops
+from redoubt.data.native.memory.gc_tracking import untracked
+from redoubt.data.native.memory.list_growth import grown
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes
 from redoubt.data.types.digest import OBJECT_STREAM, Digest

@@ -17,7 +17,7 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.data.encodings import stream_node
 from redoubt.data.encodings.stream_id import ID_MAX
-from redoubt.data.native import stream_ops
+from redoubt.data.native.listpacks import stream_ops
 from redoubt.data.types.stream import Stream
 
 # How a deletion treats the consumer groups' references to an entry.

@@ -17,9 +17,9 @@ from typing import Final
 from mypy_extensions import mypyc_attr
 
 from redoubt.data.encodings.integers import INTEGER_MAX, parse_integer
-from redoubt.data.native import entries
-from redoubt.data.native.object_sizes import FLOAT_BYTES, INTEGER_BYTES
-from redoubt.data.native.text_buffer import read_range, write_range
+from redoubt.data.native.buckets import entries
+from redoubt.data.native.memory.object_sizes import FLOAT_BYTES, INTEGER_BYTES
+from redoubt.data.native.strings.text_buffer import read_range, write_range
 from redoubt.data.storage.compression import CompressedText
 from redoubt.data.storage.hash_table import Table
 from redoubt.data.storage.sizes import PACKED, PACKED_NUMBER_BYTES, size_of_text

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.data.keyspace.compaction import Compaction
 from redoubt.data.keyspace.memory import release_slice
-from redoubt.data.native import heap
+from redoubt.data.native.memory import heap
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState

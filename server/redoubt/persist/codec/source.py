@@ -17,7 +17,7 @@ from typing import Final
 
 from redoubt.data.encodings.back_lengths import forms_in, has_disputed_entry, in_long_form
 from redoubt.data.encodings.listpack import EMPTY
-from redoubt.data.native.string_loader import StringLoader, decompressed, double_at, integer_at
+from redoubt.data.native.strings.string_loader import StringLoader, decompressed, double_at, integer_at
 from redoubt.data.storage.limits import Limits
 from redoubt.persist.codec.checksum import crc64
 from redoubt.persist.codec.constants import (

@@ -15,7 +15,7 @@ from mypy_extensions import mypyc_attr
 from redoubt.data.keyspace.access_hints import store_with_access_hints
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.field_expiry_index import index_field_expiry
-from redoubt.data.native.prefetch import KEYS_MAX, PREFETCH_MIN_TABLE_KEYS, prefetch_keys
+from redoubt.data.native.buckets.prefetch import KEYS_MAX, PREFETCH_MIN_TABLE_KEYS, prefetch_keys
 from redoubt.data.storage.hash_table import RESERVED_AT_ONCE
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.value import Value

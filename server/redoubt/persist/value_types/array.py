@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from redoubt.command_table.type_catalog import ARRAY_INFO
-from redoubt.data.native.sparse_slots import Slots
+from redoubt.data.native.arrays.sparse_slots import Slots
 from redoubt.data.types.array import BATCH_ELEMENTS, INDEX_MAX, ArrayView, SparseArray
 from redoubt.data.types.value import SnapshotView, Value
 from redoubt.persist.codec.constants import TYPE_ARRAY, VERSION_ARRAYS

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from redoubt.command_table.type_catalog import BLOOM_INFO
-from redoubt.data.native.page_release import drop_pages
+from redoubt.data.native.memory.page_release import drop_pages
 from redoubt.data.types.bloom import FILTER_RECORD, BloomFilter, BloomView, SubFilter
 from redoubt.data.types.value import SnapshotView, Value
 from redoubt.persist.codec.module_fields import ModuleSource, ModuleWriter

@@ -22,7 +22,7 @@ from typing import Final
 
 from redoubt.data.encodings import listpack
 from redoubt.data.encodings.integers import INTEGER_MAX, parse_integer
-from redoubt.data.native import listpack_ops
+from redoubt.data.native.listpacks import listpack_ops
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.string import string_bytes
 from redoubt.data.types.value import Value

@@ -16,8 +16,8 @@ from redoubt.data.encodings.json_text import JsonError, has_rounded_number, with
 from redoubt.data.json.builder import Builder, check_length, parse
 from redoubt.data.json.nodes import spliced, text_between, text_of
 from redoubt.data.json.tree import TEXT_BYTES_MAX, Node, depths_in, length_of
-from redoubt.data.native import spent_pages
-from redoubt.data.native.string_loader import StringLoader
+from redoubt.data.native.memory import spent_pages
+from redoubt.data.native.strings.string_loader import StringLoader
 from redoubt.data.types.json_document import JsonDocument, root_in
 from redoubt.data.types.value import SnapshotView, Structure, Value
 from redoubt.persist.codec.module_fields import ModuleSource, ModuleWriter

@@ -19,7 +19,7 @@ from redoubt.command_table.type_catalog import LIST_INFO
 from redoubt.data.encodings import listpack
 from redoubt.data.encodings.list_chunk import is_compressed as is_chunk_compressed
 from redoubt.data.encodings.list_chunk import is_lone_disputed, lzf_data, plain, plain_length
-from redoubt.data.native import listpack_ops
+from redoubt.data.native.listpacks import listpack_ops
 from redoubt.data.types.list import TextList
 from redoubt.data.types.snapshot_views import ChunkView
 from redoubt.data.types.value import SnapshotView, Value

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 from redoubt.command_table.type_catalog import SET_INFO
 from redoubt.data.encodings import intset, listpack
-from redoubt.data.native import listpack_ops
+from redoubt.data.native.listpacks import listpack_ops
 from redoubt.data.types.element_table import PRESENT
 from redoubt.data.types.set import FORM_INTEGERS, FORM_PACKED, MemberSet
 from redoubt.data.types.snapshot_views import TableView

@@ -29,7 +29,7 @@ from redoubt.command_table.type_catalog import STREAM_INFO
 from redoubt.data.encodings.back_lengths import has_disputed_entry, in_short_form
 from redoubt.data.encodings.stream_id import ID_BYTES, ID_MAX, SEQUENCE_MAX, milliseconds_of, sequence_of
 from redoubt.data.encodings.stream_node import live_count
-from redoubt.data.native.stream_ops import format_id, read_entries
+from redoubt.data.native.listpacks.stream_ops import format_id, read_entries
 from redoubt.data.types.pending_entries import IdMap
 from redoubt.data.types.stream import Stream, StreamView
 from redoubt.data.types.stream_group import PENDING_BYTES, Consumer, Group

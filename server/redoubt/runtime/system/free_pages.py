@@ -5,8 +5,8 @@ and a `free` that joins a large free block to the end of the heap. This module d
 of the first, it allocates the free blocks with `malloc`, largest first. Nothing else can use those blocks, so
 their pages can be dropped gradually. Finally, all blocks are freed again.
 
-The slab heap (`redoubt.data.native.heap`) returns its free pages first. Python's arenas and other C libraries
-release their own memory. Sources: mallopt(3), malloc_trim(3), madvise(2), proc(5).
+The slab heap (`redoubt.data.native.memory.heap`) returns its free pages first. Python's arenas and other C
+libraries release their own memory. Sources: mallopt(3), malloc_trim(3), madvise(2), proc(5).
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from redoubt.data.keyspace.lazy_free import LONG_STRING_BYTES
-from redoubt.data.native import heap
+from redoubt.data.native.memory import heap
 
 M_TRIM_THRESHOLD: Final = -1
 M_MMAP_THRESHOLD: Final = -3

@@ -15,7 +15,7 @@ import resource
 from typing import TYPE_CHECKING, Final
 
 from redoubt.build import BUILD
-from redoubt.data.native import heap
+from redoubt.data.native.memory import heap
 from redoubt.runtime.system.cgroup import Cgroup
 from redoubt.runtime.system.limits import PR_SET_THP_DISABLE
 

@@ -15,7 +15,7 @@ from pyroaring import BitMap
 
 from redoubt.commands.arguments import number
 from redoubt.data.algorithms.geohash import LATITUDE_MAX, LONGITUDE_MAX, Shape, cells_around
-from redoubt.data.native import geo_ops
+from redoubt.data.native.sorted_sets import geo_ops
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError
 from redoubt.search.index.columns import Column

@@ -15,7 +15,7 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
-from redoubt.data.native import text_ops
+from redoubt.data.native.text import text_ops
 from redoubt.data.work import Work
 from redoubt.search.index.columns import PAGE_ROWS, Column
 from redoubt.search.index.field_index import VALUES_PER_STEP, FieldIndex, batches

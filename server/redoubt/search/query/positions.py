@@ -17,7 +17,7 @@ import numpy as np
 from numpy.typing import NDArray
 from pyroaring import BitMap
 
-from redoubt.data.native import text_ops
+from redoubt.data.native.text import text_ops
 from redoubt.data.work import Work
 from redoubt.search.index.postings import Floats, as_array, blocks, gathered
 from redoubt.search.index.text_index import Corpus

@@ -14,7 +14,7 @@ from typing import Final
 import numpy as np
 from pyroaring import BitMap
 
-from redoubt.data.native import text_ops
+from redoubt.data.native.text import text_ops
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError
 from redoubt.search.index.corpus_statistics import Statistics

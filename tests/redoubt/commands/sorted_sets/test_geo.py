@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from redoubt.data.algorithms import geohash
 from redoubt.data.algorithms.geohash import LATITUDE_MAX, LONGITUDE_MAX, Shape
-from redoubt.data.native import geo_ops
+from redoubt.data.native.sorted_sets import geo_ops
 from redoubt.resp.replies import Double, ErrorReply, encoded
 from tests.redoubt.commands.recorded import Recorded
 

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from redoubt.data.native import score_index
+from redoubt.data.native.sorted_sets import score_index
 from testbed.processes import ROOT, environment
 from tests.redoubt.twins import load_source
 

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from redoubt.data.key_slot import key_slot
-from redoubt.data.native.geo_ops import distance
+from redoubt.data.native.sorted_sets.geo_ops import distance
 from redoubt.data.work import finish
 from redoubt.search.languages import LANGUAGES
 from tests.redoubt.search.index.indexed import Indexed

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from itertools import islice
 from typing import Final, NamedTuple
 
-from redoubt.data.native.geo_ops import distance
+from redoubt.data.native.sorted_sets.geo_ops import distance
 from redoubt.resp.replies import CommandError
 from redoubt.search.pipeline.expressions import times
 from redoubt.search.pipeline.expressions.operators import operand

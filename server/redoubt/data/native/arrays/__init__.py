@@ -1,0 +1,1 @@
+"""The kernel that stores arrays. Start with `sparse_slots.py`."""

@@ -1,0 +1,263 @@
+# cython: language_level=3, boundscheck=False, wraparound=False, initializedcheck=False, cdivision=True
+# cython: binding=False, always_allow_keywords=False
+"""The compiled version of `inline_ops.py`, which documents the interface.
+
+Each write builds the new listpack on the stack and then replaces the stored value. A type byte precedes the
+listpack. The INLINE constants in `redoubt.data.types.value` define the type bytes.
+"""
+
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
+from libc.stdint cimport int64_t, uint8_t, uint16_t, uint32_t
+from libc.string cimport memcpy, memmove
+
+from redoubt.data.native.buckets.entries cimport find_inline, object_at, replace_inline
+from redoubt.data.native.listpacks.listpack_codec cimport (
+    PACK_HEADER_BYTES,
+    decode_text,
+    encode,
+    encode_integer,
+    entry_end,
+    find_entry,
+    last_entry,
+    read_integer,
+)
+from redoubt.data.native.listpacks.listpack_edit cimport (
+    CORRUPT,
+    SAME,
+    Edit,
+    apply_edit,
+    decode_score,
+    plan_pop,
+    plan_put_field,
+    plan_put_score,
+    plan_splice,
+)
+
+cdef enum:
+    # The limit for the type byte and the listpack together.
+    INLINE_BYTES_MAX = 255
+    # A longer string cannot be stored inline. The entries of two such strings fit into the scratch buffer.
+    TEXT_MAX = 240
+    SCRATCH_BYTES = 512
+    INTSET_HEADER_BYTES = 8
+    # A double represents every decimal number with up to this many digits without loss.
+    EXACT_DIGITS = 15
+    # With more decimal places, the canonical form of a score can have an exponent.
+    DECIMALS_MAX = 6
+
+
+cdef inline const uint8_t *_end_of(const uint8_t *pack) noexcept nogil:
+    cdef uint32_t size
+    memcpy(&size, pack, sizeof(size))
+    return pack + size
+
+
+cdef inline uint32_t _count_of(const uint8_t *pack) noexcept nogil:
+    return pack[4] | <uint32_t>pack[5] << 8
+
+
+cdef object _commit(object values, Py_ssize_t position, const uint8_t *pack, const Edit *edit, object result):
+    # Store the edited listpack. Return the result and the growth in bytes, or None if the listpack is too
+    # long to stay inline.
+    cdef uint8_t packed[INLINE_BYTES_MAX]
+    cdef int size_before = _end_of(pack) - pack
+    if edit.size >= INLINE_BYTES_MAX:
+        return None
+    packed[0] = (pack - 1)[0]
+    apply_edit(edit, packed + 1)
+    replace_inline(values, position, packed, 1 + edit.size)
+    return result, <int>edit.size - size_before
+
+
+def push(values, bytes key not None, bytes text not None, bint is_first):
+    cdef Py_ssize_t position
+    cdef Edit edit
+    cdef uint8_t entry[SCRATCH_BYTES]
+    cdef size_t size
+    cdef const uint8_t *pack = find_inline(values, key, c"l", &position)
+    cdef const uint8_t *at
+    if pack == NULL:
+        return object_at(values, position)
+    if PyBytes_GET_SIZE(text) > TEXT_MAX:
+        return None
+    size = encode(PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text), entry)
+    at = pack + PACK_HEADER_BYTES if is_first else _end_of(pack) - 1
+    plan_splice(&edit, pack, at, at, _end_of(pack), entry, size, 1)
+    return _commit(values, position, pack, &edit, _count_of(pack) + 1)
+
+
+def pop(values, bytes key not None, bint is_first):
+    cdef Py_ssize_t position
+    cdef Edit edit
+    cdef const uint8_t *pack = find_inline(values, key, c"l", &position)
+    cdef const uint8_t *entry
+    if pack == NULL:
+        return object_at(values, position)
+    if _count_of(pack) < 2:
+        return None
+    entry = plan_pop(&edit, pack, _end_of(pack), is_first)
+    return None if entry == NULL else _commit(values, position, pack, &edit, decode_text(entry))
+
+
+def field(values, bytes key not None, bytes name not None):
+    cdef Py_ssize_t position
+    cdef uint8_t entry[SCRATCH_BYTES]
+    cdef size_t size
+    cdef const uint8_t *pack = find_inline(values, key, c"h", &position)
+    cdef const uint8_t *past
+    cdef const uint8_t *found
+    if pack == NULL or PyBytes_GET_SIZE(name) > TEXT_MAX:
+        return None
+    size = encode(PyBytes_AS_STRING(name), PyBytes_GET_SIZE(name), entry)
+    past = _end_of(pack) - 1
+    found = find_entry(pack + PACK_HEADER_BYTES, past, entry, size, 2)
+    return None if found == NULL or entry_end(found + size, past) == NULL else decode_text(found + size)
+
+
+def put_field(values, bytes key not None, bytes name not None, bytes value not None):
+    cdef Py_ssize_t position
+    cdef Edit edit
+    cdef uint8_t pair[SCRATCH_BYTES]
+    cdef size_t name_size, size
+    cdef int is_new
+    cdef const uint8_t *pack = find_inline(values, key, c"h", &position)
+    if pack == NULL or PyBytes_GET_SIZE(name) > TEXT_MAX or PyBytes_GET_SIZE(value) > TEXT_MAX:
+        return None
+    name_size = encode(PyBytes_AS_STRING(name), PyBytes_GET_SIZE(name), pair)
+    size = name_size + encode(PyBytes_AS_STRING(value), PyBytes_GET_SIZE(value), pair + name_size)
+    is_new = plan_put_field(&edit, pack, _end_of(pack), pair, name_size, size)
+    return None if is_new == CORRUPT else _commit(values, position, pack, &edit, is_new)
+
+
+def add_member(values, bytes key not None, bytes member not None):
+    cdef Py_ssize_t position
+    cdef Edit edit
+    cdef uint8_t entry[SCRATCH_BYTES]
+    cdef size_t size
+    cdef const uint8_t *pack = find_inline(values, key, c"s", &position)
+    cdef const uint8_t *past
+    if pack == NULL:
+        found = object_at(values, position)
+        return _add_integer(values, key, member) if found is None and position >= 0 else found
+    if PyBytes_GET_SIZE(member) > TEXT_MAX:
+        return None
+    size = encode(PyBytes_AS_STRING(member), PyBytes_GET_SIZE(member), entry)
+    past = _end_of(pack) - 1
+    if find_entry(pack + PACK_HEADER_BYTES, past, entry, size, 1) != NULL:
+        return 0, 0
+    plan_splice(&edit, pack, past, past, past + 1, entry, size, 1)
+    return _commit(values, position, pack, &edit, 1)
+
+
+cdef object _add_integer(object values, bytes key, bytes member):
+    # Add a member to an intset: a header with the integer width and the count, followed by sorted integers.
+    cdef Py_ssize_t position
+    cdef uint8_t packed[INLINE_BYTES_MAX]
+    cdef int64_t number
+    cdef int64_t other = 0
+    cdef const uint8_t *pack = find_inline(values, key, c"i", &position)
+    cdef uint32_t width, shift, count, at, trailing
+    if pack == NULL or not read_integer(PyBytes_AS_STRING(member), PyBytes_GET_SIZE(member), &number):
+        return None
+    width = pack[0]
+    shift = 8 * (8 - width)
+    memcpy(&count, pack + 4, sizeof(count))
+    trailing = width * count
+    if number != number << shift >> shift or 1 + INTSET_HEADER_BYTES + trailing + width > INLINE_BYTES_MAX:
+        return None
+    at = INTSET_HEADER_BYTES
+    while trailing:
+        memmove(<uint8_t *>&other + 8 - width, pack + at, width)
+        if other >> shift >= number:
+            break
+        at += width
+        trailing -= width
+    if trailing and other >> shift == number:
+        return 0, 0
+    memmove(packed, pack - 1, 1 + at)
+    memmove(packed + 1 + at, &number, width)
+    memmove(packed + 1 + at + width, pack + at, trailing)
+    count += 1
+    memcpy(packed + 5, &count, sizeof(count))
+    replace_inline(values, position, packed, 1 + INTSET_HEADER_BYTES + width * count)
+    return 1, width
+
+
+cdef size_t _encode_score(const char *text, Py_ssize_t length, double *score, uint8_t *entry) noexcept nogil:
+    # Parse a score that is a whole number or a decimal in canonical form, and write its listpack entry.
+    # Return the size of the entry, or 0 for any other spelling.
+    cdef bint is_negative = length > 0 and text[0] == c"-"
+    cdef int64_t number = 0
+    cdef int64_t scale = 1
+    cdef Py_ssize_t point = -1
+    cdef Py_ssize_t at
+    if not is_negative < length <= EXACT_DIGITS + 1:
+        return 0
+    for at in range(is_negative, length):
+        if c"0" <= text[at] <= c"9":
+            number = number * 10 + (text[at] - c"0")
+            scale *= 10 if point >= 0 else 1
+        elif text[at] == c"." and point < 0:
+            point = at
+        else:
+            return 0
+    if is_negative:
+        number = -number
+    if point < 0:
+        score[0] = number
+        return encode_integer(number, entry) if length - is_negative <= EXACT_DIGITS else 0
+    # The canonical form has an integer part without leading zeros, no trailing zero and no exponent.
+    if point == is_negative or (text[is_negative] == c"0" and point > is_negative + 1):
+        return 0
+    if text[length - 1] == c"0" or not 0 < length - 1 - point <= DECIMALS_MAX:
+        return 0
+    score[0] = <double>number / <double>scale
+    return encode(text, length, entry)
+
+
+def put_score(values, bytes key not None, bytes score not None, bytes member not None):
+    cdef Py_ssize_t position
+    cdef Edit edit
+    cdef uint8_t pair[SCRATCH_BYTES]
+    cdef size_t member_size, score_size
+    cdef double new_score
+    cdef int outcome
+    cdef const uint8_t *pack = find_inline(values, key, c"z", &position)
+    if pack == NULL or PyBytes_GET_SIZE(member) > TEXT_MAX:
+        return None
+    member_size = encode(PyBytes_AS_STRING(member), PyBytes_GET_SIZE(member), pair)
+    score_size = _encode_score(
+        PyBytes_AS_STRING(score), PyBytes_GET_SIZE(score), &new_score, pair + member_size
+    )
+    if not score_size:
+        return None
+    outcome = plan_put_score(
+        &edit, pack, _end_of(pack), member, new_score, pair, member_size, member_size + score_size
+    )
+    if outcome == CORRUPT:
+        return None
+    return (SAME, 0) if outcome == SAME else _commit(values, position, pack, &edit, outcome)
+
+
+def pop_member(values, bytes key not None, bint is_lowest):
+    cdef Py_ssize_t position
+    cdef Edit edit
+    cdef const uint8_t *pack = find_inline(values, key, c"z", &position)
+    cdef const uint8_t *past
+    cdef const uint8_t *entry
+    cdef const uint8_t *score
+    if pack == NULL:
+        return object_at(values, position)
+    if _count_of(pack) < 4:
+        return None
+    past = _end_of(pack) - 1
+    entry = pack + PACK_HEADER_BYTES
+    if not is_lowest:
+        score = last_entry(entry, past)
+        entry = NULL if score == NULL else last_entry(entry, score)
+    score = NULL if entry == NULL else entry_end(entry, past)
+    past = NULL if score == NULL else entry_end(score, past)
+    if past == NULL:
+        return None
+    plan_splice(&edit, pack, entry, past, _end_of(pack), entry, 0, -2)
+    return _commit(values, position, pack, &edit, (decode_text(entry), decode_score(score)))

@@ -1,0 +1,1 @@
+"""Kernels for the listpacks and intsets of hashes, sets, lists and streams. Start with `listpack_ops.py`."""

@@ -1,0 +1,1 @@
+"""Kernels that allocate, measure and release memory. Start with `heap.py`."""

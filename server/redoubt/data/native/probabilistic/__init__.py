@@ -1,0 +1,1 @@
+"""Kernels for Bloom filters (`bloom_ops.py`) and HyperLogLogs (`hll_ops.py`)."""

@@ -1,0 +1,1 @@
+"""Kernels for both encodings of a sorted set, and for geospatial scores. Start with `score_index.py`."""

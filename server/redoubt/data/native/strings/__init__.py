@@ -1,0 +1,1 @@
+"""Kernels that load and edit string values, including bitmaps. Start with `text_buffer.py`."""
