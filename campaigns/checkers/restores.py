@@ -25,7 +25,7 @@ import redis
 from campaigns.workloads.registers import Operation
 from devcluster.deployment import Deployment
 from devcluster.workloads.dataset import BATCH
-from redoubt.client.transfer.formatting import time_text
+from redoubt.toolkit.transfer.formatting import time_text
 from testbed.archive_store import ArchiveStore, source_of
 
 LATE_S: Final = 1.0

@@ -19,7 +19,7 @@ TOOLS: Final = {
     "backup": "runs in its own Pods, and its libraries are not in the server image",
     "follow": "mostly waits for servers",
     "cli": "is interactive",
-    "client": "connects the three tools above to servers",
+    "toolkit": "connects the three tools above to servers",
 }
 INTERPRETED: Final = {
     **TOOLS,

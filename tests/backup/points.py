@@ -7,12 +7,12 @@ from dataclasses import dataclass, field
 
 from redoubt.backup.restore.restore import Restored, restore
 from redoubt.backup.restore.restore_point import ShardData
-from redoubt.client.nodes import SlotRange
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer import targets
-from redoubt.client.transfer.progress import Progress
 from redoubt.data.types.value import Value
 from redoubt.persist.rdb.reader import RdbSink
+from redoubt.toolkit.nodes import SlotRange
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer import targets
+from redoubt.toolkit.transfer.progress import Progress
 from testbed.process_cluster import address
 from testbed.processes import ServerProcess
 

@@ -13,9 +13,9 @@ from redoubt.backup.archive import archiver as supervision
 from redoubt.backup.archive.discovery import Master
 from redoubt.backup.archive.marks import ALL_SLOTS
 from redoubt.backup.archive.shard_reader import ShardReader
-from redoubt.client.options import ConnectionOptions
 from redoubt.data.key_slot import key_slot
 from redoubt.resp.replies import OK
+from redoubt.toolkit.options import ConnectionOptions
 from testbed.preloaded import server_process
 from testbed.process_cluster import (
     CLUSTER,

@@ -10,7 +10,7 @@ from redoubt.backup.archive import replay, selection
 from redoubt.backup.stores.buckets import StoreOptions
 from redoubt.backup.stores.store import Store
 from redoubt.backup.times import precise_time_text
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 from testbed.preloaded import server_process
 from testbed.process_cluster import HOST, address, ask, contents
 from tests.backup.archives import archiving, ranges, reached, restored

@@ -15,10 +15,10 @@ from redoubt.backup.archive.retention import expired
 from redoubt.backup.archive.scanner import CHUNK_BYTES, Scanner
 from redoubt.backup.archive.settings import Settings
 from redoubt.backup.format.manifest import Manifest
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.errors import TransferError
 from redoubt.persist.replay.markers import slots_ping, time_ping
 from redoubt.resp.replies import encode_command
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.errors import TransferError
 
 ONE, TWO = 0b01, 0b10
 REST = ALL_SLOTS & ~ONE

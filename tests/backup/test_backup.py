@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from redoubt.backup.format.manifest import MANIFEST
-from redoubt.client.transfer.targets import RESTORE_MARKER_KEY
+from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, address, ask, backup, cluster, contents, fill, outcome, owner
 from testbed.processes import WAIT_S_MAX, ServerProcess, environment, redis_process, until

@@ -11,7 +11,7 @@ import pytest
 from redoubt.backup.stores import bucket_client
 from redoubt.backup.stores.buckets import TIMEOUT_S, StoreOptions, virtual_host
 from redoubt.backup.stores.store import Store
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 from testbed.s3 import CREDENTIALS
 from tests.backup.clock import Clock
 from tests.backup.fake_bucket import LOST, Answer, FakeBucket, Request, error, fake_bucket

@@ -14,8 +14,8 @@ from redoubt.backup.format import catalogue
 from redoubt.backup.format.catalogue import MARKER
 from redoubt.backup.stores.buckets import StoreOptions
 from redoubt.backup.stores.store import Store
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, address, backup, files, outcome
 

@@ -11,7 +11,7 @@ import pytest
 
 from redoubt.backup.stores.buckets import StoreOptions
 from redoubt.backup.stores.store import Store
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 from testbed.preloaded import server_process
 from testbed.process_cluster import address, ask, backup, outcome
 from tests.backup.clouds import Cloud, azure, google

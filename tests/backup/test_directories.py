@@ -10,7 +10,7 @@ import pytest
 
 from redoubt.backup.stores.buckets import StoreOptions
 from redoubt.backup.stores.store import Store
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 from testbed.process_cluster import files
 
 

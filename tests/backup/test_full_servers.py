@@ -13,10 +13,10 @@ import pytest
 from redoubt.backup import scratch_server
 from redoubt.backup.restore import large_values
 from redoubt.backup.restore.verify import verify
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.progress import Progress
 from redoubt.persist.rdb import payload
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.progress import Progress
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, address, ask, backup
 from testbed.processes import ServerProcess

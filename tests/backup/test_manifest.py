@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from redoubt.backup.format.manifest import encode_manifest, read_manifest, seal, unseal
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 FIXTURES = Path(__file__).parents[1] / "compatibility" / "e5de73c"
 FORMAT_1 = (FIXTURES / "backup-cluster" / "store" / "nightly" / "manifest.json").read_bytes()

@@ -12,9 +12,9 @@ from redoubt.backup.arguments import parser as backup_parser
 from redoubt.backup.program import VERBS, run
 from redoubt.backup.stores.buckets import StoreOptions
 from redoubt.backup.stores.store import Store
-from redoubt.client.transfer import error_hints, monitoring
-from redoubt.client.transfer.errors import TransferError
 from redoubt.follow.program import _parser as follow_parser
+from redoubt.toolkit.transfer import error_hints, monitoring
+from redoubt.toolkit.transfer.errors import TransferError
 from redoubt_operator.plan.manifests.job_pods import REPORT_PATH
 from testbed.s3 import CREDENTIALS
 from tests.backup.fake_bucket import fake_bucket

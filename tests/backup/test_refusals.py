@@ -23,8 +23,8 @@ from redoubt.backup.format import catalogue
 from redoubt.backup.format.manifest import MANIFEST, seal, unseal
 from redoubt.backup.stores.buckets import StoreOptions
 from redoubt.backup.stores.store import Store
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 from testbed.preloaded import BACKUP, Program, server_process
 from testbed.process_cluster import CLUSTER, HOST, address, ask, backup, files, outcome
 from testbed.processes import WAIT_S_MAX, ServerProcess, environment, until

@@ -15,10 +15,10 @@ from typing import Any
 import pytest
 
 from redoubt.backup.format.packing import new_key
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.targets import RESTORE_MARKER_KEY
 from redoubt.data.types.value import Value
 from redoubt.persist.rdb import payload
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY
 from testbed.preloaded import SERVERS, server_process
 from testbed.process_cluster import (
     AT_ONCE,

@@ -12,11 +12,11 @@ import pytest
 
 from redoubt.backup.restore.verify import verify
 from redoubt.backup.scratch_server import scratch_server
-from redoubt.client.transfer.connections import info_fields
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.progress import Progress
-from redoubt.client.transfer.targets import Master
 from redoubt.resp.replies import encode_command
+from redoubt.toolkit.transfer.connections import info_fields
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.progress import Progress
+from redoubt.toolkit.transfer.targets import Master
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, address, ask, outcome
 from testbed.processes import environment, until

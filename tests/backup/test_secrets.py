@@ -15,10 +15,10 @@ import pytest
 from redoubt.backup.format.packing import new_key, read_identity, read_recipient
 from redoubt.backup.stores.buckets import StoreOptions
 from redoubt.backup.stores.store import Store
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import TransferClient
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.login_options import add_login, login_of
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import TransferClient
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.login_options import add_login, login_of
 from testbed.preloaded import server_process
 from testbed.process_cluster import HOST
 from testbed.s3 import CREDENTIALS

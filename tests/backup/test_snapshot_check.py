@@ -9,13 +9,13 @@ from random import Random
 import pytest
 
 from redoubt.backup.create.snapshot_check import WHOLE_BYTES_MAX, SnapshotCheck
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.data.encodings import listpack
 from redoubt.persist.codec.encoding import write_length, write_text
 from redoubt.persist.rdb.payload import FOOTER_BYTES, sealed
 from redoubt.persist.snapshot.forkless import begin_snapshot, drained
 from redoubt.persist.value_types.registry import TYPES
 from redoubt.resp.replies import OK, ErrorReply
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, address, ask, backup, files
 from tests.redoubt.harness import Harness

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from redoubt.client.transfer import spool
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.spool import Spool
+from redoubt.toolkit.transfer import spool
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.spool import Spool
 
 
 @pytest.fixture(autouse=True)

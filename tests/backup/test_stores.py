@@ -19,7 +19,7 @@ import pytest
 
 from redoubt.backup.stores.buckets import StoreOptions
 from redoubt.backup.stores.store import Store
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 from testbed.ports import free_port
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, address, ask, backup, outcome

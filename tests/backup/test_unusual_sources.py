@@ -14,10 +14,10 @@ from redoubt.backup.create import snapshots
 from redoubt.backup.create.create import BackupRequest, create
 from redoubt.backup.stores.buckets import StoreOptions
 from redoubt.backup.stores.store import Store
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.disconnections import describe_change
-from redoubt.client.transfer.errors import TransferError
-from redoubt.client.transfer.progress import Progress
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.disconnections import describe_change
+from redoubt.toolkit.transfer.errors import TransferError
+from redoubt.toolkit.transfer.progress import Progress
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, HOST, address, ask, backup
 from testbed.processes import ServerProcess, redis_process, until

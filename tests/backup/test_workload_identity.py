@@ -14,7 +14,7 @@ import pytest
 from redoubt.backup.stores.buckets import StoreOptions
 from redoubt.backup.stores.credentials import ROLE, read_credentials, usable_credentials
 from redoubt.backup.stores.store import Store
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 from testbed.process_cluster import outcome
 from tests.backup.fake_bucket import LOST, Answer, FakeBucket, fake_bucket
 

@@ -14,9 +14,9 @@ import pytest
 
 from devcluster.deployment import TIMEOUT_S, Deployment
 from devcluster.faults import Fault
-from redoubt.client.connection import Client
-from redoubt.client.options import ConnectionOptions
 from redoubt.resp.replies import encode_command
+from redoubt.toolkit.connection import Client
+from redoubt.toolkit.options import ConnectionOptions
 from redoubt_operator.model.names import API_VERSION, BACKUP_KIND, PORT_CLIENT
 from testbed.prometheus import running_prometheus, shipped_rules
 from testbed.s3 import CREDENTIALS

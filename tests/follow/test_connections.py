@@ -7,9 +7,9 @@ import threading
 
 import pytest
 
-from redoubt.client.connection import LinkError
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import TransferClient
+from redoubt.toolkit.connection import LinkError
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import TransferClient
 
 
 def test_a_server_that_closes_a_plain_connection_may_require_tls() -> None:

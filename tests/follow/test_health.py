@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.follow.health import check_health
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 from testbed.follow import following
 from testbed.process_cluster import AT_ONCE, address
 from testbed.processes import redis_process

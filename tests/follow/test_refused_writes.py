@@ -7,14 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import node_at
-from redoubt.client.transfer.errors import Reason
-from redoubt.client.transfer.progress import Progress
-from redoubt.client.transfer.replication_link import ReplicationLink
-from redoubt.client.transfer.source import SourceShard
 from redoubt.follow import target_shards
 from redoubt.follow.full_sync import copy
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import node_at
+from redoubt.toolkit.transfer.errors import Reason
+from redoubt.toolkit.transfer.progress import Progress
+from redoubt.toolkit.transfer.replication_link import ReplicationLink
+from redoubt.toolkit.transfer.source import SourceShard
 from testbed.follow import everything, following, published, set_keys
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, address, ask

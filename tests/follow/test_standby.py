@@ -10,11 +10,11 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.source import SourceTopology
 from redoubt.data.key_slot import key_slot
 from redoubt.follow.follower import Follower, Settings
 from redoubt.follow.target_shards import Target, connect
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.source import SourceTopology
 from testbed.follow import everything, following, set_keys
 from testbed.ports import free_port
 from testbed.preloaded import server_process

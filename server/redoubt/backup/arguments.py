@@ -10,11 +10,11 @@ from typing import Any, Final
 
 from redoubt.backup.stores.buckets import TIMEOUT_S
 from redoubt.backup.times import parse_duration, parse_time
-from redoubt.client.transfer.errors import EXIT_CODES
-from redoubt.client.transfer.login_options import add_login
-from redoubt.client.transfer.monitoring import add_monitoring
-from redoubt.client.transfer.option_aliases import add_renamed
 from redoubt.persist.codec.formats import FORMATS, NEWEST
+from redoubt.toolkit.transfer.errors import EXIT_CODES
+from redoubt.toolkit.transfer.login_options import add_login
+from redoubt.toolkit.transfer.monitoring import add_monitoring
+from redoubt.toolkit.transfer.option_aliases import add_renamed
 from redoubt.version import REDOUBT_VERSION
 
 UNITS: Final = {"K": 1 << 10, "M": 1 << 20, "G": 1 << 30}

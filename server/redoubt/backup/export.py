@@ -15,8 +15,6 @@ from typing import Final
 
 from redoubt.backup.format.packing import Output
 from redoubt.backup.scratch_server import VALUE_BYTES_MAX
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.targets import key_text
 from redoubt.data.encodings.back_lengths import LONG_FORM, SHORT_FORM
 from redoubt.data.types.array import SparseArray
 from redoubt.data.types.hash import Hash
@@ -27,6 +25,8 @@ from redoubt.persist.codec.formats import RdbFormat
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
 from redoubt.persist.rdb.writer import WARNINGS_MAX, RdbWriter, warn_of_exported_key
 from redoubt.persist.value_types.registry import type_of
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.targets import key_text
 
 log = logging.getLogger("redoubt")
 

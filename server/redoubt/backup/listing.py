@@ -13,7 +13,7 @@ from redoubt.backup.archive.ranges import Range, as_json, gaps, range_text
 from redoubt.backup.format import catalogue
 from redoubt.backup.format.manifest import Manifest
 from redoubt.backup.stores.store import Store
-from redoubt.client.transfer.formatting import size_text, time_text
+from redoubt.toolkit.transfer.formatting import size_text, time_text
 
 HEADINGS: Final = ("NAME", "CREATED", "SHARDS", "KEYS", "SIZE", "STORED", "ENCRYPTED", "UNTIL", "SOURCE")
 

@@ -37,16 +37,16 @@ from redoubt.backup.stores.buckets import StoreOptions
 from redoubt.backup.stores.credentials import read_credentials
 from redoubt.backup.stores.store import Store
 from redoubt.backup.times import precise_time_text
-from redoubt.client.connection import LinkError
-from redoubt.client.nodes import ClusterError
-from redoubt.client.transfer import targets
-from redoubt.client.transfer.connections import node_at, transfer_error
-from redoubt.client.transfer.errors import EXIT_TEMPORARY, TEMPORARY_REASONS, Reason, TransferError
-from redoubt.client.transfer.formatting import size_text, time_text
-from redoubt.client.transfer.login_options import login_of
-from redoubt.client.transfer.monitoring import report, report_error, serve_progress
-from redoubt.client.transfer.progress import Progress
 from redoubt.persist.codec.formats import FORMATS
+from redoubt.toolkit.connection import LinkError
+from redoubt.toolkit.nodes import ClusterError
+from redoubt.toolkit.transfer import targets
+from redoubt.toolkit.transfer.connections import node_at, transfer_error
+from redoubt.toolkit.transfer.errors import EXIT_TEMPORARY, TEMPORARY_REASONS, Reason, TransferError
+from redoubt.toolkit.transfer.formatting import size_text, time_text
+from redoubt.toolkit.transfer.login_options import login_of
+from redoubt.toolkit.transfer.monitoring import report, report_error, serve_progress
+from redoubt.toolkit.transfer.progress import Progress
 
 Outcome = tuple[dict[str, Any], str]  # The JSON result and the text result.
 

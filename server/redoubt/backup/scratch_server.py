@@ -17,13 +17,13 @@ from pathlib import Path
 from typing import Final
 
 from redoubt.backup.scratch_process import DAMAGE_FILE
-from redoubt.client import sync
-from redoubt.client.connection import LinkError
-from redoubt.client.nodes import ClusterError, Node
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import TransferClient, info_fields
-from redoubt.client.transfer.disconnections import describe_change, server_state
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit import sync
+from redoubt.toolkit.connection import LinkError
+from redoubt.toolkit.nodes import ClusterError, Node
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import TransferClient, info_fields
+from redoubt.toolkit.transfer.disconnections import describe_change, server_state
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 DATABASES: Final = 10000
 """The largest value that the `databases` directive accepts."""

@@ -18,8 +18,8 @@ from enum import Enum
 from typing import Any, Final, NamedTuple
 
 from redoubt.cli.mode_table import MODES, Mode, ModeOption
-from redoubt.client.options import ConnectionOptions
 from redoubt.resp.inline import split_words
+from redoubt.toolkit.options import ConnectionOptions
 
 
 class UsageError(Exception):

@@ -13,8 +13,8 @@ from typing import Final
 
 from redoubt.cli.options import Options, UsageError, parse, usage
 from redoubt.cli.session import Session, read_line
-from redoubt.client.connection import LinkError
 from redoubt.resp.inline import split_words
+from redoubt.toolkit.connection import LinkError
 from redoubt.version import REDOUBT_VERSION
 
 PASSWORD_WARNING: Final = (

@@ -11,9 +11,9 @@ from typing import Final
 
 from redoubt.cli.options import Options
 from redoubt.cli.output import csv, encode
-from redoubt.client import sync
-from redoubt.client.connection import Client
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit import sync
+from redoubt.toolkit.connection import Client
 
 ACK_INTERVAL_S: Final = 0.2
 

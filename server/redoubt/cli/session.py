@@ -17,9 +17,9 @@ from redoubt.cli.command_docs import CommandDocs
 from redoubt.cli.command_help import help_text
 from redoubt.cli.options import Options, OutputFormat
 from redoubt.cli.output import decode, encode, format_reply, render
-from redoubt.client.connection import Client, LinkError
 from redoubt.resp.inline import split_words
 from redoubt.resp.replies import ErrorReply, NullArray, Push
+from redoubt.toolkit.connection import Client, LinkError
 
 SUBSCRIBING: Final = (b"SUBSCRIBE", b"PSUBSCRIBE", b"SSUBSCRIBE")
 UNSUBSCRIBING: Final = (b"UNSUBSCRIBE", b"PUNSUBSCRIBE", b"SUNSUBSCRIBE")

@@ -16,8 +16,6 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final
 
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.follower_keys import CONTROL, is_own
 from redoubt.data.key_slot import key_slot
 from redoubt.follow import calls, payloads
 from redoubt.follow.calls import Call, KeyRef
@@ -29,6 +27,8 @@ from redoubt.follow.streams import Stream
 from redoubt.follow.target_shards import Target, TargetShard, advance, require_database, results
 from redoubt.follow.transactions import Result, refusal
 from redoubt.persist.replay.errors import is_index_change
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.follower_keys import CONTROL, is_own
 
 # The spool keeps this much of the applied stream, because a target that fails over may lose recent writes.
 KEPT_BYTES: Final = 64 * 1024 * 1024

@@ -9,16 +9,16 @@ from __future__ import annotations
 
 from typing import Final
 
-from redoubt.client.nodes import ClusterError, ranges
-from redoubt.client.transfer import error_hints
-from redoubt.client.transfer.connections import text_of
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.source import SourceShard
 from redoubt.follow import cross_slot
 from redoubt.follow.reader import Reader
 from redoubt.follow.target_shards import Target, TargetShard, require_database, unavailable
 from redoubt.follow.transactions import refusal
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.nodes import ClusterError, ranges
+from redoubt.toolkit.transfer import error_hints
+from redoubt.toolkit.transfer.connections import text_of
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.source import SourceShard
 
 DROP_COUNTERS: Final = (
     "rdb_last_load_keys_expired",

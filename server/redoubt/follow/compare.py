@@ -18,14 +18,14 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import Final
 
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.follower_keys import CONTROL, is_own
 from redoubt.follow.calls import KeyRef
 from redoubt.follow.libraries import copy_libraries, libraries_of, library_differences
 from redoubt.follow.reader import KEYS_AT_ONCE, Reader
 from redoubt.follow.replicators import Replicator
 from redoubt.follow.target_shards import Target, TargetShard
 from redoubt.follow.values import Dumped, difference, has_lost_digits
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.follower_keys import CONTROL, is_own
 
 FEW_KEYS: Final = KEYS_AT_ONCE
 """With so few written keys left, another round would not shorten the write pause."""

@@ -13,12 +13,12 @@ import json
 import time
 from typing import Any, Final
 
-from redoubt.client.nodes import ClusterError, Node
-from redoubt.client.transfer.connections import TransferClient, new_connection
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.follower_keys import CONTROL
 from redoubt.data.key_slot import key_slot
 from redoubt.follow.target_shards import Target, unavailable
+from redoubt.toolkit.nodes import ClusterError, Node
+from redoubt.toolkit.transfer.connections import TransferClient, new_connection
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.follower_keys import CONTROL
 
 STATUS: Final = b"status"
 REQUEST: Final = b"order"

@@ -17,15 +17,15 @@ import time
 from collections.abc import Iterator
 from typing import Any, Final
 
-from redoubt.client.connection import LinkError
-from redoubt.client.nodes import ClusterError
-from redoubt.client.transfer.connections import info_fields, transfer_error
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.follow.checks import Evictions, check_target_slots
 from redoubt.follow.compare import NAMED_MAX, Comparison, Work
 from redoubt.follow.replicators import Replicator
 from redoubt.follow.target_shards import Target, unavailable
 from redoubt.follow.write_fence import WriteFence
+from redoubt.toolkit.connection import LinkError
+from redoubt.toolkit.nodes import ClusterError
+from redoubt.toolkit.transfer.connections import info_fields, transfer_error
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 PAUSE_TIMEOUT_MS: Final = 5_000
 REPLICA_MS_MAX: Final = 1_000

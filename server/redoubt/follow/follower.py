@@ -20,14 +20,6 @@ from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import Any, Final
 
-from redoubt.client.connection import LinkError
-from redoubt.client.nodes import ClusterError, SlotRange
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import transfer_error
-from redoubt.client.transfer.errors import TEMPORARY_REASONS, Reason, TargetIsReplica, TransferError
-from redoubt.client.transfer.progress import Progress
-from redoubt.client.transfer.replication_link import ReplicationLink, StreamPosition
-from redoubt.client.transfer.source import SourceShard, SourceTopology
 from redoubt.follow import ownership, target_shards
 from redoubt.follow.applier import Applier, FullSyncNeeded, Refusals
 from redoubt.follow.checks import (
@@ -50,6 +42,14 @@ from redoubt.follow.streams import Stream
 from redoubt.follow.target_replicas import TargetReplicas
 from redoubt.follow.target_shards import Target
 from redoubt.follow.transactions import Unsupported
+from redoubt.toolkit.connection import LinkError
+from redoubt.toolkit.nodes import ClusterError, SlotRange
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import transfer_error
+from redoubt.toolkit.transfer.errors import TEMPORARY_REASONS, Reason, TargetIsReplica, TransferError
+from redoubt.toolkit.transfer.progress import Progress
+from redoubt.toolkit.transfer.replication_link import ReplicationLink, StreamPosition
+from redoubt.toolkit.transfer.source import SourceShard, SourceTopology
 
 IDLE_S: Final = 0.003
 PROGRESS_S: Final = 1.0

@@ -11,14 +11,6 @@ import threading
 from collections.abc import Callable
 from typing import Final
 
-from redoubt.client.transfer.connections import text_of
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.follower_keys import is_own
-from redoubt.client.transfer.key_sender import Counts, KeySender
-from redoubt.client.transfer.progress import Progress
-from redoubt.client.transfer.replication_link import ReplicationLink, StreamPosition
-from redoubt.client.transfer.source import SourceShard
-from redoubt.client.transfer.targets import key_text
 from redoubt.data.types.value import Structure, Value, type_name
 from redoubt.follow.target_shards import Target, TargetShard
 from redoubt.follow.transactions import refusal
@@ -27,6 +19,14 @@ from redoubt.persist.codec.constants import TYPE_MODULE, CorruptFile, Unsupporte
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
 from redoubt.persist.value_types.registry import type_of
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.transfer.connections import text_of
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.follower_keys import is_own
+from redoubt.toolkit.transfer.key_sender import Counts, KeySender
+from redoubt.toolkit.transfer.progress import Progress
+from redoubt.toolkit.transfer.replication_link import ReplicationLink, StreamPosition
+from redoubt.toolkit.transfer.source import SourceShard
+from redoubt.toolkit.transfer.targets import key_text
 
 CHUNK_BYTES: Final = 256 * 1024
 WAIT_S: Final = 0.5

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.follow.status import LAST_STEPS, STALE_S
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 LAG_S_MAX: Final = STALE_S
 """The default of --max-lag. A main loop that is blocked for this long also reports a stall."""

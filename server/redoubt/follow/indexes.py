@@ -10,7 +10,6 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import replace
 
-from redoubt.client.transfer.connections import text_of
 from redoubt.follow.calls import Call
 from redoubt.follow.reader import NOT_ALLOWED, Reader
 from redoubt.follow.redis_indexes import Entries, SourceCatalog
@@ -18,6 +17,7 @@ from redoubt.follow.target_shards import Target
 from redoubt.resp.replies import CommandError, ErrorReply
 from redoubt.search.schema import parse_definition
 from redoubt.search.service.catalog import INDEX, Record, decode_records, encode_records
+from redoubt.toolkit.transfer.connections import text_of
 
 
 class IndexCopier:

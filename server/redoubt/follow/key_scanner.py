@@ -17,15 +17,15 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.follower_keys import CONTROL, is_own
-from redoubt.client.transfer.source import SourceShard
 from redoubt.follow.calls import KeyRef
 from redoubt.follow.changes import Changes
 from redoubt.follow.notifications import Listener, ListenerLost
 from redoubt.follow.reader import KEYS_AT_ONCE, Reader
 from redoubt.follow.target_shards import Target, require_database
 from redoubt.persist.rdb.payload import BadPayload, UntrustedPayload, restore
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.follower_keys import CONTROL, is_own
+from redoubt.toolkit.transfer.source import SourceShard
 
 EMPTYING: Final = ("flushdb", "flushall", "swapdb")
 CHANGING_GROUPS: Final = (

@@ -13,15 +13,15 @@ import time
 from typing import Any, Final
 from uuid import uuid4
 
-from redoubt.client.connection import LinkError
-from redoubt.client.nodes import ClusterError
-from redoubt.client.transfer.connections import new_connection, text_of, transfer_error
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.source import SourceShard
 from redoubt.follow.calls import Call, KeyRef
 from redoubt.follow.reader import Reader
 from redoubt.follow.target_shards import own_key
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.connection import LinkError
+from redoubt.toolkit.nodes import ClusterError
+from redoubt.toolkit.transfer.connections import new_connection, text_of, transfer_error
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.source import SourceShard
 
 DIRECTIVE: Final = b"notify-keyspace-events"
 NEEDED: Final = "EA"

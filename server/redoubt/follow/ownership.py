@@ -12,14 +12,14 @@ from contextlib import closing
 from itertools import islice, product
 from typing import Final, NamedTuple
 
-from redoubt.client.transfer import error_hints
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.follower_keys import is_own
-from redoubt.client.transfer.source import SourceShard, SourceTopology
 from redoubt.data.key_slot import SLOTS, key_slot
 from redoubt.follow.origin import Origin
 from redoubt.follow.reader import Reader
 from redoubt.follow.target_shards import Target
+from redoubt.toolkit.transfer import error_hints
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.follower_keys import is_own
+from redoubt.toolkit.transfer.source import SourceShard, SourceTopology
 
 SURVIVING_SHARE_MIN: Final = 0.5
 """A restarted source shard with fewer keys than this share of their copies does not overwrite the target."""

@@ -19,23 +19,23 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 from uuid import uuid4
 
-from redoubt.client.transfer.errors import (
+from redoubt.follow import target_shards
+from redoubt.follow.control import ControlKey, control_key_of, fresh_status
+from redoubt.follow.cutover import PAUSE_TIMEOUT_MS
+from redoubt.follow.follower import Follower, Settings, Timers
+from redoubt.follow.health import LAG_S_MAX, age_of, check_health
+from redoubt.toolkit.transfer.errors import (
     EXIT_CODES,
     EXIT_TEMPORARY,
     TEMPORARY_REASONS,
     Reason,
     TransferError,
 )
-from redoubt.client.transfer.formatting import size_text
-from redoubt.client.transfer.login_options import add_login, login_of
-from redoubt.client.transfer.monitoring import add_monitoring, report, report_error, serve_progress
-from redoubt.client.transfer.option_aliases import add_renamed
-from redoubt.client.transfer.source import SourceTopology
-from redoubt.follow import target_shards
-from redoubt.follow.control import ControlKey, control_key_of, fresh_status
-from redoubt.follow.cutover import PAUSE_TIMEOUT_MS
-from redoubt.follow.follower import Follower, Settings, Timers
-from redoubt.follow.health import LAG_S_MAX, age_of, check_health
+from redoubt.toolkit.transfer.formatting import size_text
+from redoubt.toolkit.transfer.login_options import add_login, login_of
+from redoubt.toolkit.transfer.monitoring import add_monitoring, report, report_error, serve_progress
+from redoubt.toolkit.transfer.option_aliases import add_renamed
+from redoubt.toolkit.transfer.source import SourceTopology
 from redoubt.version import REDOUBT_VERSION
 
 SWITCH_S: Final = 0.0005

@@ -11,10 +11,6 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any, Final, NamedTuple
 
-from redoubt.client.connection import LinkError
-from redoubt.client.nodes import ClusterError, Node
-from redoubt.client.transfer.connections import text_of, transfer_error
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.data.encodings.json_text import JsonError
 from redoubt.data.json.builder import parse
 from redoubt.data.key_slot import key_slot
@@ -23,6 +19,10 @@ from redoubt.follow.calls import Call, name_of
 from redoubt.follow.values import Dumped, has_binary_json, with_json_as_text
 from redoubt.persist.rdb.payload import dump
 from redoubt.resp.replies import ErrorReply, encode_command
+from redoubt.toolkit.connection import LinkError
+from redoubt.toolkit.nodes import ClusterError, Node
+from redoubt.toolkit.transfer.connections import text_of, transfer_error
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 KEYS_AT_ONCE: Final = 200
 """Small enough that one batch does not delay the replication stream noticeably."""

@@ -11,8 +11,6 @@ from contextlib import suppress
 from itertools import zip_longest
 from typing import Any, Final
 
-from redoubt.client.transfer.connections import text_of
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.follow.calls import Call
 from redoubt.follow.index_descriptions import Described, definition_of, pairs, plain, quoted
 from redoubt.follow.reader import NOT_ALLOWED, Reader
@@ -20,6 +18,8 @@ from redoubt.resp.replies import CommandError, ErrorReply
 from redoubt.search.schema import Definition, FieldType, parse_definition
 from redoubt.search.service.catalog import ALIAS, DICTIONARY, INDEX, SYNONYMS, Identity
 from redoubt.search.service.editor import supported_definition
+from redoubt.toolkit.transfer.connections import text_of
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 Entries = dict[Identity, tuple[bytes, ...] | None]
 """The words of each catalog entry. None stands for a deleted entry."""

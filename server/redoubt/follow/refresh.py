@@ -18,14 +18,6 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import IO, Final
 
-from redoubt.client.transfer.connections import text_of
-from redoubt.client.transfer.error_hints import FREE_TEMPORARY_SPACE
-from redoubt.client.transfer.errors import Reason, TargetFull, TransferError
-from redoubt.client.transfer.follower_keys import CONTROL, is_own
-from redoubt.client.transfer.progress import Progress
-from redoubt.client.transfer.replication_link import ReplicationLink, StreamPosition
-from redoubt.client.transfer.source import SourceShard
-from redoubt.client.transfer.targets import refusal
 from redoubt.data.key_slot import key_slot
 from redoubt.data.types.value import Value
 from redoubt.follow.calls import KeyRef
@@ -33,6 +25,14 @@ from redoubt.follow.full_sync import Interrupted, copy, read_snapshot
 from redoubt.follow.target_shards import Target, TargetShard
 from redoubt.persist.rdb.reader import RdbSink
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.transfer.connections import text_of
+from redoubt.toolkit.transfer.error_hints import FREE_TEMPORARY_SPACE
+from redoubt.toolkit.transfer.errors import Reason, TargetFull, TransferError
+from redoubt.toolkit.transfer.follower_keys import CONTROL, is_own
+from redoubt.toolkit.transfer.progress import Progress
+from redoubt.toolkit.transfer.replication_link import ReplicationLink, StreamPosition
+from redoubt.toolkit.transfer.source import SourceShard
+from redoubt.toolkit.transfer.targets import refusal
 
 PARTITIONS: Final = 128
 """The memory holds one partition of names. Each partition needs two open files."""

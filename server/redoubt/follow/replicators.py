@@ -11,8 +11,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final, Protocol
 
-from redoubt.client.transfer.errors import TransferError
-from redoubt.client.transfer.source import SourceShard
 from redoubt.follow.applier import Applier, FullSyncNeeded
 from redoubt.follow.calls import KeyRef
 from redoubt.follow.changes import Changes
@@ -22,6 +20,8 @@ from redoubt.follow.key_scanner import KeyScanner
 from redoubt.follow.libraries import Libraries, copy_libraries, libraries_of
 from redoubt.follow.reader import Reader
 from redoubt.follow.target_shards import Target
+from redoubt.toolkit.transfer.errors import TransferError
+from redoubt.toolkit.transfer.source import SourceShard
 
 STREAMS_S: Final = 10.0
 """How often `ScanReplicator` copies the streams again while their consumer groups are in use."""

@@ -10,12 +10,12 @@ import threading
 import time
 from typing import Any, Final
 
-from redoubt.client.transfer.errors import Reason
 from redoubt.follow.checks import Evictions
 from redoubt.follow.control import ControlKey
 from redoubt.follow.cutover import Cutover, Outcome, failure, open_without_source
 from redoubt.follow.replicators import Replicator
 from redoubt.follow.target_shards import Target
+from redoubt.toolkit.transfer.errors import Reason
 
 SLICE_S_MAX: Final = 0.5
 """The longest time for which the comparison delays the replicator, apart from one batch."""

@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, Final
 
-from redoubt.client.transfer.errors import TransferError
 from redoubt.follow.control import ControlKey
+from redoubt.toolkit.transfer.errors import TransferError
 
 STATUS_S: Final = 0.5
 STALE_S: Final = 5.0

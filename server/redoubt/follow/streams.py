@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from redoubt.client.transfer.replication_link import ReplicationLink, StreamPosition
-from redoubt.client.transfer.source import SourceShard
 from redoubt.follow import calls
 from redoubt.follow.reader import Reader
 from redoubt.resp.requests import RequestParser
+from redoubt.toolkit.transfer.replication_link import ReplicationLink, StreamPosition
+from redoubt.toolkit.transfer.source import SourceShard
 
 CHUNK_BYTES: Final = 256 * 1024
 

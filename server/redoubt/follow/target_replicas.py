@@ -12,11 +12,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import Final, NamedTuple
 
-from redoubt.client.nodes import ClusterError
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import info_fields
 from redoubt.follow.target_shards import replica_at
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.nodes import ClusterError
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import info_fields
 
 RETRY_S: Final = 10.0
 """No write is applied while a frozen replica is being asked, so most rounds skip that replica."""

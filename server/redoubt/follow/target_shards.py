@@ -39,20 +39,6 @@ from functools import partial
 from itertools import count
 from typing import Final
 
-from redoubt.client.nodes import ClusterError, Node, SlotRange, ranges
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer import error_hints, targets
-from redoubt.client.transfer.connections import (
-    info_fields,
-    new_connection,
-    node_at,
-    replica_addresses,
-    text_of,
-    transfer_error,
-)
-from redoubt.client.transfer.errors import Reason, TargetIsReplica, TransferError
-from redoubt.client.transfer.follower_keys import CONTROL
-from redoubt.client.transfer.replication_link import StreamPosition
 from redoubt.data.key_slot import SLOTS, key_slot
 from redoubt.follow import payloads, transactions
 from redoubt.follow.calls import Call, KeyRef
@@ -62,6 +48,20 @@ from redoubt.follow.target_addresses import candidates
 from redoubt.follow.transactions import Queued, Result, Sent
 from redoubt.follow.values import Dumped, restore_command
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.nodes import ClusterError, Node, SlotRange, ranges
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer import error_hints, targets
+from redoubt.toolkit.transfer.connections import (
+    info_fields,
+    new_connection,
+    node_at,
+    replica_addresses,
+    text_of,
+    transfer_error,
+)
+from redoubt.toolkit.transfer.errors import Reason, TargetIsReplica, TransferError
+from redoubt.toolkit.transfer.follower_keys import CONTROL
+from redoubt.toolkit.transfer.replication_link import StreamPosition
 
 SLOTS_FIELD: Final = b"slots"
 NEW_SLOTS_FIELD: Final = b"new-slots"

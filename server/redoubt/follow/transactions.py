@@ -11,13 +11,13 @@ from __future__ import annotations
 
 from typing import Any, Final, NamedTuple
 
-from redoubt.client.connection import LinkError
-from redoubt.client.nodes import Node
-from redoubt.client.transfer.connections import text_of, transfer_error
-from redoubt.client.transfer.errors import Reason, TargetFull, TransferError
 from redoubt.follow import cross_slot
 from redoubt.follow.calls import Call, name_of
 from redoubt.resp.replies import ErrorReply, encode_command
+from redoubt.toolkit.connection import LinkError
+from redoubt.toolkit.nodes import Node
+from redoubt.toolkit.transfer.connections import text_of, transfer_error
+from redoubt.toolkit.transfer.errors import Reason, TargetFull, TransferError
 
 TEMPORARY: Final = ("MOVED", "CLUSTERDOWN", "READONLY", "LOADING", "MASTERDOWN", "TRYAGAIN", "ASK", "BUSY ")
 UNSUPPORTED: Final = ("ERR unknown", "ERR wrong number", "ERR Command not allowed", "NOPERM")

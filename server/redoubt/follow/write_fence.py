@@ -11,16 +11,16 @@ from __future__ import annotations
 from contextlib import closing, suppress
 from typing import Any, Final
 
-from redoubt.client.nodes import ClusterError, Node
-from redoubt.client.transfer.connections import (
+from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.nodes import ClusterError, Node
+from redoubt.toolkit.transfer.connections import (
     info_fields,
     node_at,
     replica_addresses,
     text_of,
     transfer_error,
 )
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 # The required number of replicas and their maximum lag. The second pair has the names before Redis 5.
 MIN_REPLICAS_DIRECTIVES: Final = (

@@ -22,8 +22,8 @@ from redoubt.cli.cluster.reshard import expected_slot_counts, rebalance_plan, se
 from redoubt.cli.cluster.subcommands import run as run_verb
 from redoubt.cli.cluster.view import Cluster, node_at
 from redoubt.cli.options import Options, parse
-from redoubt.client.nodes import ClusterError, Node, ranges
 from redoubt.data.key_slot import SLOTS
+from redoubt.toolkit.nodes import ClusterError, Node, ranges
 from testbed.preloaded import server_process
 from testbed.processes import PROCESS_TIMEOUT_S, ServerProcess, environment, redis_process, until
 

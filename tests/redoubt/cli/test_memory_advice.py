@@ -16,8 +16,8 @@ from redoubt.cli.memory.advisor import format_advice, inspect_server, run
 from redoubt.cli.memory.key_patterns import patterns
 from redoubt.cli.memory.optimizations import Advice, advise
 from redoubt.cli.options import Options
-from redoubt.client.connection import Client
 from redoubt.resp.replies import encode_command
+from redoubt.toolkit.connection import Client
 from testbed.ports import free_port
 from testbed.processes import Connection, as_bytes, redis_process, server_process
 

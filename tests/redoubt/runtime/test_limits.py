@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from redoubt.client.connection import Client
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import TransferClient
 from redoubt.config.config import Config
 from redoubt.resp.replies import OK, PONG, ErrorReply
 from redoubt.runtime.system.limits import kernel_warnings
+from redoubt.toolkit.connection import Client
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import TransferClient
 from testbed.processes import PROCESS_TIMEOUT_S, ROOT, Connection, environment, server_process
 
 HARD = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
@@ -30,9 +30,9 @@ def in_child(script: str, *, soft: int, hard: int) -> str:
     lines = f"""
 import os, resource, logging, sys
 resource.setrlimit(resource.RLIMIT_NOFILE, ({soft}, {hard}))
-from redoubt.client.connection import Client
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import TransferClient
+from redoubt.toolkit.connection import Client
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import TransferClient
 from redoubt.config.config import Config
 from redoubt.runtime.system import limits
 from redoubt.runtime.system.workers import NoThreads, start_workers
@@ -80,9 +80,9 @@ def test_a_limit_that_leaves_no_client_ends_the_start() -> None:
 def test_config_set_maxclients_is_refused_above_what_the_system_allows() -> None:
     said = in_child(
         """
-from redoubt.client.connection import Client
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import TransferClient
+from redoubt.toolkit.connection import Client
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import TransferClient
 from redoubt.config.config import ConfigError
 limits.fit_open_files(config)
 limits.follow_maxclients(config)

@@ -6,8 +6,8 @@ from contextlib import closing
 
 import pytest
 
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import TransferClient
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import TransferClient
 from redoubt_operator.servers.connections import Address, connect
 from testbed.processes import server_process
 from tests.redoubt_operator.fake_api import run

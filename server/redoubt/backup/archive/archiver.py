@@ -22,8 +22,8 @@ from redoubt.backup.archive.timeline_writer import TimelineWriter
 from redoubt.backup.format import catalogue
 from redoubt.backup.stores.store import Store
 from redoubt.backup.times import precise_time_text
-from redoubt.client.transfer.errors import TEMPORARY_REASONS, Reason, TransferError
-from redoubt.client.transfer.formatting import time_text
+from redoubt.toolkit.transfer.errors import TEMPORARY_REASONS, Reason, TransferError
+from redoubt.toolkit.transfer.formatting import time_text
 
 POLL_S: Final = 0.1
 RETRY_S_MIN: Final = 0.5

@@ -20,8 +20,8 @@ from redoubt.backup.archive.marks import Mark
 from redoubt.backup.archive.ranges import Range
 from redoubt.backup.format.manifest import MALFORMED, Manifest, ShardCopy, seal, shard_from_json, unseal
 from redoubt.backup.stores.store import Store
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.cluster.slots import format_ranges, mask_of_ranges, parse_ranges, ranges_of
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 FORMAT: Final = 1
 NAME: Final = re.compile(r"checkpoint-([0-9]{10})\.json")

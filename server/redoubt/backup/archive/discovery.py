@@ -14,9 +14,9 @@ from typing import TypeVar
 from redoubt.backup.archive.marks import ALL_SLOTS
 from redoubt.backup.archive.probe import TIMEOUT_S, owned_slots
 from redoubt.backup.archive.settings import Settings
-from redoubt.client.nodes import UNREACHABLE_FLAGS, ClusterError, Node
-from redoubt.client.transfer.connections import info_fields, node_at, transfer_error
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.nodes import UNREACHABLE_FLAGS, ClusterError, Node
+from redoubt.toolkit.transfer.connections import info_fields, node_at, transfer_error
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 Shard = TypeVar("Shard")
 

@@ -21,7 +21,7 @@ from redoubt.backup.archive.logs import log_name
 from redoubt.backup.archive.ranges import Range, merged
 from redoubt.backup.format.manifest import Manifest
 from redoubt.backup.stores.store import Store
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 FALLBACKS_MAX: Final = 8
 """How many damaged checkpoints at the end of a timeline are skipped to find its earlier ranges."""

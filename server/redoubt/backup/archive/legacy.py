@@ -19,7 +19,7 @@ from redoubt.backup.archive.logs import log_name, prefetched, unpacked
 from redoubt.backup.archive.ranges import Range
 from redoubt.backup.format.manifest import MALFORMED, ShardCopy
 from redoubt.backup.stores.store import Store
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 UNTIL: Final = "until.json"
 FRAME: Final = Struct(">QQI")

@@ -19,7 +19,7 @@ import zstandard
 
 from redoubt.backup.format.packing import pack
 from redoubt.backup.stores.store import Store
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 LOG_BYTES_MAX: Final = 8 * 1024 * 1024
 # A day of archiving has tens of thousands of small objects, so a restore is bound by request latency.

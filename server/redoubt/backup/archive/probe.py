@@ -12,13 +12,13 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from redoubt.backup.archive.marks import ALL_SLOTS
-from redoubt.client.connection import LinkError
-from redoubt.client.nodes import ClusterError, Node
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import info_fields, node_at, text_of, transfer_error
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.cluster.slots import mask_of_ranges, parse_ranges
 from redoubt.resp.replies import ErrorReply, encode_command
+from redoubt.toolkit.connection import LinkError
+from redoubt.toolkit.nodes import ClusterError, Node
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import info_fields, node_at, text_of, transfer_error
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 # A frozen master must not hide the promoted replica for long.
 TIMEOUT_S: Final = 3.0

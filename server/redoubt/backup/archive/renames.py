@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from redoubt.client.nodes import ClusterError, Node
-from redoubt.client.transfer.connections import text_of
+from redoubt.toolkit.nodes import ClusterError, Node
+from redoubt.toolkit.transfer.connections import text_of
 
 OPTION_HINT: Final = "`--rename-command NAME NEW-NAME`"
 REPLICATED_FLAGS: Final = frozenset(("write", "may_replicate"))

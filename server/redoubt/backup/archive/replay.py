@@ -31,9 +31,6 @@ from redoubt.backup.restore.restore_point import ShardData, check_identity
 from redoubt.backup.scratch_server import VALUE_BYTES_MAX, scratch_server, stream_dataset
 from redoubt.backup.stores.store import Store
 from redoubt.backup.times import precise_time_text
-from redoubt.client.transfer.connections import info_fields
-from redoubt.client.transfer.error_hints import FREE_TEMPORARY_SPACE
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.cluster.slots import ranges_of
 from redoubt.config.directives.cluster import CLUSTER_DATABASES_MAX
 from redoubt.data.types.value import Value
@@ -41,6 +38,9 @@ from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
 from redoubt.persist.replay.renames import RENAMES_FIELD, parse_renames
 from redoubt.resp.replies import encode_command
+from redoubt.toolkit.transfer.connections import info_fields
+from redoubt.toolkit.transfer.error_hints import FREE_TEMPORARY_SPACE
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 DIRECTORY: Final = "appendonlydir"
 BASE: Final = "appendonly.aof.1.base.rdb"

@@ -13,7 +13,7 @@ from redoubt.backup.archive.settings import Settings
 from redoubt.backup.format import catalogue
 from redoubt.backup.stores.store import Store
 from redoubt.backup.times import precise_time_text
-from redoubt.client.transfer.errors import TransferError
+from redoubt.toolkit.transfer.errors import TransferError
 
 
 def expired(

@@ -17,9 +17,9 @@ from typing import Final
 
 from redoubt.backup.archive.marks import Mark
 from redoubt.backup.archive.probe import Sample
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.cluster.slots import format_ranges, mask_of_ranges, parse_ranges, ranges_of
 from redoubt.persist.replay.markers import SLOTS_MARK, TIME_MARK
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 CHUNK_BYTES: Final = 1024 * 1024
 # Longer than any match of _RECORD.

@@ -11,8 +11,8 @@ from redoubt.backup.archive.ranges import covers, merged, range_text
 from redoubt.backup.format import catalogue
 from redoubt.backup.stores.store import Store
 from redoubt.backup.times import LATEST, precise_time_text
-from redoubt.client.transfer import error_hints
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer import error_hints
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 
 def select(store: Store, name: str, source: str, until_ms: int) -> tuple[Timeline, int]:

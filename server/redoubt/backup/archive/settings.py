@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from redoubt.client.options import ConnectionOptions
+from redoubt.toolkit.options import ConnectionOptions
 
 
 @dataclass(frozen=True, slots=True)

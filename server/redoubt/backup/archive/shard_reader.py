@@ -20,14 +20,14 @@ from redoubt.backup.archive.renames import rename_warning
 from redoubt.backup.format.manifest import ShardCopy
 from redoubt.backup.format.packing import PartWriter, pack
 from redoubt.backup.format.rdb_header import KeyCountReader
-from redoubt.client.nodes import ClusterError, Node
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import info_fields, node_at, replica_addresses
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.progress import Progress
-from redoubt.client.transfer.replication_link import ReplicationLink, StreamPosition
 from redoubt.cluster.slots import ranges_of
 from redoubt.persist.replay.renames import RENAMES_FIELD
+from redoubt.toolkit.nodes import ClusterError, Node
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import info_fields, node_at, replica_addresses
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.progress import Progress
+from redoubt.toolkit.transfer.replication_link import ReplicationLink, StreamPosition
 
 # The resolution of a restore for a source without timestamps. Keep this well below a second.
 SAMPLE_S: Final = 0.25

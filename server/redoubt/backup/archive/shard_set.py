@@ -22,10 +22,10 @@ from redoubt.backup.archive.shard_reader import ShardReader
 from redoubt.backup.format.manifest import ShardCopy
 from redoubt.backup.format.packing import PartWriter, part_bytes
 from redoubt.backup.stores.store import Store
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.progress import Progress
-from redoubt.client.transfer.replication_link import StreamPosition
 from redoubt.cluster.slots import format_ranges, mask_of_ranges, ranges_of
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.progress import Progress
+from redoubt.toolkit.transfer.replication_link import StreamPosition
 
 # A new master must join within a second of serving its first slots, or the archive has a gap.
 DISCOVERY_S: Final = 0.2

@@ -27,8 +27,8 @@ from redoubt.backup.archive.shard_set import Shard, ShardSet
 from redoubt.backup.format import catalogue
 from redoubt.backup.format.manifest import MANIFEST, Manifest, encode_manifest
 from redoubt.backup.stores.store import Store
-from redoubt.client.transfer.errors import TEMPORARY_REASONS, Reason, TransferError
-from redoubt.client.transfer.progress import Progress
+from redoubt.toolkit.transfer.errors import TEMPORARY_REASONS, Reason, TransferError
+from redoubt.toolkit.transfer.progress import Progress
 from redoubt.version import REDOUBT_VERSION
 
 POLL_S: Final = 0.1

@@ -25,13 +25,13 @@ from redoubt.backup.format.catalogue import LogLine, check_name, claim, delete, 
 from redoubt.backup.format.manifest import MANIFEST, Manifest, ShardCopy, encode_manifest, read_manifest
 from redoubt.backup.format.packing import PartWriter, pack, part_bytes
 from redoubt.backup.stores.store import Store
-from redoubt.client import sync
-from redoubt.client.connection import LinkError
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import transfer_error
-from redoubt.client.transfer.disconnections import describe_change, server_state
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.progress import Progress
+from redoubt.toolkit import sync
+from redoubt.toolkit.connection import LinkError
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import transfer_error
+from redoubt.toolkit.transfer.disconnections import describe_change, server_state
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.progress import Progress
 from redoubt.version import REDOUBT_VERSION
 
 

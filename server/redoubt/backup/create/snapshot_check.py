@@ -13,14 +13,14 @@ from typing import Final
 
 from redoubt.backup.create.large_value_check import LargeValueCheck
 from redoubt.backup.scratch_server import VALUE_BYTES_MAX
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.targets import key_text
 from redoubt.data.types.value import Value
 from redoubt.persist.codec.checksum import crc64
 from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
 from redoubt.persist.replay.markers import CATALOG_FIELD
 from redoubt.search.service.catalog import decode_records
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.targets import key_text
 
 WHOLE_BYTES_MAX: Final = 256 * 1024
 """The RDB size up to which a value is loaded. Such a value typically takes a few MiB."""

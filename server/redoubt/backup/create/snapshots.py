@@ -19,11 +19,13 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Final
 
-from redoubt.client import sync
-from redoubt.client.connection import LinkError
-from redoubt.client.nodes import UNREACHABLE_FLAGS, ClusterError, Node, SlotRange, ranges
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import (
+from redoubt.data.key_slot import SLOTS
+from redoubt.persist.codec.formats import CAPABILITY
+from redoubt.toolkit import sync
+from redoubt.toolkit.connection import LinkError
+from redoubt.toolkit.nodes import UNREACHABLE_FLAGS, ClusterError, Node, SlotRange, ranges
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import (
     READ_TIMEOUT_S,
     TransferClient,
     info_fields,
@@ -31,10 +33,8 @@ from redoubt.client.transfer.connections import (
     replica_addresses,
     transfer_error,
 )
-from redoubt.client.transfer.disconnections import server_state
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.data.key_slot import SLOTS
-from redoubt.persist.codec.formats import CAPABILITY
+from redoubt.toolkit.transfer.disconnections import server_state
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 ATTEMPTS: Final = 5
 PAUSE_S: Final = 1.0

@@ -22,7 +22,7 @@ from redoubt.backup.format.manifest import MANIFEST, Manifest, read_manifest, se
 from redoubt.backup.stores.buckets import is_bucket
 from redoubt.backup.stores.directories import TEMPORARY
 from redoubt.backup.stores.store import Store, now
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,199}")
 MARKER: Final = "redoubt-owner.json"

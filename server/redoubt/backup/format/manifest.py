@@ -15,9 +15,9 @@ import json
 from dataclasses import asdict, dataclass, fields
 from typing import Any, Final
 
-from redoubt.client.nodes import SlotRange
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.data.key_slot import SLOTS
+from redoubt.toolkit.nodes import SlotRange
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 FORMAT: Final = 2
 MANIFEST: Final = "manifest.json"

@@ -21,8 +21,8 @@ import zstandard
 
 from redoubt.backup.format.manifest import Part, ShardCopy
 from redoubt.backup.stores.store import Store
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.secret_files import read_secret
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.secret_files import read_secret
 
 READ_BYTES: Final = 256 * 1024
 PART_BYTES_MAX: Final = 16 * 1024 * 1024

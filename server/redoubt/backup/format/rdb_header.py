@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 # The key counts precede the first key. A first key larger than this is not parsed to its end.
 HEAD_BYTES_MAX: Final = 4 * 1024 * 1024

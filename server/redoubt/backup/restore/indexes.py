@@ -6,11 +6,11 @@ restore notices if they do not fit into memory. One master passes the catalog on
 
 from __future__ import annotations
 
-from redoubt.client.transfer.connections import text_of
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.targets import Target, refusal
 from redoubt.resp.replies import ErrorReply
 from redoubt.search.service.catalog import Catalog, Record, decode_records, encode_records
+from redoubt.toolkit.transfer.connections import text_of
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.targets import Target, refusal
 
 
 class Indexes:

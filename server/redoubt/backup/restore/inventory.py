@@ -15,10 +15,6 @@ from typing import IO, Final, NamedTuple
 
 from redoubt.backup.restore.large_values import LargeValues
 from redoubt.backup.restore.restore_point import RestorePoint
-from redoubt.client.transfer.error_hints import FREE_TEMPORARY_SPACE
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.follower_keys import is_own
-from redoubt.client.transfer.targets import RESTORE_MARKER_KEY, Master, Target
 from redoubt.data.key_slot import SLOTS, key_slot
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.value import Structure, Value, text_bytes, type_name
@@ -27,6 +23,10 @@ from redoubt.persist.rdb.reader import RdbSink
 from redoubt.persist.replay.markers import CATALOG_FIELD
 from redoubt.persist.value_types.registry import type_of
 from redoubt.search.service.catalog import Catalog, decode_records
+from redoubt.toolkit.transfer.error_hints import FREE_TEMPORARY_SPACE
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.follower_keys import is_own
+from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY, Master, Target
 
 LARGE_BYTES: Final = 256 * 1024
 """A smaller value fits any `proto-max-bulk-len`, whose minimum is 1 MiB."""

@@ -11,12 +11,12 @@ from collections.abc import Iterator
 from contextlib import closing
 from typing import Final
 
-from redoubt.client.transfer.connections import text_of
-from redoubt.client.transfer.targets import Master, Target, refusal
 from redoubt.data.types.string import string_bytes
 from redoubt.data.types.value import Structure, Value, size_of, snapshot_view_of
 from redoubt.persist.value_types.registry import type_of
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.transfer.connections import text_of
+from redoubt.toolkit.transfer.targets import Master, Target, refusal
 
 LARGE_BYTES_MIN: Final = 4 << 20
 MAXMEMORY_DIVISOR: Final = 16

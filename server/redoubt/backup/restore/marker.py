@@ -20,11 +20,11 @@ from typing import Final
 from redoubt.backup.restore.inventory import Inventory
 from redoubt.backup.restore.preflight import configured
 from redoubt.backup.restore.restore_point import RestorePoint
-from redoubt.client.transfer.connections import text_of
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.targets import RESTORE_MARKER_KEY, Master, Target, key_counts, key_text, refusal
 from redoubt.data.key_slot import key_slot
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.transfer.connections import text_of
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY, Master, Target, key_counts, key_text, refusal
 
 FILTER_BYTES_PER_KEY: Final = 4
 """With ten hashes, the filter mistakes about two in a million foreign keys for its own."""

@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
-from redoubt.client.transfer.errors import TransferError
-from redoubt.client.transfer.targets import Master, Target
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.transfer.errors import TransferError
+from redoubt.toolkit.transfer.targets import Master, Target
 
 OVERCOMMIT_PERCENT: Final = 10
 """The marker takes up to half of this."""

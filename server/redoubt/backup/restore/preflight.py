@@ -8,11 +8,11 @@ from __future__ import annotations
 from uuid import uuid4
 
 from redoubt.backup.restore.inventory import Inventory
-from redoubt.client.transfer.connections import text_of
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.targets import RESTORE_MARKER_KEY, Master, Target, key_text, refusal
 from redoubt.data.key_slot import key_slot
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.transfer.connections import text_of
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY, Master, Target, key_text, refusal
 
 
 def check_target(target: Target, inventory: Inventory) -> None:

@@ -33,15 +33,15 @@ from redoubt.backup.restore.preflight import check_target
 from redoubt.backup.restore.restore_point import RestorePoint
 from redoubt.backup.restore.rollback import Libraries, remove_keys
 from redoubt.backup.restore.target_verifier import TargetVerifier
-from redoubt.client.nodes import ClusterError, SlotRange
-from redoubt.client.transfer.connections import transfer_error
-from redoubt.client.transfer.errors import TEMPORARY_REASONS, Reason, TransferError
-from redoubt.client.transfer.follower_keys import is_own
-from redoubt.client.transfer.key_sender import Counts, KeySender, sender_slots
-from redoubt.client.transfer.progress import Progress
-from redoubt.client.transfer.targets import RESTORE_MARKER_KEY, Master, Target
 from redoubt.data.types.value import Value
 from redoubt.search.service.catalog import Catalog
+from redoubt.toolkit.nodes import ClusterError, SlotRange
+from redoubt.toolkit.transfer.connections import transfer_error
+from redoubt.toolkit.transfer.errors import TEMPORARY_REASONS, Reason, TransferError
+from redoubt.toolkit.transfer.follower_keys import is_own
+from redoubt.toolkit.transfer.key_sender import Counts, KeySender, sender_slots
+from redoubt.toolkit.transfer.progress import Progress
+from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY, Master, Target
 
 INVENTORY_MEMORY_BYTES: Final = 8 << 20
 """A longer list of keys goes to a temporary file."""

@@ -14,13 +14,13 @@ from redoubt.backup.format.manifest import Manifest, ShardCopy
 from redoubt.backup.format.packing import unpack
 from redoubt.backup.scratch_server import VALUE_BYTES_MAX
 from redoubt.backup.stores.store import Store
-from redoubt.client.nodes import SlotRange
-from redoubt.client.transfer import error_hints
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.progress import Progress
 from redoubt.data.types.value import Value
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
+from redoubt.toolkit.nodes import SlotRange
+from redoubt.toolkit.transfer import error_hints
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.progress import Progress
 
 
 @dataclass(frozen=True, slots=True)

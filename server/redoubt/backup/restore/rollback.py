@@ -10,12 +10,12 @@ from __future__ import annotations
 from typing import Any, Final
 
 from redoubt.backup.restore.inventory import LARGE, Inventory, fingerprint
-from redoubt.client.transfer.connections import text_of
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.targets import Master, Target, batches, refusal
 from redoubt.data.key_slot import key_slot
 from redoubt.persist.rdb import payload
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.transfer.connections import text_of
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.targets import Master, Target, batches, refusal
 
 DUMP_BATCH: Final = 100
 """The values of one batch are in memory together."""

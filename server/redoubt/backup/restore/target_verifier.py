@@ -13,10 +13,10 @@ from typing import Final
 
 from redoubt.backup.restore.inventory import Group, Inventory, Item, now_ms
 from redoubt.backup.restore.marker import marker_owner
-from redoubt.client.nodes import UNREACHABLE_FLAGS
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.targets import Master, Target, batches, keyspace_of
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.nodes import UNREACHABLE_FLAGS
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.targets import Master, Target, batches, keyspace_of
 
 REPLICA_STALL_S_MAX: Final = 60.0
 """How long the replicas may make no progress."""

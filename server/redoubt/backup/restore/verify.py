@@ -14,11 +14,11 @@ from typing import Final
 
 from redoubt.backup.restore.restore_point import RestorePoint
 from redoubt.backup.scratch_server import NEEDS_MEMORY, scratch_server
-from redoubt.client.transfer.errors import Reason, TargetFull, TransferError
-from redoubt.client.transfer.key_sender import Counts, KeySender, sender_slots
-from redoubt.client.transfer.progress import Progress
-from redoubt.client.transfer.targets import Master, Target, key_count
 from redoubt.data.types.value import Value, size_of
+from redoubt.toolkit.transfer.errors import Reason, TargetFull, TransferError
+from redoubt.toolkit.transfer.key_sender import Counts, KeySender, sender_slots
+from redoubt.toolkit.transfer.progress import Progress
+from redoubt.toolkit.transfer.targets import Master, Target, key_count
 
 SENT_BYTES_MAX: Final = 32 << 20
 """Sending a value takes about four copies of the value."""

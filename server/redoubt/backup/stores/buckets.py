@@ -32,9 +32,9 @@ from redoubt.backup.stores.credentials import (
     usable_credentials,
 )
 from redoubt.backup.stores.workload_identity import TokenSource
-from redoubt.client.transfer import error_hints
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.secret_files import read_secret
+from redoubt.toolkit.transfer import error_hints
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.secret_files import read_secret
 
 if TYPE_CHECKING:
     from obstore.store import AzureConfig, ClientConfig, GCSConfig, RetryConfig, S3Config

@@ -11,8 +11,8 @@ import os
 from collections.abc import Mapping
 from typing import Final
 
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.secret_files import (
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.secret_files import (
     UTF16_BOMS,
     check_library_file,
     read_secret,

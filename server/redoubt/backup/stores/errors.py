@@ -16,8 +16,8 @@ from typing import Final
 from obstore import exceptions
 
 from redoubt.backup.stores.credentials import CHECK_BINDING
-from redoubt.client.transfer.error_hints import PASS_CA
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.error_hints import PASS_CA
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 STORE_ERRORS: Final = (exceptions.BaseError, OSError, ValueError)
 NOT_FOUND: Final = (exceptions.NotFoundError, FileNotFoundError)

@@ -14,7 +14,7 @@ from redoubt.backup.stores.buckets import FORMS, StoreOptions, is_bucket
 from redoubt.backup.stores.directories import Directory
 from redoubt.backup.stores.errors import translated
 from redoubt.backup.stores.objects import StoredObject
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 __all__ = ["Store", "StoredObject", "now"]
 

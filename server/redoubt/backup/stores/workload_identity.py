@@ -22,7 +22,7 @@ from urllib.request import HTTPHandler, HTTPSHandler, OpenerDirector, ProxyHandl
 
 from redoubt.backup.stores.credentials import AZURE_IDENTITY, METADATA_HOST, POD_IDENTITY
 from redoubt.backup.stores.errors import TokenError
-from redoubt.client.transfer.secret_files import read_secret
+from redoubt.toolkit.transfer.secret_files import read_secret
 
 if TYPE_CHECKING:
     from obstore.store import AzureBearerToken, GCSCredential, S3Credential

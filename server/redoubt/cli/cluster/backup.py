@@ -14,8 +14,8 @@ from typing import Any, Final
 
 from redoubt.cli.cluster.check import check
 from redoubt.cli.cluster.view import Cluster
-from redoubt.client import sync
-from redoubt.client.nodes import ClusterError, Node, ranges
+from redoubt.toolkit import sync
+from redoubt.toolkit.nodes import ClusterError, Node, ranges
 
 # A master waits some seconds for more replicas before a sync. Parallel requests overlap those waits, so the
 # snapshots have nearly the same time.

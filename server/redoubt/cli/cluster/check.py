@@ -6,8 +6,8 @@ The output matches redis-cli, because scripts search it. The other subcommands r
 from __future__ import annotations
 
 from redoubt.cli.cluster.view import Cluster
-from redoubt.client.nodes import Node, ranges
 from redoubt.data.key_slot import SLOTS
+from redoubt.toolkit.nodes import Node, ranges
 
 
 def show_info(cluster: Cluster) -> None:

@@ -17,8 +17,8 @@ from redoubt.cli.cluster.check import check, describe_node
 from redoubt.cli.cluster.confirmation import confirm
 from redoubt.cli.cluster.view import Cluster, node_at, require_cluster_mode
 from redoubt.cli.options import Options
-from redoubt.client.nodes import ClusterError, Node
 from redoubt.data.key_slot import SLOTS
+from redoubt.toolkit.nodes import ClusterError, Node
 
 MASTERS_MIN: Final = 3
 # Gossip takes a second or two. A node whose bus port is blocked never joins.

@@ -20,8 +20,8 @@ from redoubt.cli.cluster.create import wait_until_served
 from redoubt.cli.cluster.slot_migration import MigrateOptions, move_keys, move_slot, parse_migrate_options
 from redoubt.cli.cluster.view import Cluster
 from redoubt.cli.options import Options
-from redoubt.client.nodes import ClusterError, Node
 from redoubt.data.key_slot import SLOTS
+from redoubt.toolkit.nodes import ClusterError, Node
 
 # Gossip spreads a change to all nodes within a second or two.
 AGREEMENT_S_MAX: Final = 10.0

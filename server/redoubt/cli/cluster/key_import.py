@@ -14,9 +14,9 @@ from redoubt.cli.cluster.slot_migration import parse_migrate_options
 from redoubt.cli.cluster.view import Cluster, node_at
 from redoubt.cli.options import Options
 from redoubt.cli.progress import ProgressBar
-from redoubt.client.nodes import ClusterError, Node
 from redoubt.data.key_slot import key_slot
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.nodes import ClusterError, Node
 
 
 def import_keys(options: Options, cluster: Cluster) -> int:

@@ -15,8 +15,8 @@ from redoubt.cli.cluster.create import meet, require_empty, wait_until_agreed, w
 from redoubt.cli.cluster.view import Cluster, node_at, require_cluster_mode
 from redoubt.cli.options import Options
 from redoubt.cli.output import raw, render
-from redoubt.client.nodes import ClusterError, Node
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.nodes import ClusterError, Node
 
 
 def add_node(options: Options, address: str, cluster: Cluster) -> int:

@@ -17,8 +17,8 @@ from redoubt.cli.cluster.slot_migration import move, parse_count, parse_migrate_
 from redoubt.cli.cluster.view import Cluster
 from redoubt.cli.options import Options
 from redoubt.cli.progress import ProgressBar
-from redoubt.client.nodes import ClusterError, Node
 from redoubt.data.key_slot import SLOTS
+from redoubt.toolkit.nodes import ClusterError, Node
 
 # As in redis-cli, nothing moves while every master is this close to its expected slot count.
 THRESHOLD_PERCENT: Final = 2.0

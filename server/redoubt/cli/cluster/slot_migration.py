@@ -18,8 +18,8 @@ from typing import Final
 
 from redoubt.cli.cluster.view import Cluster
 from redoubt.cli.options import Options
-from redoubt.client.nodes import ClusterError, Node, ranges
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.nodes import ClusterError, Node, ranges
 
 MIGRATE_TIMEOUT_MS: Final = 60_000  # redis-cli's default for --cluster-timeout
 PIPELINE_KEYS: Final = 10  # redis-cli's default for --cluster-pipeline

@@ -17,7 +17,7 @@ from redoubt.cli.cluster.check import check, show_info
 from redoubt.cli.cluster.slot_migration import parse_count
 from redoubt.cli.cluster.view import Cluster, node_at
 from redoubt.cli.options import Options
-from redoubt.client.nodes import ClusterError
+from redoubt.toolkit.nodes import ClusterError
 
 WRONG_NUMBER: Final = "[ERR] Wrong number of arguments for specified --cluster sub command"
 ADDRESS: Final = "<host:port> or <host> <port> - separated by either colon or space"

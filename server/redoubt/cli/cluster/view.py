@@ -9,9 +9,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from redoubt.cli.options import Options
-from redoubt.client.connection import Client
-from redoubt.client.nodes import UNREACHABLE_FLAGS, ClusterError, Node, slots_of
 from redoubt.data.key_slot import SLOTS
+from redoubt.toolkit.connection import Client
+from redoubt.toolkit.nodes import UNREACHABLE_FLAGS, ClusterError, Node, slots_of
 
 
 def node_at(options: Options, address: str) -> Node:

@@ -18,9 +18,9 @@ from redoubt.cli.memory.layout import Layout, RedisLayout, RedoubtLayout
 from redoubt.cli.memory.optimizations import Advice, Server, advise
 from redoubt.cli.memory.sampling import CommandRefused, Samples, sample_keys
 from redoubt.cli.options import Options
-from redoubt.client.connection import Client, LinkError
 from redoubt.reports.memory_report import human
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.connection import Client, LinkError
 
 # 5,000 keys take about a second, and estimate a share of 20% to about one percentage point.
 SAMPLES: Final = 5_000

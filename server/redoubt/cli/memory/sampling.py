@@ -15,8 +15,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from redoubt.client.connection import Client
 from redoubt.resp.replies import ErrorReply, SimpleString, encode_command
+from redoubt.toolkit.connection import Client
 
 # One pipeline keeps a server busy for about a millisecond.
 PIPELINE_KEYS: Final = 100

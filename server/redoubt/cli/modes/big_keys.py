@@ -13,10 +13,10 @@ from redoubt.cli.modes.key_analysis import begin, pipeline, scan_keys, share
 from redoubt.cli.options import Options
 from redoubt.cli.output import raw
 from redoubt.cli.progress import ProgressBar
-from redoubt.client.connection import Client, LinkError
 from redoubt.command_table.type_catalog import CATALOG
 from redoubt.resp.inline import quoted
 from redoubt.resp.replies import ErrorReply, SimpleString
+from redoubt.toolkit.connection import Client, LinkError
 
 PROGRESS_KEYS: Final = 1_000_000  # The interval between progress lines, as in redis-cli.
 # redis-cli lists any other type only if the scan has found such a key.

@@ -12,9 +12,9 @@ from typing import Final
 from redoubt.cli.modes.key_analysis import begin, pipeline, scan_keys, share
 from redoubt.cli.options import Options
 from redoubt.cli.progress import ProgressBar
-from redoubt.client.connection import Client, LinkError
 from redoubt.resp.inline import quoted
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.connection import Client, LinkError
 
 SHOWN_KEYS: Final = 16  # redis-cli: HOTKEYS_SAMPLE
 

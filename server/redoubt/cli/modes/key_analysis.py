@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from redoubt.cli.modes.scan import scan_batches
 from redoubt.cli.options import Options
-from redoubt.client.connection import Client, LinkError
 from redoubt.resp.replies import ErrorReply, encode_command
+from redoubt.toolkit.connection import Client, LinkError
 
 INTRODUCTION: Final = """
 # Scanning the entire keyspace to find {what} keys as well as

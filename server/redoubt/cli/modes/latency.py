@@ -14,7 +14,7 @@ import time
 from typing import Final
 
 from redoubt.cli.options import Options, OutputFormat, UsageError
-from redoubt.client.connection import Client
+from redoubt.toolkit.connection import Client
 
 SAMPLE_S: Final = 0.01
 ONCE_S: Final = 1.0

@@ -11,7 +11,7 @@ from typing import Final
 
 from redoubt.cli.modes.latency import SAMPLE_S
 from redoubt.cli.options import Options
-from redoubt.client.connection import Client
+from redoubt.toolkit.connection import Client
 
 # The upper bound of each bucket. Slower replies go into the last column.
 LIMITS_US: Final = (

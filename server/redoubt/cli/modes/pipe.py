@@ -19,9 +19,9 @@ from typing import Final
 
 from redoubt.cli.options import Options
 from redoubt.cli.progress import ProgressBar
-from redoubt.client.connection import WOULD_BLOCK, Client, LinkError
 from redoubt.resp.decoder import NEED_MORE
 from redoubt.resp.replies import ErrorReply, ProtocolError, encode_command
+from redoubt.toolkit.connection import WOULD_BLOCK, Client, LinkError
 
 # At most this much input is buffered.
 CHUNK_BYTES: Final = 1 << 18

@@ -15,8 +15,8 @@ from typing import BinaryIO
 from redoubt.cli.options import Options
 from redoubt.cli.progress import ProgressBar
 from redoubt.cli.replica import configure
-from redoubt.client import sync
-from redoubt.client.connection import Client, LinkError
+from redoubt.toolkit import sync
+from redoubt.toolkit.connection import Client, LinkError
 
 
 def run(options: Options) -> int:

@@ -13,9 +13,9 @@ from typing import Final
 
 from redoubt.cli.options import Options, OutputFormat
 from redoubt.cli.output import encode
-from redoubt.client.connection import Client, LinkError
 from redoubt.resp.inline import quoted
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.connection import Client, LinkError
 
 # The server's default of 10 costs a round trip per ten keys. 1,000 keys take about half a millisecond.
 SCAN_COUNT: Final = 1000

@@ -11,8 +11,8 @@ from typing import Final
 
 from redoubt.cli.options import Options
 from redoubt.cli.output import raw
-from redoubt.client.connection import Client, LinkError
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.connection import Client, LinkError
 
 HEADER: Final = """\
 ------- data ------ --------------------- load -------------------- - child -

@@ -18,7 +18,7 @@ from typing import Final, Protocol
 from redoubt.cli.options import Options, OutputFormat
 from redoubt.cli.prompt.history import append_history, history_file
 from redoubt.cli.session import SUBSCRIBING, Session, read_line
-from redoubt.client.connection import LinkError
+from redoubt.toolkit.connection import LinkError
 
 # As in redis-cli, a reply this slow is followed by its duration.
 SLOW_REPLY_S: Final = 0.5

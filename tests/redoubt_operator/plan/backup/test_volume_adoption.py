@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from redoubt.client.transfer.follower_keys import CONTROL
-from redoubt.client.transfer.targets import RESTORE_MARKER_KEY
 from redoubt.cluster.managed.bootstrap_marker import MARKER_KEYS
+from redoubt.toolkit.transfer.follower_keys import CONTROL
+from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY
 from redoubt_operator.plan.backup.volume_adoption import FOLLOW_KEY, RESTORE_KEY
 from tests.redoubt_operator.views import blockers, rounds
 from tests.redoubt_operator.world import SMALL, World, running

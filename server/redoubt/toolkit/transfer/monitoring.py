@@ -14,9 +14,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
-from redoubt.client.transfer.error_hints import for_kubernetes
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.progress import serve
+from redoubt.toolkit.transfer.error_hints import for_kubernetes
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.progress import serve
 
 PORT_MAX: Final = 65535
 OPERATOR_REPORT: Final = "/run/redoubt-report"

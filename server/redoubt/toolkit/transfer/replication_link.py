@@ -18,14 +18,14 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from redoubt.client import sync
-from redoubt.client.connection import LinkError
-from redoubt.client.nodes import ClusterError, Node
-from redoubt.client.transfer.connections import TransferClient, text_of, transfer_error
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.spool import Spool
 from redoubt.persist.codec.formats import CAPABILITY, VALKEY_RELEASE_READ
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit import sync
+from redoubt.toolkit.connection import LinkError
+from redoubt.toolkit.nodes import ClusterError, Node
+from redoubt.toolkit.transfer.connections import TransferClient, text_of, transfer_error
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.spool import Spool
 
 ACKNOWLEDGE_S: Final = 0.2
 READ_TIMEOUT_S: Final = 60.0

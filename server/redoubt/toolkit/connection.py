@@ -17,9 +17,9 @@ import sys
 from collections.abc import Callable
 from typing import Any, Final
 
-from redoubt.client.options import ConnectionOptions
 from redoubt.resp.decoder import NEED_MORE, ReplyDecoder
 from redoubt.resp.replies import ErrorReply, ProtocolError, Push, encode_command
+from redoubt.toolkit.options import ConnectionOptions
 
 # 2 and 3 are ssl.SSL_ERROR_WANT_READ and ssl.SSL_ERROR_WANT_WRITE.
 WOULD_BLOCK: Final = (errno.EAGAIN, 2, 3)
@@ -94,7 +94,7 @@ class Client:
             raise socket.gaierror(socket.EAI_NONAME, "Name or service not known") from None
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if self.options.tls:
-            from redoubt.client.tls import wrap_tls
+            from redoubt.toolkit.tls import wrap_tls
 
             sock = wrap_tls(sock, self.options, self.host)
         sock.settimeout(None)

@@ -13,13 +13,13 @@ from itertools import product
 from pathlib import Path
 from typing import Any, Final
 
-from redoubt.client.connection import Client, LinkError, auth_command
-from redoubt.client.nodes import ClusterError, Node
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.errors import Reason, TransferError
-from redoubt.client.transfer.login_options import read_password
-from redoubt.client.transfer.secret_files import strip_bom_and_newline
 from redoubt.resp.replies import ErrorReply
+from redoubt.toolkit.connection import Client, LinkError, auth_command
+from redoubt.toolkit.nodes import ClusterError, Node
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.login_options import read_password
+from redoubt.toolkit.transfer.secret_files import strip_bom_and_newline
 
 READ_TIMEOUT_S: Final = 60.0
 NO_PASSWORD_SET: Final = b"ERR AUTH <password> called without any password"

@@ -1,6 +1,5 @@
 """The client side of the protocol: outgoing connections from Redoubt's tools to a server.
 
-Do not confuse this package with `redoubt.clients`, which holds the server's sessions of incoming connections.
 The server never imports this package, and mypyc does not compile it.
 
 `redoubt-cli`, `redoubt-backup` and `redoubt-follow` share these modules. Start with `connection.py`.

@@ -14,11 +14,11 @@ from dataclasses import dataclass
 from functools import partial
 from weakref import ref
 
-from redoubt.client.nodes import UNREACHABLE_FLAGS, ClusterError, Node, SlotRange, ranges, slots_of
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import TransferClient, info_fields, node_at, transfer_error
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.data.key_slot import key_slot
+from redoubt.toolkit.nodes import UNREACHABLE_FLAGS, ClusterError, Node, SlotRange, ranges, slots_of
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import TransferClient, info_fields, node_at, transfer_error
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 Layout = dict[tuple[SlotRange, ...], str]
 """Maps each shard's slots to its master's address. A standalone server has no slots."""

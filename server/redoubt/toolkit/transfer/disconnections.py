@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from redoubt.client.connection import Client
-from redoubt.client.nodes import ClusterError, Node
-from redoubt.client.transfer.connections import TransferClient, info_fields
+from redoubt.toolkit.connection import Client
+from redoubt.toolkit.nodes import ClusterError, Node
+from redoubt.toolkit.transfer.connections import TransferClient, info_fields
 
 TIMEOUT_S: Final = 5.0
 COUNTERS: Final = (

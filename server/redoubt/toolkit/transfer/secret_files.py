@@ -10,9 +10,9 @@ import codecs
 from pathlib import Path
 from typing import Final
 
-from redoubt.client.transfer.errors import Reason, TransferError
 from redoubt.config.config import is_blank
 from redoubt.runtime.system.config_source import decoded
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 BOM: Final = "\ufeff"
 UTF16_BOMS: Final = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)

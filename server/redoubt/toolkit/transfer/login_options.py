@@ -9,8 +9,8 @@ from __future__ import annotations
 import argparse
 from collections.abc import Mapping
 
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.secret_files import check_library_file, read_secret
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.secret_files import check_library_file, read_secret
 
 PASSWORD: str = "REDISCLI_AUTH"
 

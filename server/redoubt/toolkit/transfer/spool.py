@@ -16,8 +16,8 @@ from collections import deque
 from dataclasses import dataclass
 from typing import IO, Any, Final
 
-from redoubt.client.transfer.error_hints import FREE_TEMPORARY_SPACE
-from redoubt.client.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.error_hints import FREE_TEMPORARY_SPACE
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 SEGMENT_BYTES: Final = 64 * 1024 * 1024
 

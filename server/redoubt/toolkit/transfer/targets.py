@@ -9,11 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final, TypeVar
 
-from redoubt.client.connection import LinkError
-from redoubt.client.nodes import UNREACHABLE_FLAGS, ClusterError, Node
-from redoubt.client.options import ConnectionOptions
-from redoubt.client.transfer.connections import info_fields, node_at, text_of, transfer_error
-from redoubt.client.transfer.errors import Reason, TargetFull, TargetIsReplica, TransferError
 from redoubt.data.json.tree import depths_in
 from redoubt.data.key_slot import SLOTS
 from redoubt.data.types.array import SparseArray
@@ -25,6 +20,11 @@ from redoubt.persist.codec.formats import NEWEST, format_of_server
 from redoubt.persist.rdb.payload import dump
 from redoubt.persist.value_types.json_document import REDIS_DEPTH_MAX, TOO_DEEP_FOR_REDIS
 from redoubt.resp.replies import ErrorReply, encode_command
+from redoubt.toolkit.connection import LinkError
+from redoubt.toolkit.nodes import UNREACHABLE_FLAGS, ClusterError, Node
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.connections import info_fields, node_at, text_of, transfer_error
+from redoubt.toolkit.transfer.errors import Reason, TargetFull, TargetIsReplica, TransferError
 
 BATCH_BYTES: Final = 512 * 1024
 BATCH_COMMANDS: Final = 1000

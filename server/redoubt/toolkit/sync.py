@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from redoubt.client.connection import Client, LinkError
+from redoubt.toolkit.connection import Client, LinkError
 
 EOF_MARK_BYTES: Final = 40  # A diskless snapshot ends with the mark that the master announced.
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import socket
 import ssl
 
-from redoubt.client.options import ConnectionOptions
+from redoubt.toolkit.options import ConnectionOptions
 
 
 def wrap_tls(sock: socket.socket, options: ConnectionOptions, host: str) -> ssl.SSLSocket:

@@ -9,12 +9,12 @@ import time
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from redoubt.client.nodes import SlotRange
-from redoubt.client.transfer.progress import Progress
-from redoubt.client.transfer.targets import Master, Target
 from redoubt.data.key_slot import SLOTS, key_slot
 from redoubt.data.types.value import Value
 from redoubt.persist.rdb.reader import RdbSink
+from redoubt.toolkit.nodes import SlotRange
+from redoubt.toolkit.transfer.progress import Progress
+from redoubt.toolkit.transfer.targets import Master, Target
 
 
 @dataclass(slots=True)

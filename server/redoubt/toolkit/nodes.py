@@ -12,8 +12,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from redoubt.client.connection import Client, LinkError
 from redoubt.resp.replies import ErrorReply, SimpleString
+from redoubt.toolkit.connection import Client, LinkError
 
 # A node with any of these flags is listed in CLUSTER NODES but cannot be contacted.
 UNREACHABLE_FLAGS: Final = frozenset(("noaddr", "fail", "handshake"))
