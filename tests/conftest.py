@@ -6,7 +6,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
-from redoubt.data.vectors import libraries
+from redoubt.data.knn import libraries
 from testbed import reference_servers, utilities
 from tests.effort import IS_PROOF
 

@@ -28,7 +28,7 @@ INTERPRETED: Final = {
     "scripting/interpreted": "runs only in the interpreted server",
     "commands/json/inspection": "only arranges the results of compiled code",
     "data/encodings/json_text": "spends its time in orjson",
-    "data/vectors": "spends its time in faiss and numpy",
+    "data/knn": "spends its time in faiss and numpy",
     "data/vector_sets": "spends its time in faiss and numpy",
     "persist/value_types/vector_set": "imports its libraries at first use",
     "persist/value_types/vector_set_format": "spends its time in numpy",

@@ -15,8 +15,8 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.access.users import Users
 from redoubt.command_table.gates import GATE_PUSHES, GATES_FROZEN
+from redoubt.data.knn.builder import GraphBuilder
 from redoubt.data.storage.limits import Limits
-from redoubt.data.vectors.builder import GraphBuilder
 from redoubt.hooks.audit import AuditSink
 from redoubt.hooks.cluster import ClusterHook
 from redoubt.hooks.dataset import MaintenanceHook

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from redoubt.data.vectors import libraries
+from redoubt.data.knn import libraries
 from redoubt.persist.replay.errors import is_local_fault
 from redoubt.resp.replies import CommandError
 from redoubt.search.index.optional_libraries import library

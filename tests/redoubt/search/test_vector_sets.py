@@ -27,7 +27,7 @@ from redoubt.persist.codec.checksum import crc64
 from redoubt.persist.snapshot.forkless import begin_snapshot
 from redoubt.resp.replies import OK, CommandError, ErrorReply, encode_command
 from testbed.processes import ServerProcess, free_port, server_command, until
-from tests.redoubt.data.test_vector_memory import Budget
+from tests.redoubt.data.knn.test_vector_memory import Budget
 from tests.redoubt.harness import Harness
 
 COUNT = 1200

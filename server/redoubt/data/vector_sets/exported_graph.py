@@ -16,10 +16,10 @@ from typing import Final
 import numpy as np
 from pyroaring import BitMap
 
+from redoubt.data.knn.store import GRAPH_VECTORS_MIN
 from redoubt.data.vector_sets.imported_graph import GRAPH_SHIFT
 from redoubt.data.vector_sets.members import Members
 from redoubt.data.vector_sets.similarity import graph_links
-from redoubt.data.vectors.store import GRAPH_VECTORS_MIN
 from redoubt.data.work import Work
 
 log = logging.getLogger("redoubt")

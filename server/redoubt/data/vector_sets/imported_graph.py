@@ -12,9 +12,9 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
-from redoubt.data.vectors.segments import NO_LINK
-from redoubt.data.vectors.store import VectorStore
-from redoubt.data.vectors.stored_graph import Draft, Nodes, checksums_of, ranks_in
+from redoubt.data.knn.segments import NO_LINK
+from redoubt.data.knn.store import VectorStore
+from redoubt.data.knn.stored_graph import Draft, Nodes, checksums_of, ranks_in
 
 GRAPH_SHIFT: Final = 32
 _LABEL_MASK: Final = (1 << 31) - 1

@@ -13,12 +13,12 @@ from typing import Final, cast
 from pyroaring import BitMap
 from sortedcontainers import SortedList
 
+from redoubt.data.knn.decoding import Vector
+from redoubt.data.knn.store import VectorStore
 from redoubt.data.storage.sizes import PACKED, size_of_bytes
 from redoubt.data.types.element_table import ElementTable
 from redoubt.data.vector_sets.quantization import SCALES, all_to_stored, store_options, to_blob, to_stored
 from redoubt.data.vector_sets.shape import Element, Shape
-from redoubt.data.vectors.decoding import Vector
-from redoubt.data.vectors.store import VectorStore
 
 # The objects of an empty set, apart from its store, its name table and its columns.
 SET_BYTES: Final = 1024

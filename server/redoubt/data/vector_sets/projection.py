@@ -9,8 +9,8 @@ import math
 
 import numpy as np
 
+from redoubt.data.knn.decoding import Vector
 from redoubt.data.vector_sets.shape import Shape
-from redoubt.data.vectors.decoding import Vector
 
 
 def project(shape: Shape, vector: Vector) -> Vector:

@@ -12,9 +12,9 @@ from typing import Final
 
 import numpy as np
 
+from redoubt.data.knn.decoding import InvalidVector, Vector
+from redoubt.data.knn.options import Algorithm, ElementType, Metric, VectorOptions
 from redoubt.data.vector_sets.shape import BIN, NOQUANT, Q8, Element, Shape
-from redoubt.data.vectors.decoding import InvalidVector, Vector
-from redoubt.data.vectors.options import Algorithm, ElementType, Metric, VectorOptions
 
 SCALES: Final = Struct("<ff")
 Q8_MAX: Final = 127

@@ -12,12 +12,12 @@ from typing import Final
 from pyroaring import BitMap
 
 from redoubt.data.json.nodes import CONTAINER_EXPANSION
+from redoubt.data.knn.decoding import Vector
+from redoubt.data.knn.neighbors import EF_MAX, WIDENING, Neighbors
+from redoubt.data.knn.segments import Graph
+from redoubt.data.knn.store import EXACT
 from redoubt.data.vector_sets.filters import Filter
 from redoubt.data.vector_sets.members import UNUSED, Members
-from redoubt.data.vectors.decoding import Vector
-from redoubt.data.vectors.neighbors import EF_MAX, WIDENING, Neighbors
-from redoubt.data.vectors.segments import Graph
-from redoubt.data.vectors.store import EXACT
 from redoubt.data.work import Work, finish
 
 # The defaults of Redis.

@@ -11,12 +11,12 @@ from itertools import count
 from typing import Final
 
 from redoubt.command_table.type_catalog import VECTOR_SET_INFO
+from redoubt.data.knn import libraries
 from redoubt.data.storage.hash_table import Table
 from redoubt.data.storage.sizes import size_of_bytes
 from redoubt.data.types.digest import Digest
 from redoubt.data.types.value import SnapshotView, Structure
 from redoubt.data.vector_sets.shape import Element, Shape
-from redoubt.data.vectors import libraries
 from redoubt.data.work import T, Work
 
 # One piece of lazy freeing takes about as long as a bucket of keys.

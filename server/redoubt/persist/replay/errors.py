@@ -12,7 +12,7 @@ from typing import Final
 
 from redoubt.command_table.declare import TABLE, find
 from redoubt.command_table.renaming import with_original_name
-from redoubt.data.vectors.libraries import NO_LIBRARY
+from redoubt.data.knn.libraries import NO_LIBRARY
 from redoubt.interfaces import Exit
 from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue
 from redoubt.resp.replies import ErrorReply

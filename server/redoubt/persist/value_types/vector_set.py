@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from typing import Final
 
 from redoubt.command_table.type_catalog import VECTOR_SET_INFO
+from redoubt.data.knn import libraries
 from redoubt.data.types.value import SnapshotView, Value
 from redoubt.data.vector_sets.value import VectorSet, VectorSetView
-from redoubt.data.vectors import libraries
 from redoubt.persist.codec.module_fields import ModuleWriter
 from redoubt.persist.codec.source import RdbSource
 from redoubt.persist.value_types.interface import ValueReader

@@ -17,13 +17,13 @@ from typing import Final
 
 import numpy as np
 
+from redoubt.data.knn.decoding import InvalidVector
 from redoubt.data.vector_sets.exported_graph import ExportedGraph
 from redoubt.data.vector_sets.imported_graph import ImportedGraph
 from redoubt.data.vector_sets.projection import matrix_bytes, matrix_slice
 from redoubt.data.vector_sets.quantization import to_stored
 from redoubt.data.vector_sets.shape import M_DEFAULT, Element, Shape
 from redoubt.data.vector_sets.value import VectorSet, VectorSetView
-from redoubt.data.vectors.decoding import InvalidVector
 from redoubt.persist.codec.module_fields import ModuleSource, ModuleWriter
 from redoubt.persist.codec.source import RdbSource
 from redoubt.persist.codec.steps import COPIED_BYTES

@@ -1,4 +1,4 @@
-"""The commands of vector sets. The handlers that need numpy are in `redoubt.search.vector_sets`.
+"""The commands of vector sets. The handlers that need numpy are in `vadd` and `vsim`.
 
 Reference: https://redis.io/docs/latest/develop/data-types/vector-sets/
 """
@@ -26,10 +26,16 @@ from redoubt.command_table.declare import (
 from redoubt.command_table.type_catalog import VECTOR_SET_INFO
 from redoubt.commands.arguments import integer
 from redoubt.commands.reply_size import check_random_count, check_reply_size, size_of
+from redoubt.data.knn import libraries
 from redoubt.data.vector_sets.shape import QUANTIZATION_NAMES
-from redoubt.data.vectors import libraries
 from redoubt.resp.replies import NULL_ARRAY, Boolean, CommandError, MapReply, Reply, SimpleString
-from redoubt.search.vector_sets.access import changing, find_member, read_set, writable_set, wrong_arity
+from redoubt.search.commands.vector_set_access import (
+    changing,
+    find_member,
+    read_set,
+    writable_set,
+    wrong_arity,
+)
 from redoubt.state.server import Session
 
 Handler: TypeAlias = Callable[[Session, list[bytes]], Reply]
@@ -55,7 +61,7 @@ _VECTOR: Final = "FP32 blob | VALUES num:integer value:double [value:double ...]
     summary="Add an element to a vector set, or replace its vector. A missing key is created.",
 )
 def vadd(ctx: Session, argv: list[bytes]) -> Reply:
-    return _run("adding", "add", ctx, argv)
+    return _run("vadd", "add", ctx, argv)
 
 
 @vector_command(
@@ -67,7 +73,7 @@ def vadd(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Restore a quantized element of a vector set. Only Redoubt's AOF rewrite uses this command.",
 )
 def vload(ctx: Session, argv: list[bytes]) -> Reply:
-    return _run("adding", "load", ctx, argv)
+    return _run("vadd", "load", ctx, argv)
 
 
 @vector_command(
@@ -78,7 +84,7 @@ def vload(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Return the elements that are most similar to a vector or to an element.",
 )
 def vsim(ctx: Session, argv: list[bytes]) -> Reply:
-    return _run("searching", "similar", ctx, argv)
+    return _run("vsim", "similar", ctx, argv)
 
 
 @vector_command(
@@ -88,14 +94,14 @@ def vsim(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Return an element's neighbors in each graph layer.",
 )
 def vlinks(ctx: Session, argv: list[bytes]) -> Reply:
-    return _run("searching", "links", ctx, argv)
+    return _run("vsim", "links", ctx, argv)
 
 
 @vector_command(
     "VEMB", "key element [RAW]", flags=READONLY | FAST, summary="Return the approximate vector of an element."
 )
 def vemb(ctx: Session, argv: list[bytes]) -> Reply:
-    return _run("searching", "embedding", ctx, argv)
+    return _run("vsim", "embedding", ctx, argv)
 
 
 @vector_command(
@@ -238,5 +244,5 @@ def _run(module: str, name: str, ctx: Session, argv: list[bytes]) -> Reply:
 @cache
 def _handler(module: str, name: str) -> Handler:
     libraries.load()
-    handler: Handler = getattr(import_module(f"redoubt.search.vector_sets.{module}"), name)
+    handler: Handler = getattr(import_module(f"redoubt.search.commands.{module}"), name)
     return handler

@@ -19,8 +19,8 @@ from typing import Any, Final
 
 from pyroaring import BitMap
 
-from redoubt.data.vectors.store import VectorStore
-from redoubt.data.vectors.stored_graph import Draft, Nodes, nodes_of
+from redoubt.data.knn.store import VectorStore
+from redoubt.data.knn.stored_graph import Draft, Nodes, nodes_of
 from redoubt.data.work import finish
 from redoubt.search.index.index import Index
 from redoubt.search.index.lexicon import Entry

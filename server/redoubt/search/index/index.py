@@ -19,8 +19,8 @@ from numpy.typing import NDArray
 from pyroaring import BitMap
 
 from redoubt.commands.arguments import number
+from redoubt.data.knn.store import VectorStore
 from redoubt.data.types.hash import Hash
-from redoubt.data.vectors.store import VectorStore
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError
 from redoubt.search.documents import Document

@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 from typing import Any, Final
 
-from redoubt.data.vectors.libraries import imported, library_error, limit_threads
+from redoubt.data.knn.libraries import imported, library_error, limit_threads
 from redoubt.search.languages import CHINESE
 from redoubt.search.schema import Definition, FieldType
 

@@ -18,11 +18,11 @@ from typing import Any, Final
 from pyroaring import BitMap
 
 from redoubt.data.json.path_parser import parse_path
-from redoubt.data.vectors.compression import is_represented, learn_ranges
-from redoubt.data.vectors.decoding import InvalidVector, Vector, from_blob, from_blobs, from_numbers
-from redoubt.data.vectors.neighbors import Neighbors
-from redoubt.data.vectors.options import Algorithm, ElementType, Metric, VectorOptions
-from redoubt.data.vectors.store import VectorStore
+from redoubt.data.knn.compression import is_represented, learn_ranges
+from redoubt.data.knn.decoding import InvalidVector, Vector, from_blob, from_blobs, from_numbers
+from redoubt.data.knn.neighbors import Neighbors
+from redoubt.data.knn.options import Algorithm, ElementType, Metric, VectorOptions
+from redoubt.data.knn.store import VectorStore
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError
 from redoubt.search.index.columns import Column

@@ -12,8 +12,8 @@ from typing import Final
 from pyroaring import BitMap
 
 from redoubt.commands.arguments import integer_between, number
-from redoubt.data.vectors.decoding import InvalidVector, from_blob
-from redoubt.data.vectors.store import EXACT
+from redoubt.data.knn.decoding import InvalidVector, from_blob
+from redoubt.data.knn.store import EXACT
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError
 from redoubt.search.index.vector_index import VectorIndex

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.data.vectors import libraries
+from redoubt.data.knn import libraries
 from redoubt.resp.replies import OK, CommandError, Reply
 from redoubt.search.index.optional_libraries import require_field_libraries
 from redoubt.search.languages import shown

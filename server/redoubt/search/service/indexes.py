@@ -20,7 +20,7 @@ from redoubt.command_table.declare import READONLY
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.data.keyspace.listener import KeyListener
 from redoubt.data.keyspace.slot_tables import keys_in_slot
-from redoubt.data.vectors import libraries
+from redoubt.data.knn import libraries
 from redoubt.resp.replies import CommandError
 from redoubt.search.index.optional_libraries import require_field_libraries
 from redoubt.search.pipeline.cursors import Cursors

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from redoubt.data.vectors import libraries
+from redoubt.data.knn import libraries
 from redoubt.resp.replies import OK, ErrorReply
 from redoubt.search.service.permissions import DENIED
 from tests.redoubt.harness import Harness

@@ -11,8 +11,8 @@ from zlib import crc32
 
 import pytest
 
-from redoubt.data.vectors import store
-from redoubt.data.vectors.insertion import Insertion
+from redoubt.data.knn import store
+from redoubt.data.knn.insertion import Insertion
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
 from redoubt.persist.rdb.writer import RdbWriter
 from redoubt.persist.replay.markers import INDEX_IMAGE_FIELD

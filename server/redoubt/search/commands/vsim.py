@@ -10,24 +10,24 @@ from typing import Any, Final
 
 from redoubt.commands.arguments import Arguments, is_keyword, number
 from redoubt.data.encodings.integers import INTEGER_MAX
+from redoubt.data.knn.decoding import InvalidVector, Vector
+from redoubt.data.knn.store import EXACT
 from redoubt.data.vector_sets.filters import Filter
 from redoubt.data.vector_sets.quantization import SCALES, approximation, unit_vector
 from redoubt.data.vector_sets.shape import Q8, QUANTIZATION_NAMES
 from redoubt.data.vector_sets.similarity import Similarity, neighbors, score
 from redoubt.data.vector_sets.value import VectorSet
-from redoubt.data.vectors.decoding import InvalidVector, Vector
-from redoubt.data.vectors.store import EXACT
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError, MapReply, Reply, SimpleString
-from redoubt.search.loader import service_of
-from redoubt.search.vector_sets.access import find_member, read_set, wrong_arity
-from redoubt.search.vector_sets.vector_argument import (
+from redoubt.search.commands.vector_argument import (
     EF_ARGUMENT_MAX,
     INVALID_EF,
     NOT_FINITE,
     parse_vector,
     projected,
 )
+from redoubt.search.commands.vector_set_access import find_member, read_set, wrong_arity
+from redoubt.search.loader import service_of
 from redoubt.state.server import Session
 
 NO_TIMEOUT: Final = 0

@@ -11,9 +11,9 @@ from typing import Final
 
 from pyroaring import BitMap
 
-from redoubt.data.vectors.codecs import faiss
-from redoubt.data.vectors.segments import MASKED, Graph
-from redoubt.data.vectors.table import VectorTable
+from redoubt.data.knn.codecs import faiss
+from redoubt.data.knn.segments import MASKED, Graph
+from redoubt.data.knn.table import VectorTable
 from redoubt.interfaces import ThreadJob
 
 # The commit of a batch occupies the event loop for about 0.2 ms.

@@ -15,8 +15,8 @@ import faiss as typed_faiss
 import numpy as np
 from numpy.typing import NDArray
 
-from redoubt.data.vectors.decoding import Vector
-from redoubt.data.vectors.options import ElementType, Metric, VectorOptions
+from redoubt.data.knn.decoding import Vector
+from redoubt.data.knn.options import ElementType, Metric, VectorOptions
 
 Codes: TypeAlias = NDArray[np.uint8]  # one code in each row
 Distances: TypeAlias = NDArray[np.float32]

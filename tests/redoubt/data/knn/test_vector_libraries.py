@@ -10,7 +10,7 @@ import pytest
 PROGRAM = """
 import os
 import redoubt.main
-from redoubt.data.vectors import libraries
+from redoubt.data.knn import libraries
 
 libraries.load()
 import faiss

@@ -15,15 +15,15 @@ from typing import Final
 
 from pyroaring import BitMap
 
-from redoubt.data.vectors import compaction
-from redoubt.data.vectors.builder import Buildable
-from redoubt.data.vectors.codecs import codec_for
-from redoubt.data.vectors.decoding import Vector
-from redoubt.data.vectors.insertion import Insertion
-from redoubt.data.vectors.neighbors import Neighbors, Search
-from redoubt.data.vectors.options import Algorithm, VectorOptions
-from redoubt.data.vectors.stored_graph import Draft
-from redoubt.data.vectors.table import VectorTable
+from redoubt.data.knn import compaction
+from redoubt.data.knn.builder import Buildable
+from redoubt.data.knn.codecs import codec_for
+from redoubt.data.knn.decoding import Vector
+from redoubt.data.knn.insertion import Insertion
+from redoubt.data.knn.neighbors import Neighbors, Search
+from redoubt.data.knn.options import Algorithm, VectorOptions
+from redoubt.data.knn.stored_graph import Draft
+from redoubt.data.knn.table import VectorTable
 from redoubt.data.work import Work
 from redoubt.interfaces import ThreadJob
 

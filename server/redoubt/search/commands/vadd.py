@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.commands.arguments import Arguments, integer
+from redoubt.data.knn.decoding import InvalidVector
 from redoubt.data.vector_sets.quantization import quantize, to_stored
 from redoubt.data.vector_sets.shape import (
     BIN,
@@ -22,10 +23,8 @@ from redoubt.data.vector_sets.shape import (
     Shape,
 )
 from redoubt.data.vector_sets.value import VectorSet
-from redoubt.data.vectors.decoding import InvalidVector
 from redoubt.resp.replies import OK, Boolean, CommandError, Reply
-from redoubt.search.vector_sets.access import changing, writable_set, wrong_arity
-from redoubt.search.vector_sets.vector_argument import (
+from redoubt.search.commands.vector_argument import (
     EF_ARGUMENT_MAX,
     INVALID_EF,
     INVALID_VECTOR,
@@ -34,6 +33,7 @@ from redoubt.search.vector_sets.vector_argument import (
     parse_vector,
     projected,
 )
+from redoubt.search.commands.vector_set_access import changing, writable_set, wrong_arity
 from redoubt.state.server import Session
 
 EF_DEFAULT: Final = 200

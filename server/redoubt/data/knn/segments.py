@@ -16,8 +16,8 @@ import numpy as np
 from numpy.typing import NDArray
 from pyroaring import BitMap
 
-from redoubt.data.vectors.codecs import Codec, Codes, Operand, pointer
-from redoubt.data.vectors.regions import Loan, Region
+from redoubt.data.knn.codecs import Codec, Codes, Operand, pointer
+from redoubt.data.knn.regions import Loan, Region
 from redoubt.data.work import Work
 from redoubt.interfaces import ThreadJob
 

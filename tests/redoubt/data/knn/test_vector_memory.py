@@ -8,14 +8,14 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from redoubt.data.vectors import regions
-from redoubt.data.vectors.builder import JOB_BYTES, NoLimit
-from redoubt.data.vectors.options import ElementType, Metric
-from redoubt.data.vectors.regions import Region
-from redoubt.data.vectors.segments import MASKED, NO_LINK
-from redoubt.data.vectors.store import EXACT
+from redoubt.data.knn import regions
+from redoubt.data.knn.builder import JOB_BYTES, NoLimit
+from redoubt.data.knn.options import ElementType, Metric
+from redoubt.data.knn.regions import Region
+from redoubt.data.knn.segments import MASKED, NO_LINK
+from redoubt.data.knn.store import EXACT
 from redoubt.data.work import finish
-from tests.redoubt.data.test_vector_store import Bed
+from tests.redoubt.data.knn.test_vector_store import Bed
 from tests.redoubt.twins import needs_system_allocator
 
 on_linux = pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")

@@ -5,15 +5,15 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
+from redoubt.data.knn.codecs import codec_for
+from redoubt.data.knn.options import Algorithm, ElementType, Metric, VectorOptions
+from redoubt.data.knn.segments import NO_LINK
+from redoubt.data.knn.store import EXACT, VectorStore
+from redoubt.data.knn.stored_graph import Draft, Nodes, nodes_of
 from redoubt.data.vector_sets.imported_graph import GRAPH_SHIFT, ImportedGraph
 from redoubt.data.vector_sets.members import Members
 from redoubt.data.vector_sets.quantization import quantize
 from redoubt.data.vector_sets.shape import BIN, NOQUANT, Q8, Element, Shape
-from redoubt.data.vectors.codecs import codec_for
-from redoubt.data.vectors.options import Algorithm, ElementType, Metric, VectorOptions
-from redoubt.data.vectors.segments import NO_LINK
-from redoubt.data.vectors.store import EXACT, VectorStore
-from redoubt.data.vectors.stored_graph import Draft, Nodes, nodes_of
 from redoubt.data.work import finish
 from tests.redoubt.harness import Harness
 from tests.redoubt.search.service.items import client_of

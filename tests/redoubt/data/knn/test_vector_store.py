@@ -13,11 +13,11 @@ import numpy as np
 import pytest
 from pyroaring import BitMap
 
-from redoubt.data.vectors import segments
-from redoubt.data.vectors.builder import RETRY_MS, GraphBuilder
-from redoubt.data.vectors.decoding import InvalidVector, from_blob, from_numbers
-from redoubt.data.vectors.options import Algorithm, ElementType, Metric, VectorOptions
-from redoubt.data.vectors.store import EXACT, VectorStore
+from redoubt.data.knn import segments
+from redoubt.data.knn.builder import RETRY_MS, GraphBuilder
+from redoubt.data.knn.decoding import InvalidVector, from_blob, from_numbers
+from redoubt.data.knn.options import Algorithm, ElementType, Metric, VectorOptions
+from redoubt.data.knn.store import EXACT, VectorStore
 from redoubt.data.work import finish
 from tests.effort import effort
 

@@ -15,10 +15,10 @@ import numpy as np
 from numpy.typing import NDArray
 from pyroaring import BitMap
 
-from redoubt.data.vectors.builder import Budget
-from redoubt.data.vectors.codecs import Distances, Operand
-from redoubt.data.vectors.segments import MASKED, Graph
-from redoubt.data.vectors.table import VectorTable
+from redoubt.data.knn.builder import Budget
+from redoubt.data.knn.codecs import Distances, Operand
+from redoubt.data.knn.segments import MASKED, Graph
+from redoubt.data.knn.table import VectorTable
 from redoubt.data.work import Work
 
 Neighbors: TypeAlias = tuple[list[int], list[float]]  # IDs and distances, nearest first

@@ -16,10 +16,10 @@ import numpy as np
 from numpy.typing import NDArray
 from pyroaring import BitMap
 
-from redoubt.data.vectors.codecs import Codes
-from redoubt.data.vectors.regions import Region
-from redoubt.data.vectors.segments import MASKED, NO_LINK, Graph
-from redoubt.data.vectors.table import VectorTable
+from redoubt.data.knn.codecs import Codes
+from redoubt.data.knn.regions import Region
+from redoubt.data.knn.segments import MASKED, NO_LINK, Graph
+from redoubt.data.knn.table import VectorTable
 from redoubt.data.work import Work
 
 # Each of these takes about 0.2 ms.

@@ -1,4 +1,4 @@
-"""Nearest-neighbor search, for the VECTOR fields of indexes and for vector sets.
+"""K-nearest-neighbor (KNN) search, for the VECTOR fields of indexes and for vector sets.
 
 faiss provides the distance kernels and HNSW graphs. A faiss graph cannot remove a vector, cannot be searched
 during an insertion, and grows by copying itself. An insertion also takes about a millisecond, which is too

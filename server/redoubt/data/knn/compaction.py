@@ -15,11 +15,11 @@ import numpy as np
 from numpy.typing import NDArray
 from pyroaring import BitMap
 
-from redoubt.data.vectors.builder import Budget
-from redoubt.data.vectors.regions import Region
-from redoubt.data.vectors.repair import bypass
-from redoubt.data.vectors.segments import MASKED, NO_LINK, Graph
-from redoubt.data.vectors.table import VectorTable
+from redoubt.data.knn.builder import Budget
+from redoubt.data.knn.regions import Region
+from redoubt.data.knn.repair import bypass
+from redoubt.data.knn.segments import MASKED, NO_LINK, Graph
+from redoubt.data.knn.table import VectorTable
 from redoubt.data.work import Work
 
 # The shares of masked rows at which a graph is compacted, is dissolved if memory is short, and is dissolved.

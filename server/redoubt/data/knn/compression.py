@@ -9,8 +9,8 @@ from typing import Final
 
 import numpy as np
 
-from redoubt.data.vectors.decoding import Vector
-from redoubt.data.vectors.store import VectorStore
+from redoubt.data.knn.decoding import Vector
+from redoubt.data.knn.store import VectorStore
 from redoubt.data.work import Work
 
 # Later vectors can exceed the sampled range of a dimension, so each range grows by this share at both ends.

@@ -15,8 +15,8 @@ import numpy as np
 from numpy.typing import NDArray
 from pyroaring import BitMap
 
-from redoubt.data.vectors.codecs import Codec, Codes
-from redoubt.data.vectors.segments import Buffer, Graph
+from redoubt.data.knn.codecs import Codec, Codes
+from redoubt.data.knn.segments import Buffer, Graph
 
 # The objects of an empty store.
 STORE_BYTES: Final = 768

@@ -11,9 +11,9 @@ from typing import Final
 import numpy as np
 
 from redoubt.commands.arguments import Arguments, number
+from redoubt.data.knn.decoding import Vector
 from redoubt.data.vector_sets.projection import project
 from redoubt.data.vector_sets.shape import DIMENSIONS_MAX, Shape
-from redoubt.data.vectors.decoding import Vector
 from redoubt.resp.replies import CommandError
 
 INVALID_VECTOR: Final = b"ERR invalid vector specification"

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
-from redoubt.data.vectors.options import ElementType, VectorOptions
+from redoubt.data.knn.options import ElementType, VectorOptions
 
 Vector: TypeAlias = NDArray[np.float32]
 
