@@ -10,8 +10,8 @@ from unittest.mock import Mock, call
 import pytest
 
 from redoubt.backup.archive import archiver as supervision
+from redoubt.backup.archive.cut_points import ALL_SLOTS
 from redoubt.backup.archive.discovery import Master
-from redoubt.backup.archive.marks import ALL_SLOTS
 from redoubt.backup.archive.shard_reader import ShardReader
 from redoubt.data.key_slot import key_slot
 from redoubt.resp.replies import OK

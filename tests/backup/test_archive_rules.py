@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from redoubt.backup.archive.cut_points import ALL_SLOTS, Cut, Ledger, Mark
 from redoubt.backup.archive.discovery import Master, match
 from redoubt.backup.archive.inventory import Timeline
-from redoubt.backup.archive.marks import ALL_SLOTS, Cut, Ledger, Mark
 from redoubt.backup.archive.probe import Sample
 from redoubt.backup.archive.ranges import covers, gaps, merged, whole_seconds
 from redoubt.backup.archive.retention import expired

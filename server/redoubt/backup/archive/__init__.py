@@ -5,6 +5,6 @@ A timeline is one directory in the store: a base backup, the replication stream 
 
     writing    archiver -> timeline_writer -> shard_reader (probe, scanner), discovery, retention
     format     checkpoints, logs, legacy (the timelines of older releases)
-    rules      marks (where to cut each log for a given time), ranges
+    rules      cut_points (where to cut each log for a given time), ranges
     reading    inventory -> selection -> replay
 """

@@ -15,8 +15,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
+from redoubt.backup.archive.cut_points import Mark
 from redoubt.backup.archive.logs import Log, prefetched
-from redoubt.backup.archive.marks import Mark
 from redoubt.backup.archive.ranges import Range
 from redoubt.backup.format.manifest import MALFORMED, Manifest, ShardCopy, seal, shard_from_json, unseal
 from redoubt.backup.stores.store import Store

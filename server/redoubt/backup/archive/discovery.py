@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from redoubt.backup.archive.marks import ALL_SLOTS
+from redoubt.backup.archive.cut_points import ALL_SLOTS
 from redoubt.backup.archive.probe import TIMEOUT_S, owned_slots
 from redoubt.backup.archive.settings import Settings
 from redoubt.toolkit.nodes import UNREACHABLE_FLAGS, ClusterError, Node

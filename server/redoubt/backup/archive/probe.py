@@ -11,7 +11,7 @@ import time
 from dataclasses import dataclass
 from typing import Any, Final
 
-from redoubt.backup.archive.marks import ALL_SLOTS
+from redoubt.backup.archive.cut_points import ALL_SLOTS
 from redoubt.cluster.slots import mask_of_ranges, parse_ranges
 from redoubt.resp.replies import ErrorReply, encode_command
 from redoubt.toolkit.connection import LinkError

@@ -21,9 +21,9 @@ from typing import Any, Final
 
 from redoubt.backup.archive import legacy
 from redoubt.backup.archive.checkpoints import read_checkpoints
+from redoubt.backup.archive.cut_points import Cut, Ledger
 from redoubt.backup.archive.inventory import Timeline
 from redoubt.backup.archive.logs import Log, prefetched, read_log
-from redoubt.backup.archive.marks import Cut, Ledger
 from redoubt.backup.archive.renames import OPTION_HINT, rename_directives
 from redoubt.backup.format.manifest import ShardCopy
 from redoubt.backup.format.packing import unpack

@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from redoubt.backup.archive.checkpoints import Checkpoint, ShardState, read_checkpoint
+from redoubt.backup.archive.cut_points import Ledger
 from redoubt.backup.archive.inventory import Timeline
-from redoubt.backup.archive.marks import Ledger
 from redoubt.backup.format.manifest import Manifest
 from redoubt.backup.stores.store import Store
 

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from redoubt.backup.archive.marks import Mark
+from redoubt.backup.archive.cut_points import Mark
 from redoubt.backup.archive.probe import Sample
 from redoubt.cluster.slots import format_ranges, mask_of_ranges, parse_ranges, ranges_of
 from redoubt.persist.replay.markers import SLOTS_MARK, TIME_MARK

@@ -14,8 +14,8 @@ from itertools import count
 from typing import Final
 
 from redoubt.backup.archive.checkpoints import ShardState
+from redoubt.backup.archive.cut_points import ALL_SLOTS
 from redoubt.backup.archive.discovery import Discovery, LastSeen, Master, match
-from redoubt.backup.archive.marks import ALL_SLOTS
 from redoubt.backup.archive.scanner import Scanner
 from redoubt.backup.archive.settings import Settings
 from redoubt.backup.archive.shard_reader import ShardReader

@@ -15,9 +15,9 @@ from typing import Final, TypeVar
 from uuid import uuid4
 
 from redoubt.backup.archive.checkpoints import Checkpoint, ShardState, checkpoint_name, encoded
+from redoubt.backup.archive.cut_points import Ledger, Mark
 from redoubt.backup.archive.discovery import LastSeen
 from redoubt.backup.archive.logs import LOG_BYTES_MAX, Log, log_name, packed_log
-from redoubt.backup.archive.marks import Ledger, Mark
 from redoubt.backup.archive.probe import now
 from redoubt.backup.archive.ranges import Range, gaps, merged, range_text
 from redoubt.backup.archive.resumption import Resumption
