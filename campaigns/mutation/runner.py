@@ -23,7 +23,7 @@ from queue import SimpleQueue
 from typing import Final
 
 from campaigns.mutation.mutants import Mutant, mutants_in, mutated_source
-from campaigns.mutation.targets import TARGETS, Target
+from campaigns.mutation.targets import TARGETS, MutationTarget
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 FAST: Final = "not process and not differential and not cluster and not slow"
@@ -91,7 +91,7 @@ class Copy:
         Path(cache_from_source(str(self.root / path))).unlink(missing_ok=True)
 
 
-def nearest_tests(root: Path, path: str, targets: tuple[Target, ...] = TARGETS) -> list[str]:
+def nearest_tests(root: Path, path: str, targets: tuple[MutationTarget, ...] = TARGETS) -> list[str]:
     """Return the test files for a source file: similar names first, and property tests last."""
     [target] = [target for target in targets if any(Path(path).match(pattern) for pattern in target.files)]
     found = [str(test.relative_to(root)) for pattern in target.tests for test in sorted(root.glob(pattern))]
@@ -105,7 +105,9 @@ def nearest_tests(root: Path, path: str, targets: tuple[Target, ...] = TARGETS) 
     return sorted(found, key=rank)
 
 
-def select_mutants(root: Path, places: list[str], targets: tuple[Target, ...] = TARGETS) -> list[Mutant]:
+def select_mutants(
+    root: Path, places: list[str], targets: tuple[MutationTarget, ...] = TARGETS
+) -> list[Mutant]:
     """Return the mutants at these places, or all mutants of the targets if there are no places."""
     files = [path for target in targets for pattern in target.files for path in sorted(root.glob(pattern))]
     names = [str(path.relative_to(root)) for path in files]
@@ -122,7 +124,7 @@ def select_mutants(root: Path, places: list[str], targets: tuple[Target, ...] = 
 
 
 def survivors(
-    root: Path, mutants: list[Mutant], jobs: int, targets: tuple[Target, ...] = TARGETS
+    root: Path, mutants: list[Mutant], jobs: int, targets: tuple[MutationTarget, ...] = TARGETS
 ) -> Iterator[Mutant]:
     """Test the mutants in parallel, print each verdict, and yield the survivors."""
     tests = {mutant.path: nearest_tests(root, mutant.path, targets) for mutant in mutants}

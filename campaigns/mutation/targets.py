@@ -10,7 +10,7 @@ from typing import Final
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class MutationTarget:
     """Patterns for source files to mutate, and for their tests, fastest first."""
 
     files: tuple[str, ...]
@@ -29,7 +29,7 @@ CLUSTER_TESTS: Final = (
 )
 SIMULATIONS: Final = "managed_mode failover moves switchover with_operator schedules"
 TARGETS: Final = (
-    Target(
+    MutationTarget(
         ("operator/redoubt_operator/plan/*.py", "operator/redoubt_operator/plan/*/*.py"),
         (
             "tests/redoubt_operator/plan/**/test_*.py",
@@ -37,7 +37,7 @@ TARGETS: Final = (
             *(f"tests/redoubt_operator/**/test_{name}.py" for name in PLAN_TESTS.split()),
         ),
     ),
-    Target(
+    MutationTarget(
         (
             "server/redoubt/replication/*.py",
             *(f"server/redoubt/cluster/{name}.py" for name in CLUSTER.split()),

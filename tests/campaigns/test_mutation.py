@@ -9,7 +9,7 @@ import pytest
 from bench.mutants import main
 from campaigns.mutation.mutants import mutants_in, mutated_source
 from campaigns.mutation.runner import ROOT, nearest_tests, select_mutants, survivors
-from campaigns.mutation.targets import TARGETS, Target
+from campaigns.mutation.targets import TARGETS, MutationTarget
 
 SOURCE = """
 LIMIT: int = 3
@@ -18,7 +18,7 @@ def is_due(age: int, is_new: bool) -> bool:
     assert age >= 0
     return age >= LIMIT and not is_new
 """
-TARGET = Target(("ages.py",), ("test_*.py",))
+TARGET = MutationTarget(("ages.py",), ("test_*.py",))
 
 
 @pytest.fixture

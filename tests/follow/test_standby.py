@@ -12,7 +12,7 @@ import pytest
 
 from redoubt.data.key_slot import key_slot
 from redoubt.follow.follower import Follower, Settings
-from redoubt.follow.target_shards import Target, connect
+from redoubt.follow.target_shards import FollowTarget, connect
 from redoubt.toolkit.options import ConnectionOptions
 from redoubt.toolkit.transfer.source import SourceTopology
 from testbed.follow import everything, following, set_keys
@@ -107,7 +107,7 @@ def test_a_follower_that_dies_in_a_second_full_sync_leaves_every_key() -> None:
 def test_a_resharded_target_stays_a_complete_copy() -> None:
     with redis_process(*AT_ONCE) as source, cluster(3) as target:
 
-        def inspect(step: Callable[[Target], object]) -> object:
+        def inspect(step: Callable[[FollowTarget], object]) -> object:
             with closing(connect(ConnectionOptions(), [address(target[0])])) as connected:
                 return step(connected)
 
@@ -126,9 +126,9 @@ def test_a_resharded_target_stays_a_complete_copy() -> None:
         source.start()  # The source returns empty.
         with following(address(source), target[0]) as follow:
             follow.wait_for(lambda: "without its data" in follow.status().get("trouble", ""), "the refusal")
-        assert inspect(Target.has_all_keys) and not inspect(Target.has_copy)
+        assert inspect(FollowTarget.has_all_keys) and not inspect(FollowTarget.has_copy)
 
-        inspect(Target.begin_refresh)  # The follower dies at the start of a full sync.
+        inspect(FollowTarget.begin_refresh)  # The follower dies at the start of a full sync.
         move_slot_of(b"redoubt:follow:{0}")
         with following(address(source), target[0]) as follow:
             follow.wait_for(lambda: "without its data" in follow.status().get("trouble", ""), "the refusal")
@@ -138,7 +138,7 @@ def test_a_resharded_target_stays_a_complete_copy() -> None:
         assert len(everything(target)) == 20
         assert [key for one in target for key in ask(one, "KEYS", "redoubt:follow:*")] == []
         ask(holder, "RESTORE", "redoubt:follow:{1}", 0, progress_key)
-        assert not inspect(Target.has_all_keys)  # The other shards have no mark of a copy.
+        assert not inspect(FollowTarget.has_all_keys)  # The other shards have no mark of a copy.
 
 
 def test_the_old_keys_make_room_if_both_copies_do_not_fit() -> None:

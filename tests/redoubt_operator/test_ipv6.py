@@ -88,7 +88,7 @@ def test_servers_on_ipv6_addresses_are_met_asked_and_scraped(tmp_path: Path) -> 
 
         scraper = monitor.Monitor(Metrics(), lambda _: None, metrics)
         key = Key("shop", "cart")
-        scraper.watch(key, [monitor.Target("uid-1", "cart-0-0", IP, 0, is_master=True)], 1.0)
+        scraper.watch(key, [monitor.ScrapeTarget("uid-1", "cart-0-0", IP, 0, is_master=True)], 1.0)
         scraping = asyncio.create_task(scraper.run())
         while isinstance(scraper.samples(key).get("uid-1", Unknown("", 0.0)), Unknown):
             await asyncio.sleep(0.05)

@@ -47,6 +47,7 @@ from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.model.actions import (
     Action,
+    ActionTarget,
     AnnotatePod,
     ApplyObject,
     AssignMaster,
@@ -81,7 +82,6 @@ from redoubt_operator.model.actions import (
     SignAuthority,
     StoreCertificate,
     StorePasswords,
-    Target,
 )
 from redoubt_operator.model.lanes import Lane, lane_of
 from redoubt_operator.model.names import (
@@ -360,7 +360,7 @@ def _object_of(action: Action, meta: ClusterMeta) -> str:
 def _subject(action: Action) -> dict[str, str]:
     """Return the log fields that identify an action's target."""
     target = getattr(action, "target", None)
-    if isinstance(target, Target):
+    if isinstance(target, ActionTarget):
         return {"pod": target.pod}
     manifest = getattr(action, "manifest", None)
     if manifest is not None:

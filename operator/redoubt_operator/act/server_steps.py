@@ -12,6 +12,7 @@ from typing import Final, assert_never
 
 from redoubt_operator.model.actions import (
     AcceptDataLoss,
+    ActionTarget,
     AddSlots,
     AssignMaster,
     AssignReplica,
@@ -30,7 +31,6 @@ from redoubt_operator.model.actions import (
     ServerAction,
     SetConfig,
     SetConfigEpoch,
-    Target,
 )
 from redoubt_operator.model.names import (
     PORT_CLIENT,
@@ -66,7 +66,9 @@ async def run_command(pool: ConnectionPool, action: ServerAction) -> None:
     await _send(pool, action.target, command_of(action), tolerated_errors(action))
 
 
-async def _send(pool: ConnectionPool, target: Target, argv: Sequence[str | int], done: Sequence[str]) -> None:
+async def _send(
+    pool: ConnectionPool, target: ActionTarget, argv: Sequence[str | int], done: Sequence[str]
+) -> None:
     connection = pool.existing(target.uid)
     try:
         await connection.call(*argv, deadline_s=COMMAND_DEADLINE_S)

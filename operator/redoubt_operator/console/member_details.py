@@ -17,7 +17,7 @@ from redoubt.resp.replies import Reply
 from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import Unknown
 from redoubt_operator.observe.members import slot_stats
-from redoubt_operator.observe.scrapes import Monitor, Target
+from redoubt_operator.observe.scrapes import Monitor, ScrapeTarget
 from redoubt_operator.observe.user_usage import USER_FIELDS, read_usage
 from redoubt_operator.servers.connections import DEADLINE_S, CommandRefused, ConnectionFailed, ConnectionPool
 
@@ -63,7 +63,7 @@ class MemberDetails:
         found = await asyncio.gather(*(self._query(target) for target in targets))
         return {target.pod: one for target, one in zip(targets, found, strict=True)}
 
-    async def _query(self, target: Target) -> dict[str, Any]:
+    async def _query(self, target: ScrapeTarget) -> dict[str, Any]:
         text, slow, slots = await asyncio.gather(
             self._monitor.read(target, QUERY),
             self._command(target, "SLOWLOG", "GET", SLOW_COMMANDS),
@@ -80,7 +80,7 @@ class MemberDetails:
             document["slowCommands"] = slow_commands(slow)
         return document | {"hotSlots": slots}
 
-    async def _hot_slots(self, target: Target) -> list[dict[str, int]]:
+    async def _hot_slots(self, target: ScrapeTarget) -> list[dict[str, int]]:
         """Return the slots that use most of a master's CPU time, if the master measures it."""
         if not target.is_master:
             return []
@@ -93,7 +93,7 @@ class MemberDetails:
             for one in slot_stats(reply)
         ]
 
-    async def _command(self, target: Target, *words: str | int) -> Reply | str:
+    async def _command(self, target: ScrapeTarget, *words: str | int) -> Reply | str:
         """Send a command to a member. Return the reply, or an error message as a string."""
         try:
             return await self._pool.existing(target.uid).call(*words, deadline_s=DEADLINE_S)

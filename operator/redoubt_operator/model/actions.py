@@ -18,7 +18,7 @@ from redoubt_operator.model.user_requests import UserReport
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class ActionTarget:
     """The server in a Pod. The executor does not act if the IP address now belongs to another Pod."""
 
     pod: str
@@ -272,7 +272,7 @@ class PatchClaim:
 class RaiseLease:
     """REDOUBT LEASE <transitions>. The server then refuses role assignments from earlier leaders."""
 
-    target: Target
+    target: ActionTarget
     lease_transitions: int
     because: str
     shard: int | None = None
@@ -282,7 +282,7 @@ class RaiseLease:
 class AcceptDataLoss:
     """REDOUBT ACCEPT-DATA-LOSS. For 10 seconds, the server may lead a synchronous shard without a proof."""
 
-    target: Target
+    target: ActionTarget
     because: str
     shard: int | None = None
 
@@ -291,7 +291,7 @@ class AcceptDataLoss:
 class SetConfigEpoch:
     """CLUSTER SET-CONFIG-EPOCH. A server that knows other nodes refuses, which counts as success."""
 
-    target: Target
+    target: ActionTarget
     config_epoch: int
     because: str
     shard: int | None = None
@@ -301,7 +301,7 @@ class SetConfigEpoch:
 class AssignMaster:
     """REDOUBT ROLE master <config epoch seen> <lease transitions> [FORCE-NEWEST]."""
 
-    target: Target
+    target: ActionTarget
     config_epoch_seen: int
     lease_transitions: int
     because: str
@@ -313,7 +313,7 @@ class AssignMaster:
 class AssignReplica:
     """REDOUBT ROLE replica <config epoch seen> <lease transitions> <master id>."""
 
-    target: Target
+    target: ActionTarget
     config_epoch_seen: int
     lease_transitions: int
     master_id: str
@@ -325,7 +325,7 @@ class AssignReplica:
 class NameVoters:
     """REDOUBT VOTERS <version> <lease transitions> [<node id> ...]. With no IDs, masters with slots vote."""
 
-    target: Target
+    target: ActionTarget
     version: int
     lease_transitions: int
     node_ids: tuple[str, ...]
@@ -337,7 +337,7 @@ class NameVoters:
 class AddSlots:
     """CLUSTER ADDSLOTSRANGE, only for slots that have no owner in a complete view of the cluster."""
 
-    target: Target
+    target: ActionTarget
     slots: tuple[SlotRange, ...]
     because: str
     shard: int | None = None
@@ -347,7 +347,7 @@ class AddSlots:
 class Meet:
     """CLUSTER MEET <ip> <port> <bus port>, sent to `target`."""
 
-    target: Target
+    target: ActionTarget
     ip: str
     port: int
     bus_port: int
@@ -359,7 +359,7 @@ class Meet:
 class Forget:
     """CLUSTER FORGET of a node whose Pod and volume are gone. An unknown node ID counts as success."""
 
-    target: Target
+    target: ActionTarget
     node_id: str
     because: str
     shard: int | None = None
@@ -372,7 +372,7 @@ class ForceFailover:
     `master_id` is the dead master. The replica refuses if it now follows another master.
     """
 
-    target: Target
+    target: ActionTarget
     master_id: str
     because: str
     shard: int | None = None
@@ -386,7 +386,7 @@ class Handover:
     clients.
     """
 
-    target: Target
+    target: ActionTarget
     to_node_id: str
     because: str
     shard: int | None = None
@@ -397,7 +397,7 @@ class Handover:
 class MigrateSlots:
     """CLUSTER MIGRATESLOTS on the source master, which owns the slots until the target takes them over."""
 
-    target: Target
+    target: ActionTarget
     slots: tuple[SlotRange, ...]
     to_node_id: str
     because: str
@@ -408,7 +408,7 @@ class MigrateSlots:
 class CancelMoves:
     """CLUSTER CANCELSLOTMIGRATIONS: cancel all of a server's exports that can still be cancelled."""
 
-    target: Target
+    target: ActionTarget
     because: str
     shard: int | None = None
 
@@ -417,9 +417,9 @@ class CancelMoves:
 class CloseSlot:
     """MIGRATE the keys of an open slot back to the slot's owner, then CLUSTER SETSLOT STABLE."""
 
-    target: Target
+    target: ActionTarget
     slot: int
-    owner: Target | None  # None if no key can have left the owner.
+    owner: ActionTarget | None  # None if no key can have left the owner.
     because: str
     shard: int | None = None
 
@@ -428,7 +428,7 @@ class CloseSlot:
 class SetConfig:
     """One CONFIG SET of directives that can change at run time."""
 
-    target: Target
+    target: ActionTarget
     directives: tuple[tuple[str, str], ...]
     because: str
     shard: int | None = None
@@ -438,7 +438,7 @@ class SetConfig:
 class JoinSite:
     """One CONFIG SET of site directives, and of the link's password if `password` has its digest."""
 
-    target: Target
+    target: ActionTarget
     directives: tuple[tuple[str, str], ...]
     because: str
     password: str = field(default="", repr=False)
@@ -449,7 +449,7 @@ class JoinSite:
 class PromoteSite:
     """REDOUBT SITE-PROMOTE <site epoch seen>."""
 
-    target: Target
+    target: ActionTarget
     site_epoch: int
     because: str
     shard: int | None = None
@@ -459,7 +459,7 @@ class PromoteSite:
 class ResyncSite:
     """REDOUBT SITE-RESYNC. The primary site may replace the master's data."""
 
-    target: Target
+    target: ActionTarget
     because: str
     shard: int | None = None
 
@@ -468,7 +468,7 @@ class ResyncSite:
 class LeaveSite:
     """REDOUBT SITE-LEAVE. The member keeps its data, and accepts writes as a master."""
 
-    target: Target
+    target: ActionTarget
     because: str
     shard: int | None = None
 
@@ -482,7 +482,7 @@ class SetPasswords:
     `default` is enabled) unchanged.
     """
 
-    target: Target
+    target: ActionTarget
     because: str
     added: tuple[str, ...] = field(default=(), repr=False)
     removed: tuple[str, ...] = field(default=(), repr=False)
@@ -501,7 +501,7 @@ class SetUser:
     If `rules` is None, the user keeps its rules.
     """
 
-    target: Target
+    target: ActionTarget
     name: str
     because: str
     digests: tuple[str, ...] = field(repr=False)
@@ -513,7 +513,7 @@ class SetUser:
 class DeleteUser:
     """ACL DELUSER. An unknown user counts as success."""
 
-    target: Target
+    target: ActionTarget
     name: str
     because: str
     shard: int | None = None

@@ -64,7 +64,7 @@ NOTABLE_STEPS: Final = 20
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class ScrapeTarget:
     """A Pod to scrape. `is_master` is the role that the server last reported."""
 
     uid: str
@@ -119,7 +119,7 @@ def summarize(sample: Seen[Sample], history: History | None) -> SampleSummary:
 class _Watched:
     """One cluster's targets, schedule and results."""
 
-    targets: tuple[Target, ...]
+    targets: tuple[ScrapeTarget, ...]
     interval_s: float
     due_at_s: float
     histories: dict[str, History]
@@ -161,7 +161,7 @@ class Monitor:
         metrics.watch_pods(self.pod_samples)
 
     def watch(
-        self, key: Key, targets: Sequence[Target], interval_s: float, *, may_idle: bool = False
+        self, key: Key, targets: Sequence[ScrapeTarget], interval_s: float, *, may_idle: bool = False
     ) -> None:
         """Set the Pods to scrape for a cluster. Called after every observation.
 
@@ -224,7 +224,7 @@ class Monitor:
                     role = "master" if target.is_master else "replica"
                     yield PodSample(key, target.shard, target.pod, role, sample)
 
-    def targets(self, key: Key) -> tuple[Target, ...]:
+    def targets(self, key: Key) -> tuple[ScrapeTarget, ...]:
         """Return the scraped Pods of a cluster."""
         watched = self._watched.get(key)
         return watched.targets if watched is not None else ()
@@ -282,7 +282,7 @@ class Monitor:
             watched.reported = summaries
             (self._first_seen if is_first else self._changed)(key)
 
-    async def read(self, target: Target, query: str) -> Seen[str]:
+    async def read(self, target: ScrapeTarget, query: str) -> Seen[str]:
         """Return the text of the Pod's metrics that match a query such as `name[]=redis_up`."""
         encryption = target.encryption
         is_kept = encryption is not None or self._pods <= KEPT_OPEN_PODS_MAX
@@ -311,7 +311,7 @@ class Monitor:
 
 
 def _with_lags(
-    targets: Sequence[Target], samples: Mapping[str, Seen[Sample]], histories: Mapping[str, History]
+    targets: Sequence[ScrapeTarget], samples: Mapping[str, Seen[Sample]], histories: Mapping[str, History]
 ) -> dict[str, Seen[Sample]]:
     """Add the replication lag in bytes to each replica's sample."""
     offsets = {uid: history.newest(OFFSET) for uid, history in histories.items()}

@@ -36,7 +36,7 @@ from redoubt_operator.model.user_requests import UserRequests
 from redoubt_operator.observe import projection
 from redoubt_operator.observe.observer import Observer, statuses
 from redoubt_operator.observe.outages import Outages
-from redoubt_operator.observe.scrapes import Monitor, Target
+from redoubt_operator.observe.scrapes import Monitor, ScrapeTarget
 from redoubt_operator.plan.auth.users import refusal_key
 from redoubt_operator.plan.backup.archive import archive_lag
 from redoubt_operator.plan.planner import plan
@@ -239,7 +239,7 @@ class Reconciler:
         if answered:
             self._raise_transitions(max(status.lease_transitions for status in answered.values()))
         targets = [
-            Target(
+            ScrapeTarget(
                 pod.uid,
                 pod.name,
                 pod.ip,

@@ -24,7 +24,7 @@ from redoubt.follow.indexes import IndexCopier
 from redoubt.follow.json_writes import depends_on_release
 from redoubt.follow.libraries import copy_libraries, libraries_of
 from redoubt.follow.streams import Stream
-from redoubt.follow.target_shards import Target, TargetShard, advance, require_database, results
+from redoubt.follow.target_shards import FollowTarget, TargetShard, advance, require_database, results
 from redoubt.follow.transactions import Result, refusal
 from redoubt.persist.replay.errors import is_index_change
 from redoubt.toolkit.transfer.errors import Reason, TransferError
@@ -62,7 +62,7 @@ class Refusals:
 class Applier:
     """Applies the streams of one source to one target."""
 
-    def __init__(self, target: Target, streams: list[Stream], refusals: Refusals) -> None:
+    def __init__(self, target: FollowTarget, streams: list[Stream], refusals: Refusals) -> None:
         self.target = target
         self.streams = streams
         self.changes = Changes()

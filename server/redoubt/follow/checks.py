@@ -11,7 +11,7 @@ from typing import Final
 
 from redoubt.follow import cross_slot
 from redoubt.follow.reader import Reader
-from redoubt.follow.target_shards import Target, TargetShard, require_database, unavailable
+from redoubt.follow.target_shards import FollowTarget, TargetShard, require_database, unavailable
 from redoubt.follow.transactions import refusal
 from redoubt.resp.replies import ErrorReply
 from redoubt.toolkit.nodes import ClusterError, ranges
@@ -29,7 +29,7 @@ DROP_COUNTERS: Final = (
 )
 
 
-def check_before_copy(source_shards: list[SourceShard], target: Target, may_replace: bool) -> bool:
+def check_before_copy(source_shards: list[SourceShard], target: FollowTarget, may_replace: bool) -> bool:
     """Check that a full sync can start. Return whether the sync will delete keys on the target."""
     counts = {
         shard.address: sum(keys for keys, _ in shard.reader.databases().values()) for shard in target.shards
@@ -59,7 +59,7 @@ def check_before_copy(source_shards: list[SourceShard], target: Target, may_repl
     return bool(counts[address])
 
 
-def check_target_slots(target: Target) -> None:
+def check_target_slots(target: FollowTarget) -> None:
     """Check that each master still has its slots, and that no key is moving between masters.
 
     A redirect reveals only the slots that are written. A key that moves during a flush or a scan can
@@ -92,7 +92,7 @@ def was_free_to_drop_keys(shard: TargetShard) -> bool:
     return any(int(counters.get(name, "0")) for name in DROP_COUNTERS)
 
 
-def _check_database(target: Target, database: int) -> None:
+def _check_database(target: FollowTarget, database: int) -> None:
     require_database(target, database)
     shard = target.shards[0]
     if not shard.reader.select(database):
@@ -137,11 +137,11 @@ class Evictions:
         self._counts: dict[str, int] = {}
         """The last `evicted_keys` of each master."""
 
-    def reset(self, target: Target) -> None:
+    def reset(self, target: FollowTarget) -> None:
         """Ignore the evictions up to now."""
         self._counts = {shard.address: _evicted(shard) for shard in target.shards}
 
-    def check(self, target: Target) -> None:
+    def check(self, target: FollowTarget) -> None:
         """Raise TargetEvicts if a master has evicted keys since the last call."""
         for shard in target.shards:
             count = _evicted(shard)

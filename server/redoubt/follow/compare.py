@@ -22,7 +22,7 @@ from redoubt.follow.calls import KeyRef
 from redoubt.follow.libraries import copy_libraries, libraries_of, library_differences
 from redoubt.follow.reader import KEYS_AT_ONCE, Reader
 from redoubt.follow.replicators import Replicator
-from redoubt.follow.target_shards import Target, TargetShard
+from redoubt.follow.target_shards import FollowTarget, TargetShard
 from redoubt.follow.values import Dumped, difference, has_lost_digits
 from redoubt.toolkit.transfer.errors import Reason, TransferError
 from redoubt.toolkit.transfer.follower_keys import CONTROL, is_own
@@ -43,7 +43,7 @@ Work = Iterator[bool]
 class Comparison:
     """One comparison of all data."""
 
-    def __init__(self, replicator: Replicator, target: Target, repairs: bool) -> None:
+    def __init__(self, replicator: Replicator, target: FollowTarget, repairs: bool) -> None:
         """With `repairs`, each differing key is copied from the source and compared again."""
         self.compared = 0
         """The number of source keys that the scan has compared."""

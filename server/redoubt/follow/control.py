@@ -14,7 +14,7 @@ import time
 from typing import Any, Final
 
 from redoubt.data.key_slot import key_slot
-from redoubt.follow.target_shards import Target, unavailable
+from redoubt.follow.target_shards import FollowTarget, unavailable
 from redoubt.toolkit.nodes import ClusterError, Node
 from redoubt.toolkit.transfer.connections import TransferClient, new_connection
 from redoubt.toolkit.transfer.errors import Reason, TransferError
@@ -106,7 +106,7 @@ class ControlKey:
             raise unavailable(error) from None
 
 
-def control_key_of(target: Target) -> ControlKey:
+def control_key_of(target: FollowTarget) -> ControlKey:
     """Return a target's control key, on a separate connection."""
     return ControlKey(new_connection(target.owner(key_slot(CONTROL)).node))
 

@@ -20,7 +20,7 @@ from typing import Any, Final
 from redoubt.follow.checks import Evictions, check_target_slots
 from redoubt.follow.compare import NAMED_MAX, Comparison, Work
 from redoubt.follow.replicators import Replicator
-from redoubt.follow.target_shards import Target, unavailable
+from redoubt.follow.target_shards import FollowTarget, unavailable
 from redoubt.follow.write_fence import WriteFence
 from redoubt.toolkit.connection import LinkError
 from redoubt.toolkit.nodes import ClusterError
@@ -55,7 +55,7 @@ class Cutover:
     def __init__(
         self,
         replicator: Replicator,
-        target: Target,
+        target: FollowTarget,
         request: dict[str, Any],
         evictions: Evictions,
         stopped: threading.Event,
@@ -233,7 +233,9 @@ def failure(request: dict[str, Any], reason: Reason, message: str) -> Outcome:
     return {"id": request.get("id", ""), "reason": str(reason), "message": message}
 
 
-def open_without_source(replicator: Replicator | None, target: Target, request: dict[str, Any]) -> Outcome:
+def open_without_source(
+    replicator: Replicator | None, target: FollowTarget, request: dict[str, Any]
+) -> Outcome:
     """Open the target with the writes that have arrived from a lost source. Raises TransferError."""
     stale = 0 if replicator is None else replicator.drain()
     is_mixed = any(shard.earlier_replids is not None for shard in target.shards)
@@ -248,7 +250,7 @@ def open_without_source(replicator: Replicator | None, target: Target, request: 
     return {"id": request.get("id", ""), "reason": "", "message": "", **results}
 
 
-def open_target(target: Target) -> None:
+def open_target(target: FollowTarget) -> None:
     """Wait for the target's replicas, delete the progress keys and leave `import-mode`.
 
     Raises TransferError.

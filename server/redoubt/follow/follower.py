@@ -40,7 +40,7 @@ from redoubt.follow.requests import Requests
 from redoubt.follow.status import STATUS_S, StatusBoard
 from redoubt.follow.streams import Stream
 from redoubt.follow.target_replicas import TargetReplicas
-from redoubt.follow.target_shards import Target
+from redoubt.follow.target_shards import FollowTarget
 from redoubt.follow.transactions import Unsupported
 from redoubt.toolkit.connection import LinkError
 from redoubt.toolkit.nodes import ClusterError, SlotRange
@@ -213,7 +213,7 @@ class Follower:
             control_key.disconnect()
             target.close()
 
-    def _replicate(self, target: Target, control_key: ControlKey) -> dict[str, Any]:
+    def _replicate(self, target: FollowTarget, control_key: ControlKey) -> dict[str, Any]:
         if self._has_begun:
             self._evictions.check(target)
         if target.has_all_keys() and self._wait_for_source(target, control_key):
@@ -250,7 +250,7 @@ class Follower:
             with suppress(TransferError):
                 self.board.write(control_key)
 
-    def _wait_for_source(self, target: Target, control_key: ControlKey) -> bool:
+    def _wait_for_source(self, target: FollowTarget, control_key: ControlKey) -> bool:
         """Serve a target that has a complete copy. Return whether the target took over from a lost source."""
         for shard in filter(was_free_to_drop_keys, target.shards):
             self.log_line(
@@ -271,14 +271,14 @@ class Follower:
         self.board.write(control_key)
         return False
 
-    def _prepare(self, target: Target) -> None:
+    def _prepare(self, target: FollowTarget) -> None:
         masters_keep_expired, replicas = target.prepare(), self._replicas.prepare(target.replicas())
         self._keeps_expired = masters_keep_expired and all(replicas.values())
         self._members = [*(shard.address for shard in target.shards), *replicas]
 
     # Where to start.
 
-    def _check_origin(self, target: Target, source_shards: list[SourceShard]) -> None:
+    def _check_origin(self, target: FollowTarget, source_shards: list[SourceShard]) -> None:
         """Raise TransferError unless the target's data is this migration's to continue."""
         origin = ownership.origin_of(self.settings.sources, source_shards, target)
         if not self._has_begun and not self.settings.replaces:
@@ -295,7 +295,7 @@ class Follower:
         """Return whether `--replace` has yet to empty the target."""
         return self.settings.replaces and not self._has_begun
 
-    def _resume(self, target: Target, source_shards: list[SourceShard]) -> list[Stream] | None:
+    def _resume(self, target: FollowTarget, source_shards: list[SourceShard]) -> list[Stream] | None:
         """Resume at the saved positions. Return None if one is missing or no longer in the backlog."""
         if self._must_copy or self._must_empty() or not target.has_copy():
             return None
@@ -329,7 +329,7 @@ class Follower:
         self._links[source_shard.name] = link
         return link
 
-    def _full_sync(self, target: Target, source_shards: list[SourceShard]) -> list[Stream]:
+    def _full_sync(self, target: FollowTarget, source_shards: list[SourceShard]) -> list[Stream]:
         """Copy everything. The target keeps its keys until the snapshots are known to be readable."""
         try:
             self._protect_copy(target, source_shards)
@@ -362,11 +362,11 @@ class Follower:
         self.log_line(f"copied {self.progress.counts()['keys']} keys")
         return [Stream(one, links[one.name], positions[one.name]) for one in source_shards]
 
-    def _keeps_copy(self, target: Target) -> bool:
+    def _keeps_copy(self, target: FollowTarget) -> bool:
         """Return whether the target has data of an earlier full sync, which must not be flushed."""
         return not self._must_empty() and target.has_progress()
 
-    def _refresh(self, target: Target, source_shards: list[SourceShard]) -> dict[str, StreamPosition]:
+    def _refresh(self, target: FollowTarget, source_shards: list[SourceShard]) -> dict[str, StreamPosition]:
         # A key that moved between two snapshots is in neither. The source may also have restarted just now.
         self.settings.sources.check_stable(source_shards)
         self._protect_copy(target, source_shards)
@@ -380,7 +380,7 @@ class Follower:
             return refresh.run(self.progress)
 
     def _copy_into_empty(
-        self, target: Target, source_shards: list[SourceShard], has_keys: bool
+        self, target: FollowTarget, source_shards: list[SourceShard], has_keys: bool
     ) -> dict[str, StreamPosition]:
         for link in self._links.values() if has_keys else ():
             self.log_line(f"checking the snapshot of {link.address} before emptying the target")
@@ -391,7 +391,7 @@ class Follower:
             for one in source_shards
         }
 
-    def _protect_copy(self, target: Target, source_shards: list[SourceShard]) -> None:
+    def _protect_copy(self, target: FollowTarget, source_shards: list[SourceShard]) -> None:
         """Raise TransferError rather than replace the possibly only copy of the data."""
         if self._must_empty() or not target.has_all_keys():
             self._source_loss = ""
@@ -407,13 +407,13 @@ class Follower:
         if self.stopped.is_set():
             raise Interrupted
 
-    def _check(self, target: Target, source_shards: list[SourceShard]) -> bool:
+    def _check(self, target: FollowTarget, source_shards: list[SourceShard]) -> bool:
         return check_before_copy(source_shards, target, self._may_replace(target))
 
-    def _may_replace(self, target: Target) -> bool:
+    def _may_replace(self, target: FollowTarget) -> bool:
         return self.settings.replaces or self._has_begun or target.has_progress()
 
-    def _claim(self, target: Target) -> None:
+    def _claim(self, target: FollowTarget) -> None:
         """Empty the target. This is the first step that changes a target without progress keys."""
         self._check(target, [])  # A client may have written keys since the first check.
         self._check_stop()
@@ -435,7 +435,7 @@ class Follower:
         self._links.clear()
 
     def _follow_by_scanning(
-        self, target: Target, source_shards: list[SourceShard], control_key: ControlKey
+        self, target: FollowTarget, source_shards: list[SourceShard], control_key: ControlKey
     ) -> dict[str, Any]:
         self._method = "passes"
         self._protect_copy(target, source_shards)
@@ -461,7 +461,9 @@ class Follower:
 
     # Following.
 
-    def _follow(self, target: Target, control_key: ControlKey, replicator: Replicator) -> dict[str, Any]:
+    def _follow(
+        self, target: FollowTarget, control_key: ControlKey, replicator: Replicator
+    ) -> dict[str, Any]:
         """Apply writes and serve cutover requests. Return the last status. Raises TransferError."""
         timers, requests = Timers(), self._requests
         known = {source_shard.slots for source_shard in replicator.source_shards}
@@ -496,7 +498,7 @@ class Follower:
         self.board.write(control_key)
         return self.board.read()
 
-    def _report_lag(self, replicator: Replicator, target: Target) -> None:
+    def _report_lag(self, replicator: Replicator, target: FollowTarget) -> None:
         lag = replicator.lag()
         self.board.update("Following", **lag)
         for shard in () if lag["trouble"] else target.shards:
@@ -528,7 +530,7 @@ class Follower:
             self.log_line(f"the cutover is complete, but the status could not be written: {error}")
         return self.board.read()
 
-    def _unapplied_writes(self, target: Target) -> Replicator | None:
+    def _unapplied_writes(self, target: FollowTarget) -> Replicator | None:
         """Return the writes that have arrived and are not applied, or None if this process has none."""
         if len(self._links) < len(self._source_shards) or not self._source_shards:
             return None
@@ -565,7 +567,7 @@ class Follower:
         }
 
 
-def _save_progress(replicator: Replicator, target: Target) -> None:
+def _save_progress(replicator: Replicator, target: FollowTarget) -> None:
     for shard in target.shards:
         shard.keys_max = shard.key_count()
     replicator.save_progress()

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Final
 
 from redoubt.data.types.value import Structure, Value, type_name
-from redoubt.follow.target_shards import Target, TargetShard
+from redoubt.follow.target_shards import FollowTarget, TargetShard
 from redoubt.follow.transactions import refusal
 from redoubt.follow.values import is_binary_json
 from redoubt.persist.codec.constants import TYPE_MODULE, CorruptFile, UnsupportedValue
@@ -77,7 +77,7 @@ class _Sender(KeySender):
 class TargetCheck(RdbSink):
     """Raises TransferError for a key or a library that the target cannot hold. The target stays unchanged."""
 
-    def __init__(self, target: Target) -> None:
+    def __init__(self, target: FollowTarget) -> None:
         self._target = target
         self._tried: set[tuple[str, bytes]] = set()
         """The module types that each master has accepted."""
@@ -116,7 +116,7 @@ def _try_module_type(shard: TargetShard, key: bytes, value: Value) -> None:
         )
 
 
-def check_snapshot(link: ReplicationLink, target: Target, stopped: threading.Event) -> None:
+def check_snapshot(link: ReplicationLink, target: FollowTarget, stopped: threading.Event) -> None:
     """Wait for and check the whole snapshot, without changing the target. Raises TransferError."""
     read_snapshot(link, TargetCheck(target), stopped, None)
 
@@ -124,7 +124,7 @@ def check_snapshot(link: ReplicationLink, target: Target, stopped: threading.Eve
 def copy(
     source_shard: SourceShard,
     link: ReplicationLink,
-    target: Target,
+    target: FollowTarget,
     progress: Progress,
     stopped: threading.Event,
     log_line: Callable[[str], None],

@@ -13,7 +13,7 @@ from dataclasses import replace
 from redoubt.follow.calls import Call
 from redoubt.follow.reader import NOT_ALLOWED, Reader
 from redoubt.follow.redis_indexes import Entries, SourceCatalog
-from redoubt.follow.target_shards import Target
+from redoubt.follow.target_shards import FollowTarget
 from redoubt.resp.replies import CommandError, ErrorReply
 from redoubt.search.schema import parse_definition
 from redoubt.search.service.catalog import INDEX, Record, decode_records, encode_records
@@ -23,7 +23,7 @@ from redoubt.toolkit.transfer.connections import text_of
 class IndexCopier:
     """Keeps the target's catalog equal to the source's."""
 
-    def __init__(self, source: Reader, target: Target) -> None:
+    def __init__(self, source: Reader, target: FollowTarget) -> None:
         self.uncopied: list[str] = []
         """Describes everything that the last `copy` left out."""
         self._source = SourceCatalog(source)

@@ -21,7 +21,7 @@ from redoubt.follow.calls import KeyRef
 from redoubt.follow.changes import Changes
 from redoubt.follow.notifications import Listener, ListenerLost
 from redoubt.follow.reader import KEYS_AT_ONCE, Reader
-from redoubt.follow.target_shards import Target, require_database
+from redoubt.follow.target_shards import FollowTarget, require_database
 from redoubt.persist.rdb.payload import BadPayload, UntrustedPayload, restore
 from redoubt.toolkit.transfer.errors import Reason, TransferError
 from redoubt.toolkit.transfer.follower_keys import CONTROL, is_own
@@ -46,7 +46,7 @@ class KeyScanner:
     """Copies the keys of one source shard."""
 
     def __init__(
-        self, source_shard: SourceShard, target: Target, changes: Changes, count: Callable[[int], None]
+        self, source_shard: SourceShard, target: FollowTarget, changes: Changes, count: Callable[[int], None]
     ) -> None:
         self.source_shard = source_shard
         self.reader = Reader(source_shard.find)

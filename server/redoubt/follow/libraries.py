@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterable
 
 from redoubt.follow.reader import Reader
-from redoubt.follow.target_shards import Target
+from redoubt.follow.target_shards import FollowTarget
 from redoubt.follow.values import EXTRA, MISSING
 
 Libraries = dict[bytes, bytes]
@@ -27,7 +27,7 @@ def libraries_of(sources: Iterable[Reader]) -> Libraries | None:
     return found
 
 
-def library_differences(wanted: Libraries, target: Target) -> list[str]:
+def library_differences(wanted: Libraries, target: FollowTarget) -> list[str]:
     """Describe each library that differs on some master of the target. Raises TransferError."""
     texts: dict[bytes, str] = {}
     for shard in target.shards:
@@ -40,7 +40,9 @@ def library_differences(wanted: Libraries, target: Target) -> list[str]:
     return [f"function library {str(name)[1:]} {text}" for name, text in texts.items()]
 
 
-def copy_libraries(wanted: Libraries, target: Target, deletable: Container[bytes] | None = None) -> None:
+def copy_libraries(
+    wanted: Libraries, target: FollowTarget, deletable: Container[bytes] | None = None
+) -> None:
     """Queue the commands that give every shard these libraries. Raises TransferError.
 
     `deletable` lists the other libraries that may be deleted. None means all.

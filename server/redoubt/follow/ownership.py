@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from redoubt.data.key_slot import SLOTS, key_slot
 from redoubt.follow.origin import Origin
 from redoubt.follow.reader import Reader
-from redoubt.follow.target_shards import Target
+from redoubt.follow.target_shards import FollowTarget
 from redoubt.toolkit.transfer import error_hints
 from redoubt.toolkit.transfer.errors import Reason, TransferError
 from redoubt.toolkit.transfer.follower_keys import is_own
@@ -38,7 +38,7 @@ class _ShardState(NamedTuple):
     run_id: str
 
 
-def origin_of(sources: SourceTopology, source_shards: list[SourceShard], target: Target) -> Origin:
+def origin_of(sources: SourceTopology, source_shards: list[SourceShard], target: FollowTarget) -> Origin:
     """Describe the running migration."""
     states = [_state_of(one, target) for one in source_shards]
     return Origin(
@@ -49,7 +49,7 @@ def origin_of(sources: SourceTopology, source_shards: list[SourceShard], target:
     )
 
 
-def check_origin(origin: Origin, target: Target) -> None:
+def check_origin(origin: Origin, target: FollowTarget) -> None:
     """Refuse a target that has the data of another source, or of a database that is now left out."""
     for earlier in target.origins():
         replids = {*earlier.replids, *target.followed_replids()}
@@ -66,7 +66,7 @@ def check_origin(origin: Origin, target: Target) -> None:
             )
 
 
-def check_older_copy(source_shards: list[SourceShard], target: Target) -> None:
+def check_older_copy(source_shards: list[SourceShard], target: FollowTarget) -> None:
     """Refuse an unknown source that lacks all of a sample of the target's keys.
 
     The progress keys of older releases have no origin, so only the data can tell a restarted source from
@@ -87,7 +87,7 @@ def check_older_copy(source_shards: list[SourceShard], target: Target) -> None:
         raise _other_source("another source")
 
 
-def adds_databases(origin: Origin, target: Target) -> bool:
+def adds_databases(origin: Origin, target: FollowTarget) -> bool:
     """Return whether the migration now includes a database that the target's copy lacks."""
     return any(
         origin.databases is None or not all(map(earlier.includes_database, origin.databases))
@@ -96,7 +96,7 @@ def adds_databases(origin: Origin, target: Target) -> bool:
     )
 
 
-def foreign_keys(target: Target) -> str:
+def foreign_keys(target: FollowTarget) -> str:
     """Describe the keys that other clients have added since the last transaction of a migration."""
     if not target.has_copy():
         return ""  # The counts do not apply to an unfinished copy, or to other slots.
@@ -111,13 +111,15 @@ def foreign_keys(target: Target) -> str:
     )
 
 
-def has_restarted(source_shards: list[SourceShard], target: Target) -> bool:
+def has_restarted(source_shards: list[SourceShard], target: FollowTarget) -> bool:
     """Return whether a source shard has a replication stream that the target has not followed."""
     followed = target.followed_replids()
     return any(followed.isdisjoint(_state_of(one, target).replids) for one in source_shards)
 
 
-def source_data_loss(source_shards: list[SourceShard], target: Target, on_batch: Callable[[], None]) -> str:
+def source_data_loss(
+    source_shards: list[SourceShard], target: FollowTarget, on_batch: Callable[[], None]
+) -> str:
     """Describe a source, or one of its shards, that has restarted without most of the copied keys.
 
     The target stores the result for that source process, whose applications may soon refill the same keys.
@@ -138,7 +140,7 @@ def source_data_loss(source_shards: list[SourceShard], target: Target, on_batch:
 
 
 def _find_loss(
-    states: list[_ShardState], unknown: list[_ShardState], target: Target, on_batch: Callable[[], None]
+    states: list[_ShardState], unknown: list[_ShardState], target: FollowTarget, on_batch: Callable[[], None]
 ) -> tuple[str, list[_ShardState]]:
     """Return the description of a data loss, or "", and the source masters that lost data."""
     source_keys, copied = sum(state.keys for state in states), sum(one.key_count() for one in target.shards)
@@ -164,7 +166,7 @@ def _find_loss(
     return "", []
 
 
-def _missing_sample(source_shard: SourceShard, target: Target, on_batch: Callable[[], None]) -> str:
+def _missing_sample(source_shard: SourceShard, target: FollowTarget, on_batch: Callable[[], None]) -> str:
     """Describe a source master that has enough keys, but lacks most of the copied keys."""
     sampled = surviving = 0
     with closing(Reader(source_shard.find)) as source:
@@ -197,7 +199,7 @@ def _loss_text(subject: str, evidence: str) -> str:
     )
 
 
-def _state_of(source_shard: SourceShard, target: Target) -> _ShardState:
+def _state_of(source_shard: SourceShard, target: FollowTarget) -> _ShardState:
     with closing(Reader(source_shard.find)) as source:
         fields = source.info("replication")
         run_id = source.info("server").get("run_id", "")
@@ -207,12 +209,12 @@ def _state_of(source_shard: SourceShard, target: Target) -> _ShardState:
     return _ShardState(source_shard, {replid for replid in replids if replid.strip("0")}, keys, run_id)
 
 
-def _has_keys(target: Target, includes_database: Callable[[int], bool]) -> bool:
+def _has_keys(target: FollowTarget, includes_database: Callable[[int], bool]) -> bool:
     return any(keys for _, keys in _key_batches(target, includes_database))
 
 
 def _key_batches(
-    target: Target, includes_database: Callable[[int], bool]
+    target: FollowTarget, includes_database: Callable[[int], bool]
 ) -> Iterator[tuple[int, list[bytes]]]:
     for shard in target.shards:
         for database in filter(includes_database, shard.reader.databases()):

@@ -22,7 +22,7 @@ from redoubt.data.key_slot import key_slot
 from redoubt.data.types.value import Value
 from redoubt.follow.calls import KeyRef
 from redoubt.follow.full_sync import Interrupted, copy, read_snapshot
-from redoubt.follow.target_shards import Target, TargetShard
+from redoubt.follow.target_shards import FollowTarget, TargetShard
 from redoubt.persist.rdb.reader import RdbSink
 from redoubt.resp.replies import ErrorReply
 from redoubt.toolkit.transfer.connections import text_of
@@ -43,7 +43,11 @@ class Refresh:
     """One full sync in place. Every method raises TransferError. Always call `close`."""
 
     def __init__(
-        self, target: Target, directory: str | None, stopped: threading.Event, log_line: Callable[[str], None]
+        self,
+        target: FollowTarget,
+        directory: str | None,
+        stopped: threading.Event,
+        log_line: Callable[[str], None],
     ) -> None:
         self._target = target
         self._directory = directory
@@ -166,7 +170,7 @@ class _Lister(RdbSink):
     """Collects the keys and the libraries that `copy` sends."""
 
     def __init__(
-        self, source_shard: SourceShard, target: Target, names: KeyNames, libraries: list[bytes]
+        self, source_shard: SourceShard, target: FollowTarget, names: KeyNames, libraries: list[bytes]
     ) -> None:
         self._slots = frozenset(slot for first, last in source_shard.slots for slot in range(first, last + 1))
         self._target = target

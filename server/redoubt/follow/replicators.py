@@ -19,7 +19,7 @@ from redoubt.follow.indexes import IndexCopier
 from redoubt.follow.key_scanner import KeyScanner
 from redoubt.follow.libraries import Libraries, copy_libraries, libraries_of
 from redoubt.follow.reader import Reader
-from redoubt.follow.target_shards import Target
+from redoubt.follow.target_shards import FollowTarget
 from redoubt.toolkit.transfer.errors import TransferError
 from redoubt.toolkit.transfer.source import SourceShard
 
@@ -143,7 +143,7 @@ class ScanReplicator:
     """A `Replicator` that copies keys after SCAN and after keyspace notifications."""
 
     def __init__(
-        self, source_shards: list[SourceShard], target: Target, count: Callable[[int], None]
+        self, source_shards: list[SourceShard], target: FollowTarget, count: Callable[[int], None]
     ) -> None:
         self.changes = Changes()
         self.source_shards = source_shards

@@ -14,7 +14,7 @@ from redoubt.follow.checks import Evictions
 from redoubt.follow.control import ControlKey
 from redoubt.follow.cutover import Cutover, Outcome, failure, open_without_source
 from redoubt.follow.replicators import Replicator
-from redoubt.follow.target_shards import Target
+from redoubt.follow.target_shards import FollowTarget
 from redoubt.toolkit.transfer.errors import Reason
 
 SLICE_S_MAX: Final = 0.5
@@ -41,7 +41,7 @@ class Requests:
         running = self._running  # The status thread calls this method too.
         return None if running is None else running.progress()
 
-    def poll(self, control_key: ControlKey, replicator: Replicator, target: Target) -> None:
+    def poll(self, control_key: ControlKey, replicator: Replicator, target: FollowTarget) -> None:
         """Start a requested cutover, or cancel an abandoned cutover. Raises TransferError."""
         request = control_key.take_request()
         if request is None:

@@ -335,7 +335,7 @@ def _key_field(ref: KeyRef) -> bytes:
     return KEY_FIELD + b"%d " % ref[0] + ref[1]
 
 
-class Target(targets.Target):
+class FollowTarget(targets.TransferTarget):
     """All shards of the target."""
 
     shards: list[TargetShard]
@@ -473,7 +473,7 @@ def results(shards: list[TargetShard]) -> list[Result]:
     return found
 
 
-def connect(options: ConnectionOptions, addresses: list[str]) -> Target:
+def connect(options: ConnectionOptions, addresses: list[str]) -> FollowTarget:
     """Find the masters behind the first address that answers. Raises TransferError if a slot has none."""
     problem: TransferError | None = None
     for address in candidates(addresses):
@@ -487,9 +487,9 @@ def connect(options: ConnectionOptions, addresses: list[str]) -> Target:
     raise problem
 
 
-def _connect(options: ConnectionOptions, address: str) -> Target:
+def _connect(options: ConnectionOptions, address: str) -> FollowTarget:
     found = targets.connect(options, address, TargetShard)
-    target = Target(found.masters, found.owners)
+    target = FollowTarget(found.masters, found.owners)
     target.cluster_databases = found.cluster_databases
     target.shards = [master for master in found.masters if isinstance(master, TargetShard)]
     return target
@@ -507,7 +507,7 @@ def unavailable(error: ClusterError) -> TransferError:
     return transfer_error(error, Reason.TARGET_UNAVAILABLE)
 
 
-def require_database(target: Target, database: int) -> None:
+def require_database(target: FollowTarget, database: int) -> None:
     """Raise TransferError if the target is a cluster that lacks a database of the source."""
     if target.lacks_database(database):
         is_single = target.cluster_databases == 1

@@ -24,7 +24,7 @@ from redoubt_operator.model.certificate import Certificate
 from redoubt_operator.model.names import PORT_CLIENT, PORT_METRICS, Key
 from redoubt_operator.model.observation import Certificates, ClusterMeta, Pod
 from redoubt_operator.observe.certificates import CertificateReader, FoundCertificates
-from redoubt_operator.observe.scrapes import Monitor, Target
+from redoubt_operator.observe.scrapes import Monitor, ScrapeTarget
 from redoubt_operator.resource.tls import Tls, TlsMode
 from redoubt_operator.servers.connections import Address, ConnectionFailed, ConnectionPool
 from redoubt_operator.servers.tls import TlsSettings, client_context
@@ -222,8 +222,8 @@ def test_metrics_are_scraped_with_tls(tmp_path: Path) -> None:
         monitor.watch(
             key,
             [
-                Target("seen", "demo-0-0", ip, 0, True, has_certificate=True, encryption=how),
-                Target("not known", "demo-0-1", ip, 0, False, has_certificate=True),
+                ScrapeTarget("seen", "demo-0-0", ip, 0, True, has_certificate=True, encryption=how),
+                ScrapeTarget("not known", "demo-0-1", ip, 0, False, has_certificate=True),
             ],
             60.0,
         )

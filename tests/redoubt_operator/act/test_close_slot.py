@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from redoubt.resp.replies import OK, ErrorReply, Reply
 from redoubt_operator.act.server_steps import close_slot
-from redoubt_operator.model.actions import CloseSlot, Target
+from redoubt_operator.model.actions import ActionTarget, CloseSlot
 from redoubt_operator.model.keyring import Keyring
 from redoubt_operator.model.names import PORT_CLIENT
 from redoubt_operator.observe.members import Queries, query_member
@@ -45,7 +45,7 @@ def test_the_keys_of_every_database_return_to_the_owner() -> None:
             address = Address("uid", fake.ip, PORT_CLIENT)
             member = await query_member(pool, address, Keyring([PASSWORD]), Queries(()))
             assert (member.status.databases, member.status.highest_database) == (3, 2)
-            target = Target("pod", "uid", fake.ip)
+            target = ActionTarget("pod", "uid", fake.ip)
             await close_slot(pool, CloseSlot(target, 1, target, ""))
         finally:
             pool.close()

@@ -17,6 +17,7 @@ from redoubt_operator.act.execute import Executor, Failure
 from redoubt_operator.act.server_steps import command_of, tolerated_errors
 from redoubt_operator.model.actions import (
     Action,
+    ActionTarget,
     AddSlots,
     ApplyObject,
     AssignMaster,
@@ -37,7 +38,6 @@ from redoubt_operator.model.actions import (
     ResizePod,
     SetConfig,
     SetConfigEpoch,
-    Target,
 )
 from redoubt_operator.model.keyring import Keyring
 from redoubt_operator.model.names import PORT_CLIENT
@@ -52,7 +52,7 @@ from tests.redoubt_operator.fake_server import PASSWORD, FakeServer, free_addres
 META = ClusterMeta("ns", "cache", "uid-of-cache", 1)
 LOOK = ObservationResult(Observation(META, 5, (), (), (), (), (), None, (), (), {}), Keyring([PASSWORD]))
 PODS = "/api/v1/namespaces/ns/pods"
-TARGET = Target("cache-0-0", "uid-1", "10.0.0.1")
+TARGET = ActionTarget("cache-0-0", "uid-1", "10.0.0.1")
 BECAUSE = "the test wants it"
 
 
@@ -70,10 +70,10 @@ class World:
     async def do(self, *actions: Action) -> list[Failure]:
         return await self.executor.run(actions, LOOK)
 
-    async def see(self, fake: FakeServer, uid: str = "uid-1") -> Target:
+    async def see(self, fake: FakeServer, uid: str = "uid-1") -> ActionTarget:
         """Ask a server as an observer does, so that it may be acted on."""
         await self.links.get(Address(uid, fake.ip, PORT_CLIENT), [PASSWORD])
-        return Target("cache-0-0", uid, fake.ip)
+        return ActionTarget("cache-0-0", uid, fake.ip)
 
     def reasons(self) -> list[str]:
         """Return the reasons of the Events that were written."""

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from redoubt_operator.act.password_steps import change_user, set_passwords
-from redoubt_operator.model.actions import DeleteUser, SetPasswords, SetUser, Target
+from redoubt_operator.model.actions import ActionTarget, DeleteUser, SetPasswords, SetUser
 from redoubt_operator.model.keyring import Keyring, digest_of
 from redoubt_operator.model.names import PORT_CLIENT
 from redoubt_operator.model.password_record import AclUser, Login
@@ -60,7 +60,7 @@ def test_a_server_accepts_both_then_uses_the_new_one_and_last_knows_only_that(
 
     async def scenario() -> None:
         keyring, links = Keyring(["new", "old"]), ConnectionPool(lambda _: None)
-        address, target = Address("uid-1", ip, PORT_CLIENT), Target("cache-0-0", "uid-1", ip)
+        address, target = Address("uid-1", ip, PORT_CLIENT), ActionTarget("cache-0-0", "uid-1", ip)
 
         async def login() -> object:
             return (await query_member(links, address, keyring, Queries())).login
@@ -88,7 +88,7 @@ def test_a_user_is_made_changed_and_deleted_under_its_clients(tmp_path: Path) ->
 
     async def scenario() -> None:
         links = ConnectionPool(lambda _: None)
-        address, target = Address("uid-1", ip, PORT_CLIENT), Target("cache-0-0", "uid-1", ip)
+        address, target = Address("uid-1", ip, PORT_CLIENT), ActionTarget("cache-0-0", "uid-1", ip)
 
         async def shown() -> object:
             questions = Queries(("maxmemory",), users=frozenset({"app"}))

@@ -19,13 +19,13 @@ from redoubt_operator.act.password_steps import (
     store_passwords,
 )
 from redoubt_operator.model.actions import (
+    ActionTarget,
     CreateSecret,
     DeleteUser,
     ReplacePassword,
     SetPasswords,
     SetUser,
     StorePasswords,
-    Target,
 )
 from redoubt_operator.model.keyring import Keyring, digest_of
 from redoubt_operator.model.names import PORT_CLIENT, Key
@@ -124,7 +124,7 @@ def test_a_server_is_told_digests_and_proves_by_a_login_before_it_is_to_send_any
             fake.replies |= {"ACL SETUSER": OK, "CONFIG SET": OK}
             keyring, links = Keyring(["old", "new"]), ConnectionPool(lambda _: None)
             await links.get(Address("uid-1", fake.ip, PORT_CLIENT), ["old"])
-            target = Target("cache-0-0", "uid-1", fake.ip)
+            target = ActionTarget("cache-0-0", "uid-1", fake.ip)
             action = SetPasswords(target, BECAUSE, added=(digest_of("new"),), sent=digest_of("new"))
             await set_passwords(links, action, keyring, 1.0)
             assert fake.commands[1:] == [
@@ -147,7 +147,7 @@ def test_a_refusal_tells_no_digest_and_a_failed_proof_ends_the_step(caplog: pyte
             digest = digest_of("new")
             links = ConnectionPool(lambda _: None)
             await links.get(Address("uid-1", fake.ip, PORT_CLIENT), ["old"])
-            action = SetPasswords(Target("p", "uid-1", fake.ip), BECAUSE, added=(digest,), sent=digest)
+            action = SetPasswords(ActionTarget("p", "uid-1", fake.ip), BECAUSE, added=(digest,), sent=digest)
             fake.replies["ACL SETUSER"] = ErrorReply(
                 f"ERR Error in ACL SETUSER modifier '#{digest}'".encode()
             )
@@ -169,7 +169,7 @@ def test_default_is_turned_off_only_where_the_operators_own_user_may_log_in() ->
     async def scenario() -> None:
         async with server() as fake:
             fake.replies |= {"ACL SETUSER": OK, "AUTH redoubt-operator": ErrorReply(b"WRONGPASS no")}
-            links, target = ConnectionPool(lambda _: None), Target("cache-0-0", "uid-1", fake.ip)
+            links, target = ConnectionPool(lambda _: None), ActionTarget("cache-0-0", "uid-1", fake.ip)
             await links.get(Address("uid-1", fake.ip, PORT_CLIENT), ["old"])
             turned_off = SetPasswords(target, BECAUSE, is_on=False)
             with pytest.raises(CommandRefused, match="WRONGPASS"):
@@ -194,7 +194,7 @@ def test_a_user_is_changed_by_one_command_and_a_refusal_tells_no_digest() -> Non
             fake.replies |= {"ACL SETUSER": OK, "ACL DELUSER": 1}
             links, target, digest = (
                 ConnectionPool(lambda _: None),
-                Target("p", "uid-1", fake.ip),
+                ActionTarget("p", "uid-1", fake.ip),
                 digest_of("one"),
             )
             await links.get(Address("uid-1", fake.ip, PORT_CLIENT), ["old"])

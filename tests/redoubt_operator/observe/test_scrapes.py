@@ -29,7 +29,7 @@ from redoubt_operator.observe.samples import (
     History,
     read_series,
 )
-from redoubt_operator.observe.scrapes import Monitor, SampleSummary, Target, summarize
+from redoubt_operator.observe.scrapes import Monitor, SampleSummary, ScrapeTarget, summarize
 from redoubt_operator.plan.status.health_conditions import MEMORY_HIGH, MEMORY_RELIEVED
 from redoubt_operator.telemetry.metrics import Metrics
 from tests.redoubt_operator.fake_api import run
@@ -203,7 +203,10 @@ def test_pods_are_scraped_together_and_replicas_get_their_lag() -> None:
         running = asyncio.create_task(monitor.run())
         monitor.watch(
             KEY,
-            [Target("m", "cache-0-0", master.ip, 0, True), Target("r", "cache-0-1", replica.ip, 0, False)],
+            [
+                ScrapeTarget("m", "cache-0-0", master.ip, 0, True),
+                ScrapeTarget("r", "cache-0-1", replica.ip, 0, False),
+            ],
             interval_s=0.02,
         )
         await until(lambda: len(replica.queries) >= 3 and woken)
@@ -230,7 +233,7 @@ def test_pod_that_cannot_be_scraped_is_unknown_since_the_first_failure() -> None
         woken: list[Key] = []
         monitor = Monitor(Metrics(), woken.append, PORT)
         running = asyncio.create_task(monitor.run())
-        monitor.watch(KEY, [Target("gone", "cache-0-0", free_address(), 0, True)], interval_s=0.01)
+        monitor.watch(KEY, [ScrapeTarget("gone", "cache-0-0", free_address(), 0, True)], interval_s=0.01)
         await until(lambda: isinstance(monitor.samples(KEY).get("gone"), Unknown))
         first = monitor.samples(KEY)["gone"]
         await asyncio.sleep(0.1)
@@ -249,7 +252,7 @@ def test_samples_of_pods_that_are_gone_are_dropped() -> None:
         await pod.start()
         monitor = Monitor(Metrics(), lambda _: None, PORT)
         running = asyncio.create_task(monitor.run())
-        monitor.watch(KEY, [Target("a", "cache-0-0", pod.ip, 0, True)], interval_s=60)
+        monitor.watch(KEY, [ScrapeTarget("a", "cache-0-0", pod.ip, 0, True)], interval_s=60)
         await until(lambda: "a" in monitor.samples(KEY))
         monitor.watch(KEY, [], interval_s=60)
         assert dict(monitor.samples(KEY)) == {}
@@ -280,8 +283,8 @@ def test_in_a_fleet_a_cluster_rests_until_its_figures_are_needed(monkeypatch: py
         await quiet.start()
         monitor = Monitor(Metrics(), lambda _: None, PORT)
         running = asyncio.create_task(monitor.run())
-        targets = [Target("q", "cache-0-0", quiet.ip, 0, True)]
-        monitor.watch(Key("ns", "busy"), [Target("b", "busy-0-0", busy.ip, 0, True)], interval_s=0.01)
+        targets = [ScrapeTarget("q", "cache-0-0", quiet.ip, 0, True)]
+        monitor.watch(Key("ns", "busy"), [ScrapeTarget("b", "busy-0-0", busy.ip, 0, True)], interval_s=0.01)
         monitor.watch(KEY, targets, interval_s=0.01, may_idle=True)
         await until(lambda: len(busy.queries) >= 5)
         assert quiet.queries == []
@@ -305,7 +308,7 @@ def test_a_cluster_that_does_not_rest_is_scraped_out_of_turn_only_where_figures_
         await pod.start()
         monitor = Monitor(Metrics(), lambda _: None, PORT)
         running = asyncio.create_task(monitor.run())
-        monitor.watch(KEY, [Target("p", "cache-0-0", pod.ip, 0, True)], interval_s=300)
+        monitor.watch(KEY, [ScrapeTarget("p", "cache-0-0", pod.ip, 0, True)], interval_s=300)
         await until(lambda: "p" in monitor.samples(KEY))
         await monitor.catch_up(KEY)
         assert len(pod.queries) == 1

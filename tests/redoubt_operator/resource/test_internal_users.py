@@ -69,7 +69,7 @@ async def commands_of_the_operator() -> list[list[str]]:
     async with server() as fake:
         fake.replies |= {"ACL SETUSER": OK, "ACL DELUSER": 1, "CONFIG SET": OK}
         target, links, keyring = (
-            do.Target("p", "uid", fake.ip),
+            do.ActionTarget("p", "uid", fake.ip),
             ConnectionPool(lambda _: None),
             Keyring(["own"]),
         )

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from redoubt_operator.model.actions import Action, DeletePod, RecordEvent, Target
+from redoubt_operator.model.actions import Action, ActionTarget, DeletePod, RecordEvent
 from redoubt_operator.model.slot_migrations import MigrationJournal
 from redoubt_operator.model.user_requests import UserReport
 from redoubt_operator.plan.core.jobs import JobStatus
@@ -85,9 +85,9 @@ class Draft:
         return shard in self.busy
 
 
-def target(server: Server) -> Target:
+def target(server: Server) -> ActionTarget:
     """Return the address by which an action refers to a server."""
-    return Target(server.pod.name, server.pod.uid, server.pod.ip)
+    return ActionTarget(server.pod.name, server.pod.uid, server.pod.ip)
 
 
 def pod_deletion(

@@ -10,13 +10,13 @@ from redoubt.resp.replies import ErrorReply
 from redoubt.search.service.catalog import Catalog, Record, decode_records, encode_records
 from redoubt.toolkit.transfer.connections import text_of
 from redoubt.toolkit.transfer.errors import Reason, TransferError
-from redoubt.toolkit.transfer.targets import Target, refusal
+from redoubt.toolkit.transfer.targets import TransferTarget, refusal
 
 
 class Indexes:
     """Loads the catalog records of a restore point, and can undo that."""
 
-    def __init__(self, target: Target, records: list[Record]) -> None:
+    def __init__(self, target: TransferTarget, records: list[Record]) -> None:
         """Check that the target accepts the records. Raises TransferError."""
         self._master = target.masters[0]
         self._records = records

@@ -26,7 +26,7 @@ from redoubt.search.service.catalog import Catalog, decode_records
 from redoubt.toolkit.transfer.error_hints import FREE_TEMPORARY_SPACE
 from redoubt.toolkit.transfer.errors import Reason, TransferError
 from redoubt.toolkit.transfer.follower_keys import is_own
-from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY, Master, Target
+from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY, Master, TransferTarget
 
 LARGE_BYTES: Final = 256 * 1024
 """A smaller value fits any `proto-max-bulk-len`, whose minimum is 1 MiB."""
@@ -56,7 +56,7 @@ class Item(NamedTuple):
 class Inventory(RdbSink):
     """The keys and function libraries of a restore point, grouped by their future master."""
 
-    def __init__(self, target: Target, file: IO[bytes], large_values: LargeValues) -> None:
+    def __init__(self, target: TransferTarget, file: IO[bytes], large_values: LargeValues) -> None:
         self.large_values = large_values
         self.count = 0
         self.databases = {0}

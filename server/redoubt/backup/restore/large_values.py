@@ -16,7 +16,7 @@ from redoubt.data.types.value import Structure, Value, size_of, snapshot_view_of
 from redoubt.persist.value_types.registry import type_of
 from redoubt.resp.replies import ErrorReply
 from redoubt.toolkit.transfer.connections import text_of
-from redoubt.toolkit.transfer.targets import Master, Target, refusal
+from redoubt.toolkit.transfer.targets import Master, TransferTarget, refusal
 
 LARGE_BYTES_MIN: Final = 4 << 20
 MAXMEMORY_DIVISOR: Final = 16
@@ -27,7 +27,7 @@ STRING_PIECE_BYTES: Final = 256 * 1024
 class LargeValues:
     """Decides which values are too large for RESTORE, and sends those values. Raises TransferError."""
 
-    def __init__(self, target: Target) -> None:
+    def __init__(self, target: TransferTarget) -> None:
         self.begun: set[tuple[int, bytes]] = set()
         """The database and the name of each large key that this restore has begun to write."""
         self._bytes_max: dict[Master, int] = {}

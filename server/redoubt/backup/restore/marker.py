@@ -24,7 +24,14 @@ from redoubt.data.key_slot import key_slot
 from redoubt.resp.replies import ErrorReply
 from redoubt.toolkit.transfer.connections import text_of
 from redoubt.toolkit.transfer.errors import Reason, TransferError
-from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY, Master, Target, key_counts, key_text, refusal
+from redoubt.toolkit.transfer.targets import (
+    RESTORE_MARKER_KEY,
+    Master,
+    TransferTarget,
+    key_counts,
+    key_text,
+    refusal,
+)
 
 FILTER_BYTES_PER_KEY: Final = 4
 """With ten hashes, the filter mistakes about two in a million foreign keys for its own."""
@@ -64,12 +71,12 @@ class Marker:
         return all(self.key_filter[bit >> 3] >> (bit & 7) & 1 for bit in bits)
 
 
-def marker_owner(target: Target) -> Master:
+def marker_owner(target: TransferTarget) -> Master:
     """Return the master that holds the marker."""
     return target.owner(key_slot(RESTORE_MARKER_KEY))
 
 
-def read_marker(target: Target) -> Marker | None:
+def read_marker(target: TransferTarget) -> Marker | None:
     """Return the target's marker, or None. Raises TransferError."""
     owner = marker_owner(target)
     [value] = owner.query(0, [[b"GET", RESTORE_MARKER_KEY]])
@@ -85,7 +92,7 @@ def read_marker(target: Target) -> Marker | None:
         return Marker(text_of(value))
 
 
-def interrupted_restore(target: Target, point: RestorePoint) -> Marker | None:
+def interrupted_restore(target: TransferTarget, point: RestorePoint) -> Marker | None:
     """Return the marker of an interrupted restore of this backup, or None if the target is empty.
 
     Raises TransferError if the target has any other data.
@@ -103,7 +110,9 @@ def interrupted_restore(target: Target, point: RestorePoint) -> Marker | None:
     raise TransferError(Reason.TARGET_NOT_EMPTY, text)
 
 
-def new_marker(target: Target, point: RestorePoint, inventory: Inventory, libraries: list[str]) -> Marker:
+def new_marker(
+    target: TransferTarget, point: RestorePoint, inventory: Inventory, libraries: list[str]
+) -> Marker:
     """Build the marker of a restore, without writing to the target."""
     owner = marker_owner(target)
     size_bytes = FILTER_BYTES_MIN + inventory.count * FILTER_BYTES_PER_KEY
@@ -121,7 +130,7 @@ def new_marker(target: Target, point: RestorePoint, inventory: Inventory, librar
     return Marker(point.id, point.name, point.time_ms, attempt, tuple(libraries), bytes(key_filter))
 
 
-def write_marker(target: Target, marker: Marker, *, replaces: bool) -> None:
+def write_marker(target: TransferTarget, marker: Marker, *, replaces: bool) -> None:
     """Write the marker. Raises TransferError."""
     owner = marker_owner(target)
     [reply] = owner.query(0, [[b"SET", RESTORE_MARKER_KEY, marker.encoded(), *([] if replaces else [b"NX"])]])
@@ -131,7 +140,7 @@ def write_marker(target: Target, marker: Marker, *, replaces: bool) -> None:
         raise TransferError(Reason.TARGET_NOT_EMPTY, f"{owner.address}: another restore has just started")
 
 
-def clear_interrupted(target: Target, point: RestorePoint, earlier: Marker, attempt: str) -> None:
+def clear_interrupted(target: TransferTarget, point: RestorePoint, earlier: Marker, attempt: str) -> None:
     """Delete the keys of an interrupted restore. Raises TransferError, before any write, for other keys.
 
     Keys that cannot be identified are overwritten instead, by a restore of the same data.
@@ -156,11 +165,11 @@ def clear_interrupted(target: Target, point: RestorePoint, earlier: Marker, atte
     target.finish()
 
 
-def _allows_scan(target: Target) -> bool:
+def _allows_scan(target: TransferTarget) -> bool:
     return not isinstance(target.masters[0].query(0, [[b"SCAN", b"0"]])[0], ErrorReply)
 
 
-def _scan(target: Target) -> Iterator[tuple[Master, int, list[bytes]]]:
+def _scan(target: TransferTarget) -> Iterator[tuple[Master, int, list[bytes]]]:
     """Yield all keys except the marker, in batches."""
     for master in target.masters:
         for database in key_counts(master):

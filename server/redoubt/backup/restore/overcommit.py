@@ -12,14 +12,14 @@ from typing import Final
 
 from redoubt.resp.replies import ErrorReply
 from redoubt.toolkit.transfer.errors import TransferError
-from redoubt.toolkit.transfer.targets import Master, Target
+from redoubt.toolkit.transfer.targets import Master, TransferTarget
 
 OVERCOMMIT_PERCENT: Final = 10
 """The marker takes up to half of this."""
 
 
 @contextmanager
-def overcommitted(target: Target) -> Iterator[set[Master]]:
+def overcommitted(target: TransferTarget) -> Iterator[set[Master]]:
     """Yield the masters that allow the overcommit. Other servers lack the directive, or deny CONFIG SET."""
     allowing: set[Master] = set()
     try:

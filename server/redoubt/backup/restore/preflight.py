@@ -12,10 +12,10 @@ from redoubt.data.key_slot import key_slot
 from redoubt.resp.replies import ErrorReply
 from redoubt.toolkit.transfer.connections import text_of
 from redoubt.toolkit.transfer.errors import Reason, TransferError
-from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY, Master, Target, key_text, refusal
+from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY, Master, TransferTarget, key_text, refusal
 
 
-def check_target(target: Target, inventory: Inventory) -> None:
+def check_target(target: TransferTarget, inventory: Inventory) -> None:
     """Raise TransferError if the target lacks DEL, a database, a data type or room for a single value."""
     _check_deletion(target)
     _check_databases(target, max(inventory.databases | {one.database for one in inventory.catalog.live()}))
@@ -37,7 +37,7 @@ def configured(master: Master, directive: bytes) -> int:
     return int(reply[1]) if isinstance(reply, list) and reply else 0
 
 
-def _check_deletion(target: Target) -> None:
+def _check_deletion(target: TransferTarget) -> None:
     """Without DEL, a restore can neither remove its marker nor undo its writes."""
     key = b"%b:%b" % (RESTORE_MARKER_KEY, uuid4().hex.encode())  # No such key exists.
     master = target.owner(key_slot(key))
@@ -47,7 +47,7 @@ def _check_deletion(target: Target) -> None:
         raise refusal(master.address, text_of(reply))
 
 
-def _check_databases(target: Target, highest: int) -> None:
+def _check_databases(target: TransferTarget, highest: int) -> None:
     if target.lacks_database(highest):
         raise target.missing_database(highest)
     if not highest or target.is_cluster:

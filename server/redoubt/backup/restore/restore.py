@@ -41,7 +41,7 @@ from redoubt.toolkit.transfer.errors import TEMPORARY_REASONS, Reason, TransferE
 from redoubt.toolkit.transfer.follower_keys import is_own
 from redoubt.toolkit.transfer.key_sender import Counts, KeySender, sender_slots
 from redoubt.toolkit.transfer.progress import Progress
-from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY, Master, Target
+from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY, Master, TransferTarget
 
 INVENTORY_MEMORY_BYTES: Final = 8 << 20
 """A longer list of keys goes to a temporary file."""
@@ -58,7 +58,7 @@ class Restored(Counts):
 
 def restore(
     point: RestorePoint,
-    target: Target,
+    target: TransferTarget,
     progress: Progress,
     *,
     skips_indexes: bool = False,
@@ -88,7 +88,9 @@ def restore(
 class _Restore:
     """One attempt to restore. The constructor runs the checks and does not write."""
 
-    def __init__(self, point: RestorePoint, target: Target, inventory: Inventory, progress: Progress) -> None:
+    def __init__(
+        self, point: RestorePoint, target: TransferTarget, inventory: Inventory, progress: Progress
+    ) -> None:
         self._point = point
         self._target = target
         self._inventory = inventory
@@ -216,7 +218,7 @@ class _Sender(KeySender):
 
     def __init__(
         self,
-        target: Target,
+        target: TransferTarget,
         slots: tuple[SlotRange, ...],
         counts: Counts,
         progress: Progress,

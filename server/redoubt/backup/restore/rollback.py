@@ -15,13 +15,13 @@ from redoubt.persist.rdb import payload
 from redoubt.resp.replies import ErrorReply
 from redoubt.toolkit.transfer.connections import text_of
 from redoubt.toolkit.transfer.errors import Reason, TransferError
-from redoubt.toolkit.transfer.targets import Master, Target, batches, refusal
+from redoubt.toolkit.transfer.targets import Master, TransferTarget, batches, refusal
 
 DUMP_BATCH: Final = 100
 """The values of one batch are in memory together."""
 
 
-def remove_keys(target: Target, inventory: Inventory) -> None:
+def remove_keys(target: TransferTarget, inventory: Inventory) -> None:
     """Delete the restored keys. Raises TransferError."""
     for database, key in sorted(inventory.large_values.begun):
         target.owner(key_slot(key)).send(database, [b"DEL", key])
@@ -39,7 +39,9 @@ def remove_keys(target: Target, inventory: Inventory) -> None:
 class Libraries:
     """Loads the function libraries of a restore point, and can undo that."""
 
-    def __init__(self, target: Target, libraries: dict[str, bytes], leftovers: tuple[str, ...]) -> None:
+    def __init__(
+        self, target: TransferTarget, libraries: dict[str, bytes], leftovers: tuple[str, ...]
+    ) -> None:
         """`leftovers` are the libraries that an interrupted restore added. Raises TransferError."""
         self._libraries = libraries
         self._leftovers = leftovers

@@ -16,7 +16,7 @@ from redoubt.backup.restore.marker import marker_owner
 from redoubt.resp.replies import ErrorReply
 from redoubt.toolkit.nodes import UNREACHABLE_FLAGS
 from redoubt.toolkit.transfer.errors import Reason, TransferError
-from redoubt.toolkit.transfer.targets import Master, Target, batches, keyspace_of
+from redoubt.toolkit.transfer.targets import Master, TransferTarget, batches, keyspace_of
 
 REPLICA_STALL_S_MAX: Final = 60.0
 """How long the replicas may make no progress."""
@@ -38,7 +38,7 @@ class _Baseline:
 class TargetVerifier:
     """Compares a target with its state before the restore. All methods raise TransferError."""
 
-    def __init__(self, target: Target) -> None:
+    def __init__(self, target: TransferTarget) -> None:
         self.overcommitted: set[Master] = set()
         """The masters that may exceed maxmemory during the restore."""
         self._target = target

@@ -18,7 +18,7 @@ from redoubt.data.types.value import Value, size_of
 from redoubt.toolkit.transfer.errors import Reason, TargetFull, TransferError
 from redoubt.toolkit.transfer.key_sender import Counts, KeySender, sender_slots
 from redoubt.toolkit.transfer.progress import Progress
-from redoubt.toolkit.transfer.targets import Master, Target, key_count
+from redoubt.toolkit.transfer.targets import Master, TransferTarget, key_count
 
 SENT_BYTES_MAX: Final = 32 << 20
 """Sending a value takes about four copies of the value."""
@@ -38,7 +38,7 @@ def verify(point: RestorePoint, progress: Progress) -> Verification:
     point.check()
     keys = 0
     with scratch_server() as node:
-        target = Target([Master(node)], [])
+        target = TransferTarget([Master(node)], [])
         for index, shard in enumerate(point.shards()):
             counts = Counts()
             try:

@@ -52,7 +52,7 @@ def refused_by_target(error: ErrorReply) -> ErrorReply:
     return ErrorReply(b"ERR Target instance replied with error: " + error.text)
 
 
-class Target:
+class MigrateTarget:
     """The address, database and credentials of a MIGRATE target."""
 
     def __init__(self, host: str, port: int, database: int, credentials: list[bytes]) -> None:
@@ -66,7 +66,7 @@ class Target:
 class TargetLink(Link):
     """A connection to a target."""
 
-    def __init__(self, owner: Transfers, target: Target) -> None:
+    def __init__(self, owner: Transfers, target: MigrateTarget) -> None:
         super().__init__(owner, LANE_CLIENT)
         self.target = target
         self.decoder = ReplyDecoder()
@@ -76,7 +76,7 @@ class TargetLink(Link):
         self.transfer: Transfer | None = None
         self.idle_since_ms = 0
 
-    def matches(self, target: Target) -> bool:
+    def matches(self, target: MigrateTarget) -> bool:
         """Return whether this link has the target's address and credentials."""
         own = self.target
         return (own.host, own.port, own.credentials) == (target.host, target.port, target.credentials)
@@ -85,7 +85,7 @@ class TargetLink(Link):
 class Transfer(Waiter):
     """One MIGRATE in progress."""
 
-    def __init__(self, ctx: Session, target: Target, keys: list[bytes], timeout_ms: int) -> None:
+    def __init__(self, ctx: Session, target: MigrateTarget, keys: list[bytes], timeout_ms: int) -> None:
         super().__init__(0)
         self.ctx: Session | None = ctx
         self.keyspace: Keyspace = ctx.db

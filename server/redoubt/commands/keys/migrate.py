@@ -24,7 +24,7 @@ from redoubt.command_table.declare import (
 )
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import Arguments, integer
-from redoubt.commands.keys.key_transfer import NOT_WRITTEN, Target, Transfer, Transfers
+from redoubt.commands.keys.key_transfer import NOT_WRITTEN, MigrateTarget, Transfer, Transfers
 from redoubt.commands.lookup import read
 from redoubt.resp.replies import NO_REPLY, CommandError, Reply, SimpleString
 
@@ -109,7 +109,7 @@ def migrate(ctx: Session, argv: list[bytes]) -> Reply:
         port = 0
     if not 0 < port <= PORT_MAX:
         return NOT_WRITTEN  # Redis parses an invalid port as 0 and fails to connect
-    target = Target(argv[1].decode(errors="replace"), port, database, options.credentials)
+    target = MigrateTarget(argv[1].decode(errors="replace"), port, database, options.credentials)
     transfer = Transfer(ctx, target, keys, timeout_ms if timeout_ms > 0 else TIMEOUT_DEFAULT_MS)
     transfer.is_copy = options.is_copy
     transfer.is_replacing = options.is_replacing

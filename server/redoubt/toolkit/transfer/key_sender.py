@@ -14,7 +14,7 @@ from redoubt.data.types.value import Value
 from redoubt.persist.rdb.reader import RdbSink
 from redoubt.toolkit.nodes import SlotRange
 from redoubt.toolkit.transfer.progress import Progress
-from redoubt.toolkit.transfer.targets import Master, Target
+from redoubt.toolkit.transfer.targets import Master, TransferTarget
 
 
 @dataclass(slots=True)
@@ -42,7 +42,7 @@ class KeySender(RdbSink):
 
     def __init__(
         self,
-        target: Target,
+        target: TransferTarget,
         slots: Iterable[SlotRange],
         counts: Counts,
         progress: Progress,

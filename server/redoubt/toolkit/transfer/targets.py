@@ -156,7 +156,7 @@ class Master:
         return refusal(self.address, text)
 
 
-class Target:
+class TransferTarget:
     """All masters of the target and their slots."""
 
     def __init__(self, masters: list[Master], owners: list[Master]) -> None:
@@ -210,7 +210,9 @@ class Target:
             master.node.client.close()
 
 
-def connect(options: ConnectionOptions, address: str, make: Callable[[Node], Master] = Master) -> Target:
+def connect(
+    options: ConnectionOptions, address: str, make: Callable[[Node], Master] = Master
+) -> TransferTarget:
     """Find the masters behind HOST:PORT. Raises TransferError if a slot has no master."""
     entry = node_at(options, address, Reason.TARGET_UNAVAILABLE)
     try:
@@ -219,7 +221,7 @@ def connect(options: ConnectionOptions, address: str, make: Callable[[Node], Mas
                 raise TargetIsReplica(
                     Reason.TARGET_REFUSES, f"{entry.address} is a replica. Use its master as the target"
                 )
-            target = Target([make(entry)], [])
+            target = TransferTarget([make(entry)], [])
         else:
             target = _cluster(entry, make)
         for master in target.masters:
@@ -233,7 +235,7 @@ def connect(options: ConnectionOptions, address: str, make: Callable[[Node], Mas
     return target
 
 
-def _cluster(entry: Node, make: Callable[[Node], Master]) -> Target:
+def _cluster(entry: Node, make: Callable[[Node], Master]) -> TransferTarget:
     nodes = [entry]
     for words in entry.refresh():
         flags = set(words[2].split(","))
@@ -251,7 +253,7 @@ def _cluster(entry: Node, make: Callable[[Node], Master]) -> Target:
     if len(served) != SLOTS:
         slot = owners.index(None)
         raise TransferError(Reason.TARGET_UNAVAILABLE, f"slot {slot} of the target has no master yet")
-    target = Target(masters, served)
+    target = TransferTarget(masters, served)
     target.cluster_databases = min(_cluster_databases(master.node) for master in masters)
     return target
 

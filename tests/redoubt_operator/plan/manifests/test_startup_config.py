@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from redoubt_operator.act.password_steps import change_user
-from redoubt_operator.model.actions import SetUser, Target
+from redoubt_operator.model.actions import ActionTarget, SetUser
 from redoubt_operator.model.keyring import Keyring, digest_of
 from redoubt_operator.model.names import PORT_CLIENT
 from redoubt_operator.model.password_record import ManagedUser, Password, PasswordRecord, PasswordState
@@ -52,7 +52,7 @@ def test_a_server_makes_of_it_what_it_makes_of_the_same_rules_later(tmp_path: Pa
 
     async def scenario() -> None:
         links = ConnectionPool(lambda _: None)
-        address, target = Address("uid-1", ip, PORT_CLIENT), Target("cache-0-0", "uid-1", ip)
+        address, target = Address("uid-1", ip, PORT_CLIENT), ActionTarget("cache-0-0", "uid-1", ip)
 
         async def shown() -> object:
             member = await query_member(
