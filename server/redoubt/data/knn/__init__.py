@@ -4,9 +4,9 @@ faiss provides the distance kernels and HNSW graphs. A faiss graph cannot remove
 during an insertion, and grows by copying itself. An insertion also takes about a millisecond, which is too
 long for the event loop. This package works around those limits:
 
-1. A write encodes its vector (`codecs`) and appends the code to a flat buffer (`segments`).
-2. A worker thread links batches from the buffer into a graph (`builder`, `insertion`). After a load, stored
-   links take the place of that work (`stored_graph`).
+1. A write encodes its vector (`codecs`) and appends the code to a flat buffer (`flat_buffer`).
+2. A worker thread links batches from the buffer into a graph (`builder`, `insertion`, `hnsw_graph`). After a
+   load, stored links take the place of that work (`stored_graph`).
 3. A search merges the results of the graphs with brute force over the buffer (`neighbors`).
 4. A removal only masks a row of a graph. `compaction` and `repair` later unlink and free the masked rows.
 

@@ -12,7 +12,7 @@ from typing import Final
 from pyroaring import BitMap
 
 from redoubt.data.knn.codecs import faiss
-from redoubt.data.knn.segments import MASKED, Graph
+from redoubt.data.knn.hnsw_graph import MASKED, Graph
 from redoubt.data.knn.table import VectorTable
 from redoubt.interfaces import ThreadJob
 

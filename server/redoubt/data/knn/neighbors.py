@@ -17,7 +17,7 @@ from pyroaring import BitMap
 
 from redoubt.data.knn.builder import Budget
 from redoubt.data.knn.codecs import Distances, Operand
-from redoubt.data.knn.segments import MASKED, Graph
+from redoubt.data.knn.hnsw_graph import MASKED, Graph
 from redoubt.data.knn.table import VectorTable
 from redoubt.data.work import Work
 

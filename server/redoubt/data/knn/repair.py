@@ -12,7 +12,7 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
-from redoubt.data.knn.segments import NO_LINK, Graph
+from redoubt.data.knn.hnsw_graph import NO_LINK, Graph
 
 # A repair decodes at most this many bytes of vectors on each side, which only extreme options reach.
 DECODED_BYTES_MAX: Final = 2 << 20

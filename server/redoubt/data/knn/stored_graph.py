@@ -17,8 +17,8 @@ from numpy.typing import NDArray
 from pyroaring import BitMap
 
 from redoubt.data.knn.codecs import Codes
+from redoubt.data.knn.hnsw_graph import MASKED, NO_LINK, Graph
 from redoubt.data.knn.regions import Region
-from redoubt.data.knn.segments import MASKED, NO_LINK, Graph
 from redoubt.data.knn.table import VectorTable
 from redoubt.data.work import Work
 

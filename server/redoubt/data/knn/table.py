@@ -16,7 +16,8 @@ from numpy.typing import NDArray
 from pyroaring import BitMap
 
 from redoubt.data.knn.codecs import Codec, Codes
-from redoubt.data.knn.segments import Buffer, Graph
+from redoubt.data.knn.flat_buffer import Buffer
+from redoubt.data.knn.hnsw_graph import Graph
 
 # The objects of an empty store.
 STORE_BYTES: Final = 768

@@ -12,7 +12,7 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
-from redoubt.data.knn.segments import NO_LINK
+from redoubt.data.knn.hnsw_graph import NO_LINK
 from redoubt.data.knn.store import VectorStore
 from redoubt.data.knn.stored_graph import Draft, Nodes, checksums_of, ranks_in
 

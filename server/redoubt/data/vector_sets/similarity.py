@@ -13,8 +13,8 @@ from pyroaring import BitMap
 
 from redoubt.data.json.nodes import CONTAINER_EXPANSION
 from redoubt.data.knn.decoding import Vector
+from redoubt.data.knn.hnsw_graph import Graph
 from redoubt.data.knn.neighbors import EF_MAX, WIDENING, Neighbors
-from redoubt.data.knn.segments import Graph
 from redoubt.data.knn.store import EXACT
 from redoubt.data.vector_sets.filters import Filter
 from redoubt.data.vector_sets.members import UNUSED, Members

@@ -6,8 +6,8 @@ import numpy as np
 import pytest
 
 from redoubt.data.knn.codecs import codec_for
+from redoubt.data.knn.hnsw_graph import NO_LINK
 from redoubt.data.knn.options import Algorithm, ElementType, Metric, VectorOptions
-from redoubt.data.knn.segments import NO_LINK
 from redoubt.data.knn.store import EXACT, VectorStore
 from redoubt.data.knn.stored_graph import Draft, Nodes, nodes_of
 from redoubt.data.vector_sets.imported_graph import GRAPH_SHIFT, ImportedGraph

@@ -10,9 +10,9 @@ import pytest
 
 from redoubt.data.knn import regions
 from redoubt.data.knn.builder import JOB_BYTES, NoLimit
+from redoubt.data.knn.hnsw_graph import MASKED, NO_LINK
 from redoubt.data.knn.options import ElementType, Metric
 from redoubt.data.knn.regions import Region
-from redoubt.data.knn.segments import MASKED, NO_LINK
 from redoubt.data.knn.store import EXACT
 from redoubt.data.work import finish
 from tests.redoubt.data.knn.test_vector_store import Bed

@@ -13,7 +13,7 @@ import numpy as np
 import pytest
 from pyroaring import BitMap
 
-from redoubt.data.knn import segments
+from redoubt.data.knn import hnsw_graph
 from redoubt.data.knn.builder import RETRY_MS, GraphBuilder
 from redoubt.data.knn.decoding import InvalidVector, from_blob, from_numbers
 from redoubt.data.knn.options import Algorithm, ElementType, Metric, VectorOptions
@@ -95,7 +95,7 @@ def test_every_type_and_metric_is_searched_before_and_after_the_graph_is_built(e
 @pytest.mark.parametrize("seed", range(effort(test=2, proof=30)))
 def test_writes_during_graph_jobs_keep_the_store_exact(seed, monkeypatch):
     if seed % 2:
-        monkeypatch.setattr(segments, "GRAPH_BYTES_MAX", 100_000)
+        monkeypatch.setattr(hnsw_graph, "GRAPH_BYTES_MAX", 100_000)
     bed, random, recalls = Bed(1500), Random(seed), []
     for _ in range(60):
         if job := bed.next_job():

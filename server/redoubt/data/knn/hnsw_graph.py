@@ -1,13 +1,12 @@
-"""The two places that can hold a vector: the flat buffer of a store, and an HNSW graph.
+"""An HNSW graph: a segment of a store that keeps codes in numbered rows, and links each row to near rows.
 
-Both keep codes in numbered rows. The buffer belongs to the event loop. A graph is shared with the worker
-thread: its codes can be read at any time, and its links only after `wait_until_idle`. Only the event loop
-resizes a graph's memory, between two jobs. Drop every view of a segment before the next pause or change.
+A graph is shared with the worker thread: its codes can be read at any time, and its links only after
+`wait_until_idle`. Only the event loop resizes a graph's memory, between two jobs. Drop every view of a graph
+before the next pause or change.
 """
 
 from __future__ import annotations
 
-import sys
 from array import array
 from typing import Any, Final
 from zlib import crc32
@@ -38,68 +37,6 @@ LINKS_MIN: Final = 2
 COPY_LINKS_SHARE_MAX: Final = 1 / 4
 # How long the event loop waits for the worker thread before it serves other clients.
 WAIT_S: Final = 0.0002
-
-
-class Buffer:
-    """Vectors without links, in rows without gaps."""
-
-    __slots__ = ("code_bytes", "data", "ids", "members")
-
-    def __init__(self, code_bytes: int) -> None:
-        self.code_bytes = code_bytes
-        self.data = Region()
-        self.ids = array("I")  # by row
-        self.members = BitMap()
-
-    @property
-    def codes(self) -> Codes:
-        return self.data.view(np.uint8).reshape(-1, self.code_bytes)
-
-    def append(self, vector_id: int, code: bytes) -> int:
-        """Add a vector and return its row."""
-        end = self.data.size
-        self.data.resize(end + len(code))
-        self.data.memory[end : end + len(code)] = code
-        self.ids.append(vector_id)
-        self.members.add(vector_id)
-        return len(self.ids) - 1
-
-    def extend(self, ids: list[int], codes: Codes) -> int:
-        """Add vectors and return the first of their rows."""
-        first = len(self.ids)
-        self.data.resize(self.data.size + codes.size)
-        self.codes[first:] = codes
-        self.ids.fromlist(ids)
-        self.members.update(ids)
-        return first
-
-    def remove_all(self, rows: NDArray[Any]) -> tuple[NDArray[Any], NDArray[Any]]:
-        """Replace distinct rows with the last rows. Return the IDs that moved, and their new rows."""
-        count = len(self.ids) - len(rows)
-        is_kept = np.ones(len(rows), np.bool_)
-        is_kept[rows[rows >= count] - count] = False
-        gaps, last_rows = rows[rows < count], count + is_kept.nonzero()[0]
-        moved_codes, moved_ids = self.codes[last_rows], np.frombuffer(self.ids, np.uint32)[last_rows]
-        self.data.resize(count * self.code_bytes)  # the last allocation that can fail
-        self.members -= BitMap(np.frombuffer(self.ids, np.uint32)[rows].tolist())
-        self.codes[gaps], np.frombuffer(self.ids, np.uint32)[gaps] = moved_codes, moved_ids
-        del self.ids[count:]
-        return moved_ids, gaps
-
-    def remove(self, row: int) -> int:
-        """Replace a row with the last row, and return the ID of the vector that moved."""
-        size, memory, end = self.code_bytes, self.data.memory, self.data.size
-        self.members.remove(self.ids[row])
-        moved_id = self.ids[row] = self.ids[-1]
-        memory[row * size : (row + 1) * size] = memory[end - size : end]
-        self.data.resize(end - size)
-        del self.ids[-1]
-        if not self.ids:
-            self.ids = array("I")
-        return moved_id
-
-    def size_bytes(self) -> int:
-        return self.data.size_bytes() + sys.getsizeof(self.ids)
 
 
 class Graph:
