@@ -21,7 +21,7 @@ from redoubt.data.work import Work
 from redoubt.search.index.columns import Column
 from redoubt.search.index.optional_libraries import library
 from redoubt.search.index.postings import POSTING_BYTES, Postings, added, contains, removed
-from redoubt.search.index.tokenizer import STEMMED_BYTES_MAX, stem_of
+from redoubt.search.index.stemming import STEMMED_BYTES_MAX, stem_of
 from redoubt.search.languages import LANGUAGES, characters
 from redoubt.search.schema import Field
 

@@ -1,4 +1,4 @@
-"""Split text into words, and reduce words to their stems.
+"""Split text into words.
 
 Whitespace and ASCII punctuation other than the underscore separate words, unless a backslash escapes them.
 Chinese has no spaces, so ICU's dictionary divides each run of Chinese characters into words. ICU maps its
@@ -13,16 +13,12 @@ from functools import cache
 from typing import Any, Final
 from unicodedata import unidata_version
 
-import Stemmer
-
 from redoubt.search.index.field_index import batches
 from redoubt.search.index.optional_libraries import WORD_BREAKER, library
 from redoubt.search.languages import CHINESE, lowered
 
 # Raise this number if any text gets other words, so that a server does not keep the words from a snapshot.
 RULES_VERSION: Final = 1
-# A longer word is data, such as Base64, and has no stem.
-STEMMED_BYTES_MAX: Final = 256
 _PART_BYTES: Final = 8192
 _TOKENS_PER_STEP: Final = 400
 # A word never contains a zero byte, which ends the word in the keys of the lexicon.
@@ -70,17 +66,6 @@ def rules_of(language: bytes) -> bytes:
     return language + f" {RULES_VERSION} {unidata_version} {dictionary}\n".encode()
 
 
-def stem_of(word: bytes, language: bytes) -> bytes:
-    """Return the stem of a normalized word, which can be the word itself."""
-    if language == CHINESE or len(word) > STEMMED_BYTES_MAX:
-        return word
-    try:
-        stem: str = _stemmer(language).stemWord(word.decode())
-    except UnicodeDecodeError:
-        return word
-    return stem.encode() or word
-
-
 def _chinese_tokens(text: bytes) -> Iterator[re.Match[bytes]]:
     for found in _CHINESE_RUN_OR_WORD.finditer(text):
         if found[1] is None:
@@ -96,8 +81,3 @@ def _chinese_tokens(text: bytes) -> Iterator[re.Match[bytes]]:
 @cache
 def _word_breaker() -> Any:
     return library(WORD_BREAKER).WordBreaker
-
-
-@cache
-def _stemmer(language: bytes) -> Any:
-    return Stemmer.Stemmer(language.decode(), 0)

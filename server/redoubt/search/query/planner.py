@@ -17,9 +17,10 @@ from redoubt.search.index.field_index import FieldIndex
 from redoubt.search.index.index import Index
 from redoubt.search.index.numeric_index import GeoIndex, NumericIndex
 from redoubt.search.index.shape_index import ShapeIndex
+from redoubt.search.index.stemming import stem_of
 from redoubt.search.index.tag_index import TagIndex
 from redoubt.search.index.text_index import TextIndex
-from redoubt.search.index.tokenizer import normalized, stem_of, tokens
+from redoubt.search.index.tokenizer import normalized, tokens
 from redoubt.search.index.vector_index import VectorIndex
 from redoubt.search.languages import CHINESE, LANGUAGES, characters, lowered, shown
 from redoubt.search.query import chinese, clauses, syntax

@@ -1,0 +1,32 @@
+"""Reduce words to their stems with the Snowball stemmers, which Redis also uses.
+
+The lexicon stems the words of documents, and the query planner stems the words of queries.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import Any, Final
+
+import Stemmer
+
+from redoubt.search.languages import CHINESE
+
+# A longer word is data, such as Base64, and has no stem.
+STEMMED_BYTES_MAX: Final = 256
+
+
+def stem_of(word: bytes, language: bytes) -> bytes:
+    """Return the stem of a normalized word, which can be the word itself."""
+    if language == CHINESE or len(word) > STEMMED_BYTES_MAX:
+        return word
+    try:
+        stem: str = _stemmer(language).stemWord(word.decode())
+    except UnicodeDecodeError:
+        return word
+    return stem.encode() or word
+
+
+@cache
+def _stemmer(language: bytes) -> Any:
+    return Stemmer.Stemmer(language.decode(), 0)
