@@ -22,7 +22,8 @@ from typing import Final
 from campaigns.memory.client import Client, Violation
 from campaigns.memory.limits import Limit
 from redoubt.resp.replies import ErrorReply
-from redoubt_operator.resource.directives import MEMORY_LIMIT, directives, maxmemory_for, sized_directives
+from redoubt_operator.resource.directives import MEMORY_LIMIT, directives, sized_directives
+from redoubt_operator.resource.maxmemory import maxmemory_for
 from redoubt_operator.resource.spec import ClusterSpec, EvictionPolicy
 from redoubt_operator.resource.topology import topology_directives
 from testbed.ports import BUS_OFFSET, free_port

@@ -2,7 +2,7 @@
 
 Managed mode depends on some directives, which the operator sets and a spec must not name
 (reserved_directives.py). Other directives are only better defaults for a Pod, and `spec.config` can override
-them. maxmemory and the replication buffers derive from the memory limit.
+them. maxmemory (maxmemory.py) and the replication buffers derive from the memory limit.
 
 CONFIG SET applies most directives. The rest need a restart and are therefore part of the Pod's revision.
 """
@@ -11,19 +11,17 @@ from typing import Final
 
 from redoubt_operator.model import user_limits
 from redoubt_operator.model.names import PORT_BUS, PORT_CLIENT, PORT_METRICS
-from redoubt_operator.resource import quantity, sites
+from redoubt_operator.resource import sites
+from redoubt_operator.resource.maxmemory import (
+    MIB,
+    PROCESS_BYTES,
+    maxmemory_bytes,
+    maxmemory_for,
+)
 from redoubt_operator.resource.restart_values import RESTART_VALUES
 from redoubt_operator.resource.spec import ClusterSpec, PersistenceMode
 from redoubt_operator.resource.tls import PARTIAL_CHAIN, TlsMode
 from redoubt_operator.resource.topology import PROTOCOL, sentinel_directives
-
-MIB: Final = 1024 * 1024
-
-PROCESS_BYTES: Final = 48 * MIB  # An empty server, measured at up to 45 MiB.
-BUFFERS_BYTES: Final = 16 * MIB  # Client and replica buffers in normal operation.
-BUFFERS_SHARE: Final = 0.05  # Buffers grow with the size of the Pod.
-SNAPSHOT_OVERHEAD: Final = 0.25  # Old values that a forkless snapshot keeps, and fragmentation.
-MAXMEMORY_SMALLEST_BYTES: Final = 16 * MIB  # A tiny limit must not yield 0, which means unlimited.
 
 MEMORY_LIMIT: Final = "memory-limit"
 BACKLOG_SIZE: Final = "repl-backlog-size"
@@ -120,24 +118,6 @@ def advertises_hostnames(spec: ClusterSpec) -> bool:
     return spec.config.get(ENDPOINT_TYPE, "").lower() == "hostname"
 
 
-def maxmemory_bytes(spec: ClusterSpec) -> int | None:
-    """Return maxmemory, or None if the container has no memory limit.
-
-    The value is `memory.percentOfLimit`, or else (limit - process - buffers) / (1 + snapshot overhead).
-    """
-    limit = memory_limit_bytes(spec)
-    return None if limit is None else maxmemory_for(spec, limit)
-
-
-def maxmemory_for(spec: ClusterSpec, limit: int) -> int:
-    """Return maxmemory for a container with this memory limit."""
-    if spec.memory.percent_of_limit is not None:
-        return limit * spec.memory.percent_of_limit // 100
-    buffers = max(BUFFERS_BYTES, int(limit * BUFFERS_SHARE))
-    for_data = int((limit - PROCESS_BYTES - buffers) / (1 + SNAPSHOT_OVERHEAD))
-    return max(for_data, MAXMEMORY_SMALLEST_BYTES)
-
-
 def sized_directives(spec: ClusterSpec, limit: int) -> dict[str, str]:
     """Return the hard limit and the sizes of the replication buffers for a container with this memory limit.
 
@@ -150,13 +130,6 @@ def sized_directives(spec: ClusterSpec, limit: int) -> dict[str, str]:
         BACKLOG_SIZE: str(max(headroom // BACKLOG_SHARE // MIB * MIB, BACKLOG_BYTES_MIN)),
         OUTPUT_LIMIT: f"replica {max(headroom // MIB * MIB, REPLICA_OUTPUT_BYTES_MIN)} 0 0",
     }
-
-
-def memory_limit_bytes(spec: ClusterSpec) -> int | None:
-    """Return the memory limit of the `server` container. `podTemplate.resources` takes precedence."""
-    template = spec.pod_template.resources
-    text = (template.limits.get("memory") if template else None) or spec.resources.limits.get("memory")
-    return None if text is None else quantity.bytes_of(text)
 
 
 def persistence_directives(spec: ClusterSpec) -> dict[str, str]:

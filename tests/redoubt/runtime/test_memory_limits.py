@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from redoubt.runtime.process import RunningProcess
-from redoubt_operator.resource.directives import maxmemory_for
+from redoubt_operator.resource.maxmemory import maxmemory_for
 from redoubt_operator.resource.spec import read_spec
 from testbed.processes import Connection, anonymous_bytes, server_process, until
 

@@ -20,6 +20,7 @@ from redoubt_operator.plan.core.conditions import age_s, previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Server
 from redoubt_operator.resource import directives
+from redoubt_operator.resource.maxmemory import maxmemory_for
 from redoubt_operator.resource.reserved_directives import WITHHELD
 from redoubt_operator.resource.spec import ClusterSpec
 
@@ -187,7 +188,7 @@ def _wanted(spec: ClusterSpec, server: Server, meta: ClusterMeta) -> dict[str, s
         wanted[directives.HOST_NAME] = member_host(server.pod.name, meta.name, meta.namespace)
     limit = server.pod.memory_limit_bytes
     if limit is not None and "maxmemory" not in spec.config:
-        wanted["maxmemory"] = str(directives.maxmemory_for(spec, limit))
+        wanted["maxmemory"] = str(maxmemory_for(spec, limit))
     return wanted
 
 

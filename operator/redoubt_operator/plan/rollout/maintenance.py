@@ -17,7 +17,7 @@ from redoubt_operator.plan.core.messages import counted, sentences
 from redoubt_operator.plan.core.view import ClusterView, Server
 from redoubt_operator.plan.members.member_count import is_outdated
 from redoubt_operator.resource.autoscaling import ScalingMode
-from redoubt_operator.resource.directives import memory_limit_bytes
+from redoubt_operator.resource.maxmemory import memory_limit_bytes
 from redoubt_operator.resource.spec import ClusterSpec
 
 

@@ -22,14 +22,15 @@ from redoubt_operator.plan.core.conditions import CACHE_POLICIES, previous_condi
 from redoubt_operator.plan.core.draft import SOON_S, Draft
 from redoubt_operator.plan.core.messages import counted
 from redoubt_operator.plan.core.view import ClusterView, Server
-from redoubt_operator.resource import directives, quantity
+from redoubt_operator.resource import quantity
 from redoubt_operator.resource.autoscaling import Autoscaling, ScalingMode
+from redoubt_operator.resource.maxmemory import MIB, maxmemory_for, memory_limit_bytes
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
 
 GROWS_AT: Final = 0.80  # Of maxmemory. Leaves room for writes while the cluster scales.
 GROWS_BY: Final = 1.5
 SHRINKS_TO: Final = 0.60  # Maximum usage after a scale-down, so that a small rise does not undo it.
-STEP_BYTES: Final = 64 * directives.MIB
+STEP_BYTES: Final = 64 * MIB
 SCRAPES_PER_RATE: Final = 12  # Scrape intervals over which a rate is computed.
 RESHARDING_REASONS: Final = ("SlotsMove", "ShardsChange")  # Of the condition Reconciling.
 
@@ -145,7 +146,7 @@ def _status_fields(size: Size) -> dict[str, Any]:
 
 
 def _spec_size(spec: ClusterSpec) -> Size:
-    return Size(spec.shards, directives.memory_limit_bytes(spec) or 0)
+    return Size(spec.shards, memory_limit_bytes(spec) or 0)
 
 
 def _current_size(spec: ClusterSpec, row: Mapping[str, Any]) -> Size:
@@ -234,7 +235,7 @@ def _has_stale_scrape(spec: ClusterSpec, size: Size, view: ClusterView) -> bool:
         return True
     settled_s = (seconds(reconciling.get("lastTransitionTime")) or 0.0) + 1  # The timestamp is rounded down.
     has_grown = size.memory_bytes > _spec_size(spec).memory_bytes
-    maxmemory_min = directives.maxmemory_for(spec, size.memory_bytes) if has_grown else 0
+    maxmemory_min = maxmemory_for(spec, size.memory_bytes) if has_grown else 0
     return any(
         isinstance(sample, Unknown) or sample.taken_at_s < settled_s or sample.maxmemory_bytes < maxmemory_min
         for sample in (server.sample for server in view.servers)
@@ -270,7 +271,7 @@ def _smaller(spec: ClusterSpec, scaling: Autoscaling, size: Size, load: Load) ->
     """Return the next smaller size and the reason. Return `size` if a smaller size is not sufficient."""
     if scaling.shards is not None and size.shards > scaling.shards.min:
         left = size.shards - 1
-        share = load.used_bytes_total / left / directives.maxmemory_for(spec, size.memory_bytes)
+        share = load.used_bytes_total / left / maxmemory_for(spec, size.memory_bytes)
         most = scaling.commands_per_second
         if share <= SHRINKS_TO and (most is None or load.commands_total / left <= SHRINKS_TO * most):
             return replace(
@@ -278,7 +279,7 @@ def _smaller(spec: ClusterSpec, scaling: Autoscaling, size: Size, load: Load) ->
             ), f"{counted(left, 'shard')} would use {100 * share:.0f}% of maxmemory."
     if scaling.memory is not None and size.memory_bytes > _bounds(scaling)[0]:
         less = max(_rounded(size.memory_bytes / GROWS_BY), _bounds(scaling)[0])
-        share = load.used_bytes_max / directives.maxmemory_for(spec, less)
+        share = load.used_bytes_max / maxmemory_for(spec, less)
         if less < size.memory_bytes and share <= SHRINKS_TO:
             pod = load.fullest.pod.name
             why = f"With {_quantity(less)}, Pod {pod} would use {100 * share:.0f}% of maxmemory."
@@ -292,7 +293,7 @@ def _rounded(size_bytes: float) -> int:
 
 def _quantity(size_bytes: int) -> str:
     """Format bytes as a quantity, in the largest unit that divides the number."""
-    for name, unit in (("Gi", 1024 * directives.MIB), ("Mi", directives.MIB)):
+    for name, unit in (("Gi", 1024 * MIB), ("Mi", MIB)):
         if size_bytes % unit == 0:
             return f"{size_bytes // unit}{name}"
     return str(size_bytes)

@@ -15,6 +15,7 @@ from redoubt_operator.model.observation import ClusterMeta
 from redoubt_operator.plan.manifests import objects, pods
 from redoubt_operator.plan.network.services import services
 from redoubt_operator.resource import directives
+from redoubt_operator.resource.maxmemory import maxmemory_bytes
 from redoubt_operator.resource.quantity import bytes_of, parse
 from redoubt_operator.resource.reserved_directives import RESERVED, WITHHELD
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
@@ -307,7 +308,7 @@ def test_persistence_is_set_live_and_restarts_no_pod(fields, expected):
     ],
 )
 def test_maxmemory_leaves_room_for_the_process_its_buffers_and_a_snapshot(fields, expected):
-    assert directives.maxmemory_bytes(spec(**fields)) == expected
+    assert maxmemory_bytes(spec(**fields)) == expected
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,7 @@ from redoubt_operator.model.actions import (
 from redoubt_operator.model.observation import Container, ContainerState, Phase, Role
 from redoubt_operator.plan.manifests import pods
 from redoubt_operator.plan.planner import plan
-from redoubt_operator.resource import directives
+from redoubt_operator.resource.maxmemory import maxmemory_for
 from testbed.data_plane.model import Line
 from tests.redoubt_operator.views import kinds, look
 from tests.redoubt_operator.world import SMALL, World, running
@@ -274,7 +274,7 @@ def test_maxmemory_follows_a_limit_that_only_the_namespace_gives():
         host.pod = replace(host.pod, memory_limit_bytes=256 * 2**20)
     world.converge()
     limits = {host.server.config["maxmemory"] for host in world.hosts.values()}
-    assert limits == {str(directives.maxmemory_for(world.spec, 256 * 2**20))}
+    assert limits == {str(maxmemory_for(world.spec, 256 * 2**20))}
     assert (world.condition("ConfigApplied"), world.condition("Reconciling")) == ("True", "False")
 
 
