@@ -1,7 +1,7 @@
 """Tracks the committed offset and the read lease of a synchronous master, and holds output accordingly.
 
 Each event-loop iteration with writes ends with one GETACK, so all its clients share one round trip. A
-confirmed GETACK also proves that this server was still the master when sending it, which renews the lease.
+confirmed GETACK also renews the lease (`read_lease.py`).
 `redoubt.replication.synchronous` supplies the confirmed offsets.
 """
 
@@ -10,9 +10,10 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.clients.held_replies import HeldReplies
-from redoubt.hooks.synchronous import AWAITS_LEASE, AWAITS_WRITES, LEASE_MS, NO_OFFSET
+from redoubt.hooks.synchronous import AWAITS_LEASE, AWAITS_WRITES, NO_OFFSET
 from redoubt.interfaces import LANE_CLIENT, Link
 from redoubt.replication.pending_writes import PendingWrites
+from redoubt.replication.read_lease import ReadLease
 from redoubt.replication.stream import ReplicationStream
 from redoubt.resp.replies import encode_command
 from redoubt.state.server import Session
@@ -36,12 +37,9 @@ class Commits:
         self.wants_probe = False
         self._has_advanced = False
         self._flushed_offset = stream.replication.offset
-        self._lease_until_ms = 0
+        self._lease = ReadLease(self.state)
         # The offset that this iteration's reads wait for, or NO_OFFSET under a lease.
         self._lease_offset = NO_OFFSET
-        # The GETACK that will renew the lease, and its time.
-        self._renewal_offset = NO_OFFSET
-        self._renewal_ms = 0
         self._overflow_bytes = 0  # held since the buffer became full
         self._parked: list[Link] = []
 
@@ -54,9 +52,7 @@ class Commits:
         if confirmed_offset > self.confirmed_offset:
             self.confirmed_offset = confirmed_offset
             self._has_advanced = True
-        if NO_OFFSET < self._renewal_offset <= confirmed_offset:
-            self._lease_until_ms = self._renewal_ms + LEASE_MS
-            self._renewal_offset = NO_OFFSET
+        self._lease.confirm(confirmed_offset)
 
     def is_full(self) -> bool:
         """Return whether held replies and uncommitted writes exceed synchronous-buffer-limit."""
@@ -73,17 +69,13 @@ class Commits:
         if self.pending.unsealed:
             self.pending.seal(replication.offset, replication.offset - self._flushed_offset)
             self.wants_probe = True
-        lease_ms = LEASE_MS if self.state.cluster is None else self._lease_until_ms - self.state.now_ms
-        is_renewing = self._renewal_offset != NO_OFFSET
-        is_due = lease_ms <= 0 or (lease_ms < LEASE_MS // 2 and not is_renewing)
+        is_due = self._lease.is_renewal_due()
         # Only a confirmation of bytes that are sent after a read vouches for that read.
-        self._lease_offset = NO_OFFSET if lease_ms > 0 else replication.offset + 1
+        self._lease_offset = NO_OFFSET if self._lease.is_valid() else replication.offset + 1
         if may_probe and replication.is_feeding and (self.wants_probe or (is_due and self._has_readers())):
             self.wants_probe = False
             self.stream.append(GETACK)
-            if not is_renewing:
-                self._renewal_offset = replication.offset
-                self._renewal_ms = self.state.now_ms
+            self._lease.begin_renewal(replication.offset)
         self._flushed_offset = replication.offset
 
     def sort_output(self) -> None:
