@@ -43,7 +43,10 @@ class Column(Generic[V]):
         return None if page is None else page[row % PAGE_ROWS]
 
     def many(self, rows: NDArray[np.uint32]) -> list[V | None]:
-        """Return the values of ascending rows, without a Python frame for each row."""
+        """Return the values of ascending rows, without a Python frame for each row.
+
+        `rows` must not be empty. Sparse rows are looked up singly, and dense rows are cut from whole pages.
+        """
         first, last = int(rows[0]), int(rows[-1])
         if last - first >= 2 * len(rows):
             pages = map(self.by_page.get, (rows // PAGE_ROWS).tolist(), repeat(_EMPTY_PAGE))

@@ -81,6 +81,10 @@ class FieldIndex(ABC):
         yield from self.sort_texts.free()
 
     def _store_quickly(self, document_id: int, value: bytes) -> bool:
+        """Store a short, valid value.
+
+        Otherwise return False, so that `Index.put` pauses or reports the error.
+        """
         if len(value) > _QUICK_VALUE_BYTES_MAX:
             return False
         try:

@@ -9,6 +9,15 @@ of all further records. The documents come before the postings, so the image has
 that it has postings for. The last records name the changed documents, and the reader removes their texts.
 
 Each record is a list of plain values that takes less than a millisecond to write or to read.
+
+The records come in this order. A change of their layout needs a new `stored_indexes.FORMAT`.
+
+    [DOCUMENTS, ids, keys, lengths, peaks, [fingerprints, sequences] of each TEXT field]   by ascending id
+    [WORDS, [key, number, postings, planes] of each lexicon entry]                         by ascending key
+    [CHANGED, ids]
+    for each VECTOR field:
+        [NODES, field, ...] ... [GRAPH, field, is complete]   for each graph
+        [RANGES, field, ranges]                               with COMPRESSION, before the 8-bit graphs
 """
 
 from __future__ import annotations
@@ -51,11 +60,13 @@ def records_of(index: Index) -> Generator[list[Any] | None, None, None]:
         written = BitMap()
         for block in blocks(index.ids, DOCUMENTS_PER_RECORD):
             words = gathered(index.corpus.lengths, block).sum()
+            # A word takes 4 bytes, so a block of long documents becomes several records.
             for ids in blocks(block, 1 + int(len(block) * RECORD_BYTES // (4 * words + 1))):
                 if ids := ids - changed:
                     written |= ids
                     yield _documents(index, ids)
         yield from _words(index, changed)
+        # These documents changed after their record, so the image may have only some of their postings.
         doubtful = changed & written
     for ids in blocks(doubtful, CHANGED_PER_RECORD):
         yield [CHANGED, list(ids)]
@@ -75,6 +86,11 @@ def _documents(index: Index, ids: BitMap) -> list[Any]:
 
 
 def _words(index: Index, changed: BitMap) -> Iterator[list[Any] | None]:
+    """Yield the lexicon without the changed documents. `changed` keeps growing between the records.
+
+    A new word can reuse the number of an entry that was already written. Only changed documents have that
+    word, so it is left out, and the numbers in an image stay unique.
+    """
     entries: list[list[Any]] = []
     size_bytes = 0
     for block in index.corpus.lexicon.words.with_prefix(b""):
@@ -102,13 +118,19 @@ def _packed(postings: Postings, changed: BitMap) -> int | bytes | None:
 
 
 def _unpacked(packed: int | bytes | None) -> Postings:
+    """Reverse `_packed`. An array has the writer's byte order, which `StoredIndexes` has checked."""
     if not isinstance(packed, bytes):
         return packed
     return BitMap.deserialize(packed[1:]) if packed.startswith(b"B") else array("I", packed[1:])
 
 
 def _graphs(name: bytes, store: VectorStore) -> Iterator[list[Any] | None]:
-    """Yield each graph as nodes. Only a graph that ends with a true GRAPH record is complete."""
+    """Yield each graph as nodes. Only a graph that ends with a true GRAPH record is complete.
+
+    A draft is a loaded graph that still waits for the backfill to supply its vectors. Writing drafts back
+    keeps the graphs in a snapshot that closely follows a restart. If the backfill ends meanwhile, the current
+    draft is marked as incomplete, and the adopted graphs follow.
+    """
     for draft in list(store.drafts) if store.awaits_vectors else ():
         for nodes in draft.nodes():
             yield [NODES, name, *nodes]
@@ -137,6 +159,7 @@ class ImageReader:
         return self.index.size_bytes() + self._draft_bytes
 
     def read(self, record: list[Any]) -> None:
+        """Apply the next record, in the writer's order. A malformed record can raise any exception."""
         kind, *values = record
         if kind == DOCUMENTS:
             self._read_documents(*values)
@@ -147,6 +170,7 @@ class ImageReader:
             ]
             self.index.corpus.lexicon.restore(entries)
         elif kind == CHANGED:
+            # This also clears the fingerprints, so the backfill indexes these texts again.
             for document_id in values[0]:
                 for field in _text_fields(self.index):
                     finish(field.store(document_id, []))
@@ -163,6 +187,7 @@ class ImageReader:
             field.restore(ids, *stored)
 
     def _read_graph(self, kind: int, name: bytes, *values: Any) -> None:
+        """Collect NODES records in a draft, which the next GRAPH record keeps or discards."""
         field = self.index.fields[name]
         if kind not in (RANGES, NODES, GRAPH) or not isinstance(field, VectorIndex):
             raise ValueError("a record has an unknown kind")

@@ -114,13 +114,18 @@ class Index:
     def settle(self) -> Work[None]:
         """Complete the queued changes."""
         while self._changes:
+            # A step yields None, so True means that the change is complete.
             if next(self._changes[0][1], True):
                 self._changes.popleft()
             if self._changes:
                 yield
 
     def pinned(self) -> Pin:
-        """Return the context in which a query can keep ids across pauses, because no id is reused."""
+        """Return the context in which a query can keep ids across pauses, because no id is reused.
+
+        The context gives a live set of the ids that are put or removed meanwhile. `KeyTable.add` avoids those
+        ids, so a removed document can lose its key, but never becomes another document.
+        """
         return Pin(self._pins)
 
     def watched(self) -> Pin:
@@ -177,6 +182,7 @@ class Index:
         return self._table.keys.get(document_id)
 
     def keys_of(self, ids: NDArray[np.uint32]) -> list[bytes | None]:
+        """Return the keys of one or more ascending ids, with None for a removed document."""
         return self._table.keys.many(ids)
 
     @property
@@ -289,6 +295,10 @@ class Index:
         self._changes.append((document_id, self._store(document_id, values, language)))
 
     def _store(self, document_id: int, values: list[list[Any] | None], language: bytes) -> Work[None]:
+        """Apply one queued change. None marks a missing field, and a removal has empty lists.
+
+        Only the head of the queue runs, so the corpus can keep this document's language across the pauses.
+        """
         self.corpus.language = language
         for field_index, parsed in zip(self.fields.values(), values, strict=True):
             if parsed is not None:

@@ -34,6 +34,7 @@ class KeyTable:
         self._slot_counts = array("I", [0]) * (1 << 14)
 
     def id_of(self, key: bytes) -> int | None:
+        """Return the id of a key, or None. Positions can collide, so the stored key decides."""
         position = _position(key)
         first = self._order.first_id(position)
         if first is None or self.keys.get(first) == key:
@@ -99,6 +100,7 @@ class KeyTable:
         yield from self._order.free()
 
     def _count(self, position: float, change: int) -> None:
+        """Count a key in or out of its slot, and flip the slot's bit if the count leaves or reaches 0."""
         slot = int(position) >> _HASH_BITS
         before = self._slot_counts[slot]
         self._slot_counts[slot] += change
@@ -107,4 +109,5 @@ class KeyTable:
 
 
 def _position(key: bytes) -> float:
+    """Return the slot and the hash as one number. The hash differs between processes, so never store it."""
     return float(key_slot(key) << _HASH_BITS | hash(key) & _HASH_MASK)

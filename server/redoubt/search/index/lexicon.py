@@ -143,6 +143,10 @@ class Lexicon:
         yield from self.by_number.free()
 
     def _create(self, key: bytes) -> Entry:
+        """Add an entry without postings.
+
+        Numbers are reused, so without a free number 1 to count are taken.
+        """
         entry = Entry(key, self._free_numbers.min() if self._free_numbers else self.words.count + 1)
         self._free_numbers.discard(entry.number)
         self.word_count += self.first_word_from(entry.word) != entry.word
@@ -161,6 +165,10 @@ class Lexicon:
             self._aliases.remove(alias)
 
     def _aliases_of(self, entry: Entry, word: bytes) -> list[bytes]:
+        """Return an entry's keys in the alias table. Each ends with the number, because words share stems.
+
+        Aliases are computed again for a deletion, so the result must not change while the entry exists.
+        """
         field = self.fields[entry.key[-2]]
         aliases = [self.sound_of(word)] if field.is_phonetic else []
         if len(word) >= STEMMED_BYTES_MIN and b"NOSTEM" not in field.flags:
@@ -174,12 +182,14 @@ def key_suffix(field_number: int, language: bytes) -> bytes:
 
 
 def _lookup(entries: SortedTerms[Entry], word: bytes) -> list[Entry]:
+    """Return the entries of exactly this word. A zero byte in the word would match part of a key's suffix."""
     if b"\0" in word:
         return []
     return [entry for block in entries.with_prefix(word + b"\0") for _, entry in block]
 
 
 def _put_repeats(entry: Entry, document_id: int, repeats: int) -> None:
+    """Store a frequency minus 1 for a document that is in none of the planes."""
     planes = entry.planes = entry.planes or []
     for bit in range(repeats.bit_length()):
         if bit == len(planes):
@@ -189,6 +199,7 @@ def _put_repeats(entry: Entry, document_id: int, repeats: int) -> None:
 
 
 def _take_repeats(entry: Entry, document_id: int) -> int:
+    """Remove a document from all planes, and return its frequency minus 1."""
     repeats = 0
     planes = entry.planes or []
     for bit, plane in enumerate(planes):

@@ -67,6 +67,7 @@ class NumericIndex(FieldIndex):
     def between(self, low: float, high: float, within: BitMap) -> Work[BitMap]:
         """Return the candidates that have a value in a closed range."""
         found = BitMap()
+        # Testing the candidates sees only first values, so it is wrong once a document has several.
         if len(within) < self.order.blocks_between(low, high) * BLOCK_PAIRS_MAX and not self._multiple_values:
             for block in blocks(within, _CANDIDATES_PER_STEP):
                 values = gathered(self.first_values, block)

@@ -2,6 +2,9 @@
 
 Most terms occur in one document or in a few, and an almost empty bitmap takes about 200 bytes. A posting
 list is therefore None, one id, a short array or a bitmap. A change returns the form to store.
+
+Arrays are sorted and have at least two ids. Arrays and bitmaps change in place, so a reader must not rely on
+their content across a pause.
 """
 
 from __future__ import annotations
@@ -43,6 +46,7 @@ def removed(postings: Postings, document_id: int) -> Postings:
     count = len(postings)
     if count == 1:
         return postings[0]
+    # A bitmap converts back only at half the limit, so that a set near the limit does not convert each time.
     return array("I", postings) if count == ARRAY_IDS_MAX // 2 else postings
 
 
@@ -52,6 +56,7 @@ def contains(postings: Postings, document_id: int) -> bool:
         return postings == document_id
     if isinstance(postings, BitMap):
         return document_id in postings
+    # Below the first id, the index is -1 and selects the highest id, which also differs.
     return postings[bisect_right(postings, document_id) - 1] == document_id
 
 
@@ -85,7 +90,10 @@ def part_of(ids: BitMap, first: int, size: int) -> BitMap:
 
 
 def as_ids(postings: int | array[int] | BitMap, within: BitMap) -> array[int]:
-    """Return at least the ids that are also in a bitmap, for reading."""
+    """Return at least the ids that are also in a bitmap, for reading.
+
+    The scoring kernel skips ids outside its block, so only a bitmap is large enough to be worth filtering.
+    """
     if isinstance(postings, BitMap):
         return (postings & within).to_array()
     return array("I", [postings]) if isinstance(postings, int) else postings

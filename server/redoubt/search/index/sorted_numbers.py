@@ -58,6 +58,7 @@ class SortedNumbers:
             numbers, ids = self._blocks[block]
             is_last = block == len(self._bounds) or self._bounds[block][0] > high
             if not is_last:
+                # Resume by value, because blocks can split or disappear during the yield.
                 start = self._bounds[block]
             if first < (past := bisect_right(numbers, high, first)):
                 yield numbers[first:past], ids[first:past]
@@ -67,6 +68,7 @@ class SortedNumbers:
     def first_id(self, number: float) -> int | None:
         """Return the lowest id that has a number."""
         block = bisect_right(self._bounds, (number, -inf))
+        # The number's first pair can be the first pair of the next block.
         for numbers, ids in self._blocks[block : block + 2]:
             if (at := bisect_left(numbers, number)) < len(ids):
                 return ids[at] if numbers[at] == number else None
@@ -86,6 +88,7 @@ class SortedNumbers:
             yield
 
     def _locate(self, number: float, document_id: float) -> tuple[int, int]:
+        """Return the block and offset at which a pair is or belongs. An id of -inf precedes all ids."""
         block = bisect_right(self._bounds, (number, document_id))
         numbers, ids = self._blocks[block]
         first = bisect_left(numbers, number)

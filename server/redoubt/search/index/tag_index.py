@@ -57,6 +57,7 @@ class TagIndex(FieldIndex):
         return super().sort_bytes() + self._sort_bytes
 
     def _own_sort_bytes(self, document_id: int) -> int:
+        """Return the memory of a sort text, which is 0 if the text is the shared tag object."""
         text = self.sort_texts.get(document_id)
         return 0 if text is None or text is self._by_document.get(document_id) else allocated_bytes(text)
 
@@ -120,6 +121,7 @@ class TagIndex(FieldIndex):
             yield value[first:].strip()
 
     def _add(self, tag: bytes, document_id: int) -> bytes:
+        """Post a document once, even for a repeated tag. Return the stored tag object for sharing."""
         postings = self.tags.get(tag)
         if not contains(postings, document_id):
             postings = added(postings, document_id)

@@ -69,6 +69,7 @@ class Corpus:
                 counts.update(numbers[first : first + _COUNTED_PER_STEP])
             del counts[VALUE_BOUNDARY]
             peak = max(peak, weight * max(counts.values(), default=0))
+            # A word has one entry in each field, so its frequencies must be added up across the fields.
             for done, (number, count) in enumerate(() if has_one_field else counts.items(), 1):
                 entry = lexicon.by_number.get(number)
                 assert entry is not None
@@ -103,6 +104,7 @@ class TextIndex(FieldIndex):
         return self._scalars(values, bytes)
 
     def store(self, document_id: int, values: list[bytes]) -> Work[None]:
+        """Replace a document's words. An equal fingerprint skips the work, as after HSET of another field."""
         if document_id == len(self._fingerprints):
             self.reserve(document_id + 1)
         if self.field.is_sortable:
@@ -118,6 +120,7 @@ class TextIndex(FieldIndex):
             yield from self._add(document_id, values)
 
     def verify(self, values: dict[int, bytes | None]) -> list[int]:
+        """Return the documents whose text differs from the image. The others lack only their sort texts."""
         changed = []
         for document_id, value in values.items():
             texts = [] if value is None else [value]
@@ -151,6 +154,7 @@ class TextIndex(FieldIndex):
         yield from self._sequences.free()
 
     def _remove(self, document_id: int, sequence: bytes) -> Work[None]:
+        """Remove the postings of an old sequence, which stays in its column until `_add` replaces it."""
         for batch in batches(memoryview(sequence).cast("I")):
             for number in dict.fromkeys(batch):
                 self._corpus.lexicon.discard(number, document_id)
@@ -184,6 +188,7 @@ class TextIndex(FieldIndex):
         self._sequences.put(document_id, sequence.tobytes() or None)
 
     def _count_words(self, document_id: int, count: int) -> None:
+        """Adjust the lengths that scores use. `count` is unweighted, and negative for a removal."""
         corpus = self._corpus
         length = count * corpus.lexicon.weights[self.number]
         corpus.lengths[document_id] += length

@@ -79,6 +79,7 @@ class VectorIndex(FieldIndex):
             raise CommandError(b"Could not add vector `%b`: %b" % (shown(self.field.name), reason)) from None
 
     def store(self, document_id: int, values: list[Vector]) -> Work[None]:
+        """Replace a document's vectors. The change that reaches the threshold also trains the compression."""
         self._place(document_id, values[0] if values else None)
         if self._further is not None:
             yield from self._store_further(self._further, document_id, values)
@@ -112,6 +113,8 @@ class VectorIndex(FieldIndex):
             found.update(zip(*(yield from self.compressed.nearest(vector, count, allowed, ef)), strict=True))
         if self._further is not None and self._owners:
             allowed = yield from self._further_of(allowed)
+            # One document can own many of the nearest vectors, so widen the search until it has enough
+            # owners.
             wanted = count
             while True:
                 further = yield from self._further.nearest(vector, wanted, allowed, ef)
@@ -179,6 +182,7 @@ class VectorIndex(FieldIndex):
         return ids
 
     def _merge(self, found: dict[int, float], further: Neighbors) -> None:
+        """Credit further vectors to their documents, each of which keeps its smallest distance."""
         for vector_id, distance in zip(*further, strict=True):
             owner = self._owners[vector_id]
             found[owner] = min(distance, found.get(owner, inf))

@@ -77,6 +77,8 @@ class Collector(ABC):
 
 
 class _Arranger(Collector):
+    """SORTBY and LIMIT. Only `finish` applies the offset, because no shard knows which rows it skips."""
+
     def __init__(self, arrangement: Arrangement) -> None:
         super().__init__()
         self._arrangement = arrangement
@@ -104,6 +106,7 @@ class _Arranger(Collector):
 
     def absorb(self, exported: list[Any]) -> Work[None]:
         row_count, rows = exported
+        # Count the rows that the shard dropped. `add` counts the others.
         self.row_count += row_count - len(rows)
         for row in rows:
             yield from self.add(import_row(row))
@@ -123,6 +126,8 @@ class _Group:
 
 
 class _Grouper(Collector):
+    """GROUPBY. A shard exports every group, because any group can have more rows on another shard."""
+
     def __init__(self, grouping: Grouping, seed: int) -> None:
         super().__init__()
         self._grouping = grouping
@@ -179,6 +184,7 @@ class _Grouper(Collector):
         return Table(len(entries), [row for _, row in entries])
 
     def _accumulators(self, values: list[Value], first_row: SortKey) -> list[Accumulator]:
+        """Find or create a group. Its earliest row decides its place, in whatever order the shards answer."""
         identity = identity_of(values)
         group = self._groups.get(identity)
         if group is None:

@@ -74,11 +74,13 @@ class _Groups:
         return len(self._codes)
 
     def add(self, ids: BitMap) -> Work[None]:
+        """Number the group of each document, and update all totals. The ids must all be in the index."""
         known, index = len(self), self._index
         columns = [self._values(ids, field) for field in self._fields]
         values: Iterable[Any] = columns[0] if len(columns) == 1 else zip(*columns, strict=True)
         codes = np.fromiter(map(self._codes.__getitem__, values if columns else [()] * len(ids)), np.intp)
         if len(self) > known:
+            # Codes are assigned in ascending order, so a new group begins where their running maximum rises.
             is_first = np.diff(np.maximum.accumulate(codes.clip(known - 1)), prepend=known - 1) > 0
             self._first_rows += [
                 [first, index.key_of(first), 0] for first in as_array(ids)[is_first].tolist()
@@ -95,6 +97,7 @@ class _Groups:
         yield
 
     def move_to(self, collector: Collector) -> Work[None]:
+        """Pass on the totals in the layout of `_Grouper.export`. The collector merges repeated groups."""
         for code, value in enumerate(self._codes):
             values = [value] if len(self._fields) == 1 else list(value)
             states = [[totals.export(code)] for totals in self._totals]
@@ -103,6 +106,10 @@ class _Groups:
                 yield
 
     def _values(self, ids: BitMap, field: Field) -> list[Any]:
+        """Return the values to group by.
+
+        NaN becomes None, or each missing number would form its own group.
+        """
         if field.type is not FieldType.NUMERIC:
             return self._index.fields[field.name].sort_texts.many(as_array(ids))
         numbers = self._index.numbers(ids, field)
@@ -133,6 +140,10 @@ class _Sums(_Counts):
         self._infinities = np.zeros(0)
 
     def add(self, codes: Codes, numbers: Floats, group_count: int) -> None:
+        """Take the highest digit off all numbers until nothing is left. Small integers need one pass.
+
+        Scaling by a power of two and subtracting the leading bits are both exact, so nothing is rounded.
+        """
         super().add(codes, numbers, group_count)
         while (largest := float(abs(numbers).max(initial=0))) > 0:
             if largest == inf:

@@ -131,7 +131,11 @@ class Cursors(MemoryHolder):
         return cursor if cursor.index == (ctx.database, name) and cursor.user == ctx.user.name else None
 
     def advance(self, ctx: Session, cursor: Cursor, unread_count: int, count: int, reply: Reply) -> int:
-        """Remove the rows of a read that began with `unread_count` rows. Return the ID, or 0 at the end."""
+        """Remove the rows of a read that began with `unread_count` rows. Return the ID, or 0 at the end.
+
+        Every check of an open cursor precedes the removal, so a failed read loses no row. Of two concurrent
+        reads, the later one to finish fails instead of returning the same rows.
+        """
         if cursor.unread.count != unread_count or (cursor.id and cursor.id not in self._cursors):
             raise CommandError(b"Cursor %d was read or deleted while this read ran" % cursor.id)
         require_room_for(ctx.state, reply)
@@ -170,6 +174,10 @@ class Cursors(MemoryHolder):
             cursor.unread = Unread()
 
     def _add(self, state: ServerState, cursor: Cursor) -> int:
+        """Open a cursor and return its ID, or raise CommandError.
+
+        No cursor is displaced before it expires.
+        """
         self.expire(state)
         if self.count_of(*cursor.index) >= CURSORS_PER_INDEX_MAX:
             raise CommandError(

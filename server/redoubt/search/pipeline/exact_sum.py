@@ -47,6 +47,7 @@ class ExactSum:
         return self._nonfinite or Fraction(self._numerator, 1 << self._shift)
 
     def _add(self, numerator: int, shift: int) -> None:
+        """Add numerator / 2 ** shift, over the larger of the two denominators."""
         if shift > self._shift:
             self._numerator <<= shift - self._shift
             self._shift = shift

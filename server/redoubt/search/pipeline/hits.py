@@ -106,6 +106,7 @@ class _HitReader:
                     meter.hold(OBJECT_BYTES + len(value))
                     fields.setdefault(name, value)
             if self._returned is None:
+                # The computed fields come first, and also win against stored fields of the same name.
                 fields = fields | document.all_fields(self._dialect) | fields
                 meter.hold(sum(map(len, fields.values()), 2 * OBJECT_BYTES * len(fields)))
         content: list[bytes] = []

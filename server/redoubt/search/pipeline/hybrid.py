@@ -93,6 +93,7 @@ class Hybrid(QueryOperation):
         return (yield from _candidates(loader, ranked, scores.of))
 
     def _vector_side(self, view: ShardView, loader: RowLoader) -> Work[list[Any]]:
+        """Return the nearest candidates. Their scores are similarities, so higher is better on both sides."""
         request, index, allowed = self.request, view.index, view.allowed
         field = index.definition.field(request.vector_field)
         if field is None or field.vector is None:
@@ -114,6 +115,7 @@ class Hybrid(QueryOperation):
         return (yield from _candidates(loader, ranked, similarity_of))
 
     def _fuse(self, sides: list[list[Any]]) -> Work[Table]:
+        """Add up each document's shares from the two merged rankings. A side that lacks it adds nothing."""
         rows: dict[bytes, Row] = {}
         totals: dict[bytes, float] = {}
         meter = Meter()

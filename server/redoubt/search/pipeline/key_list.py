@@ -44,6 +44,7 @@ class RunWriter:
             yield from self._best.prune()
 
     def finish(self) -> Work[list[bytes]]:
+        """Return the runs. Each is sorted, but their ranges can overlap."""
         if self._best is not None:
             yield from self._best.prune()
             for entry, _ in self._best.entries:
@@ -110,11 +111,13 @@ class KeyList(Unread):
         del self._next_keys[:count]
 
     def _push(self, number: int, offset: int, run: bytes) -> None:
+        """Put a run's entry at a byte offset on the heap. The rest of the run stays packed."""
         start = offset + _LENGTH.size
         end = start + _LENGTH.unpack_from(run, offset)[0]
         heapq.heappush(self._heads, (msgpack.unpackb(run[start:end]), number, end, run))
 
     def _pop(self) -> bytes:
+        """Return the next key of the merge. A run's memory is freed only with its last entry."""
         entry, number, offset, run = heapq.heappop(self._heads)
         if offset < len(run):
             self._push(number, offset, run)

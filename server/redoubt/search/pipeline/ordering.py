@@ -37,12 +37,19 @@ def sort_key(value: Value, is_descending: bool = False) -> SortKey:
 
 
 def _inverted(text: bytes) -> bytes:
-    """Return a string that sorts the other way. The terminator puts a prefix after the longer string."""
+    """Return a string that sorts the other way. The terminator puts a prefix after the longer string.
+
+    Complementing the bytes reverses every comparison except that with a prefix. The terminator FF FF must
+    therefore exceed any continuation, which is why FF inside the text becomes FF 00.
+    """
     return text.translate(_COMPLEMENT).replace(b"\xff", b"\xff\x00") + b"\xff\xff"
 
 
 def smallest(entries: list[E], count: int, key_position: int = 0) -> Work[list[E]]:
-    """Return the first `count` entries in the order of their keys."""
+    """Return the first `count` entries in the order of their keys.
+
+    One call of `sorted` cannot pause, so a long list is sorted in short runs, which are then merged.
+    """
     key_of = itemgetter(key_position)
     if len(entries) <= ENTRIES_PER_STEP:
         return sorted(entries, key=key_of)[:count]
@@ -59,7 +66,11 @@ def smallest(entries: list[E], count: int, key_position: int = 0) -> Work[list[E
 
 
 class Best(Generic[T]):
-    """The first `count` entries of a stream, in memory that is proportional to `count`."""
+    """The first `count` entries of a stream, in memory that is proportional to `count`.
+
+    `entries` is unordered and can be too long until `prune` has run. Pruning at twice the count spreads each
+    sort over at least `count` offers. The cutoff only falls, so a rejected entry is never needed later.
+    """
 
     def __init__(self, count: int) -> None:
         self.count = count

@@ -188,6 +188,10 @@ class Plan:
             arrangement.count = arguments.integer() or arrangement.count
 
     def _require(self, properties: Iterable[bytes]) -> None:
+        """Note the properties that must come from the document.
+
+        After GROUPBY, there is no document to read.
+        """
         for name in properties:
             if name in self._computed:
                 continue

@@ -2,6 +2,10 @@
 
 Each function returns entries of a sort key and a document ID. Sort keys are flat tuples of plain values, so
 that they can travel between nodes. Ties are in the order of the IDs, which SORTBY DESC reverses, as in Redis.
+
+Building a tuple for every match would dominate a large query. Numbers and texts are therefore filtered a
+chunk at a time, and only a chunk's first `count` documents reach `Best`. Chunks come in the order of ties, so
+a value that only equals the cutoff can be dropped.
 """
 
 from __future__ import annotations
@@ -95,13 +99,18 @@ def sort_value(view: ShardView, document_id: int, field: Field) -> Value:
 def _by_number(
     ids: BitMap, numbers_of: Callable[[int, BitMap], NDArray[np.float64]], tie_sign: int, count: int
 ) -> Work[Ranking]:
-    """Rank the lowest number first. `numbers_of` gets a chunk of the IDs, and the position of its start."""
+    """Rank the lowest number first. `numbers_of` gets a chunk of the IDs, and the position of its start.
+
+    A `tie_sign` of 1 puts the lowest ID first among equal numbers, and -1 the highest. Each chunk is read in
+    that direction, and the stable sort preserves it. NaN stands for a missing value.
+    """
     best = Best[int](count)
     step = SELECTED_PER_STEP if count <= ENTRIES_PER_STEP else SORTED_PER_STEP
     for start, chunk in _chunks(ids, step, tie_sign):
         numbers = numbers_of(start, chunk)[::tie_sign]
         places = np.arange(len(numbers)) if best.cutoff is None else _places_before(numbers, best.cutoff)
         if len(places) > max(count, ENTRIES_PER_STEP):
+            # Narrow the chunk in linear time. All ties at the boundary stay, for the stable sort to decide.
             found = numbers[places]
             places = places[~(found > np.partition(found, count - 1)[count - 1])]  # NaN sorts last
         places = places[numbers[places].argsort(kind="stable")[:count]]
@@ -116,6 +125,7 @@ def _by_number(
 
 
 def _places_before(numbers: NDArray[np.float64], cutoff: SortKey) -> NDArray[np.intp]:
+    """Return the places of the numbers that beat the cutoff. Every number beats a missing value."""
     return np.flatnonzero(~np.isnan(numbers) if cutoff[:2] == sort_key(None) else numbers < cutoff[1])
 
 
@@ -123,6 +133,7 @@ def _by_text(ids: BitMap, column: Column[bytes], is_descending: bool, count: int
     """Rank by a column. Only the texts that beat a full page of an earlier part are sorted."""
     best, sign = Best[int](count), -1 if is_descending else 1
     beats = gt if is_descending else lt
+    # The last text of the best page that a single chunk has filled. Later texts must beat it.
     last: bytes | None = None
     step = TEXTS_PER_STEP if count <= ENTRIES_PER_STEP else TEXTS_PER_STEP // 4
     for _, chunk in _chunks(ids, step, sign):
@@ -160,5 +171,6 @@ def _offer(best: Best[int], keys: Iterator[SortKey], ids: list[int], tie_sign: i
             break
         if not done % ENTRIES_PER_STEP:
             yield
+    # A short page is cheap to sort, so prune as soon as that sets or tightens the cutoff for the next chunk.
     if best.is_crowded() or best.count < len(best.entries) + (best.cutoff is None) <= ENTRIES_PER_STEP:
         yield from best.prune()

@@ -193,6 +193,8 @@ class Maximum(Minimum):
 
 
 class _Quantile(Accumulator):
+    """The exact quantile by nearest rank. Quantiles cannot be merged, so shards send all their numbers."""
+
     def start(self) -> None:
         self.entries: list[tuple[SortKey, float]] = []
 
@@ -248,6 +250,8 @@ class _DistinctList(_DistinctCount):
 
 
 class _FirstValue(Accumulator):
+    """Keeps the item that sorts first. An item is [value, value of BY, position, key]."""
+
     def start(self) -> None:
         self.key: SortKey | None = None
         self.first: list[Any] = []

@@ -46,6 +46,10 @@ class Search(QueryOperation):
         self.timeout_ms = self.request.timeout_ms
 
     def on_shard(self, view: ShardView) -> Work[Partial]:
+        """Match, rank, and then load only the hits to send.
+
+        A hit that was deleted meanwhile lowers the total.
+        """
         request, allowed = self.request, view.allowed
         if max(request.offset, request.count) > (limit := view.config.search_max_search_results):
             option = b"LIMIT" if request.count > limit else b"OFFSET"
@@ -78,6 +82,10 @@ class Search(QueryOperation):
         return results_reply(total, results, ctx.resp)
 
     def _export(self, view: ShardView, matches: Matches, scores: Scores | None, count: int) -> Work[Partial]:
+        """Return the first `count` hits from rank 0, because this shard could supply the whole page.
+
+        IDs repeat between shards, so the document's key is appended to break the remaining ties.
+        """
         ranked = yield from self._rank(view, matches, scores, count)
         hits = yield from read_hits(self.request, view, matches, scores, [found for _, found in ranked])
         entries, meter = [], Meter()
@@ -90,6 +98,10 @@ class Search(QueryOperation):
         return [len(matches.ids) - len(ranked) + len(hits), entries, matches.knn_count]
 
     def _page_of(self, partials: list[Partial]) -> Work[Partial]:
+        """Return [total, hits].
+
+        KNN first keeps the nearest of all shards, and only then applies the order.
+        """
         request, knn_count = self.request, partials[0][2]
         total = sum([partial[0] for partial in partials])
         entries = [entry for partial in partials for entry in partial[1]]
@@ -116,6 +128,7 @@ class Search(QueryOperation):
         return allowed
 
     def _rank(self, view: ShardView, matches: Matches, scores: Scores | None, count: int) -> Work[Ranking]:
+        """Order by SORTBY, or else by score and then by KNN distance. Plain KNN uses only the distance."""
         name, is_descending, neighbors = self.request.sort_by, self.request.is_descending, matches.neighbors
         ids = matches.ids if count else BitMap()
         if name is None:

@@ -5,6 +5,9 @@ Only nodes send these operations. Their command lines wrap the line of the query
 
     COUNT-TERMS index query-line...
     WITH-COUNTS index counts query-line...
+
+BM25 weighs a term by its rarity and a document by the average length. With each shard's own numbers, equal
+documents would score differently, and the merge would compare scores on different scales.
 """
 
 from __future__ import annotations

@@ -50,7 +50,10 @@ class Clause(ABC):
     matched = BitMap()
 
     def run(self, within: BitMap) -> Work[BitMap]:
-        """Return the candidates that match, for reading, and update `matched` for these candidates."""
+        """Return the candidates that match, for reading, and update `matched` for these candidates.
+
+        A rerun covers only the changed documents, so the earlier matches outside `within` must stay.
+        """
         found = yield from self.select(within)
         self.matched = (self.matched - within) | found if self.matched else found
         self.account_for(found)
@@ -65,6 +68,8 @@ class Clause(ABC):
     def account_for(self, kept: BitMap) -> None:
         """Count a result toward the query's memory, or raise CommandError."""
         if self.allowance is not None:
+            # A Roaring bitmap takes 2 bytes for each id if it is sparse, and 1 bit for each possible id if
+            # dense.
             self.allowance.left_bytes -= _BITMAP_BYTES + (min(2 * len(kept), kept.max() // 8) if kept else 0)
             if self.allowance.left_bytes < 0:
                 raise CommandError(

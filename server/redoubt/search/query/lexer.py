@@ -29,6 +29,11 @@ _ESCAPE: Final = re.compile(rb"\\(%b)" % _ESCAPED)
 
 
 def _token_pattern(quoted: bytes) -> re.Pattern[bytes]:
+    """Build the pattern of one dialect. The first kind that matches wins, so the order matters.
+
+    For example, `12*` is an affix, `12` a number and `12a` a word. Possessive quantifiers prevent exponential
+    backtracking on a client's input.
+    """
     number = rb"(?:%b)(?![\w\x80-\xff]|\\%b)" % (_NUMBER, _ESCAPED)
     stem = rb"(?:%b|\$?%b|%b)" % (number, _WORD, quoted)
     kinds = {
@@ -71,6 +76,7 @@ class Tokens:
                 self._tokens.append(Token(kind, found[0], found.start()))
             if count >= TOKENS_MAX:
                 raise CommandError(b"The query has more than %d terms, operators and spaces" % TOKENS_MAX)
+        # The second END lets the parser look ahead at the end of the query.
         self._tokens += [Token(END, b"", len(text))] * 2
         self._at = 0
         self.kind = self._tokens[0].kind

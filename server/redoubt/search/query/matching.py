@@ -104,6 +104,7 @@ def match(index: Index, query: Query, options: MatchOptions, allowed: BitMap | N
     knn = planner.knn()
     matches = Matches(index, root, options, planner.language)
     yield from index.settle()
+    # KNN searches among the matches of the filter. For `*`, no set of all ids is needed.
     if knn is None or not isinstance(root, Wildcard):
         allowed = matches.ids = yield from _consistent_result(index, root, allowed)
     if knn is not None:
@@ -120,7 +121,10 @@ def match(index: Index, query: Query, options: MatchOptions, allowed: BitMap | N
 def count_terms(
     index: Index, query: Query, options: MatchOptions, allowed: BitMap | None
 ) -> Work[Statistics]:
-    """Return the statistics of the allowed documents for the terms of a query."""
+    """Return the statistics of the allowed documents for the terms of a query.
+
+    During a slot migration, two nodes index the same documents. `allowed` keeps those from counting twice.
+    """
     root = yield from Planner(index, query, options).root()
     counted = Statistics(len(index), index.corpus.total_length)
     for ids in () if allowed is None else blocks(index.ids - allowed, SCORES_PER_BLOCK):
@@ -149,9 +153,15 @@ def explain(index: Index, query: Query, options: MatchOptions) -> bytes:
 
 
 def _consistent_result(index: Index, root: Clause, allowed: BitMap | None) -> Work[BitMap]:
+    """Return the matches, each judged on a single version of its document. The caller owns the set.
+
+    The result is not a snapshot, because different documents can be judged at different times. The doubtful
+    set only shrinks: a document that was stable during one run keeps that verdict.
+    """
     with index.pinned() as changed:
         found = yield from root.run(index.ids if allowed is None else allowed & index.ids)
         doubtful = changed.copy() if allowed is None else changed & allowed
+    # A clause can return a live set, such as the ids of the index.
     found = found.copy()
     reruns = 0
     while doubtful:
@@ -166,6 +176,7 @@ def _consistent_result(index: Index, root: Clause, allowed: BitMap | None) -> Wo
 
 
 def _shares(scorer: Scorer, clause: Clause) -> Any:
+    """Return one clause's part of EXPLAINSCORE. The scorer's block must be a single document."""
     total = finish(scorer.total(clause))[0]
     details: list[Any] = []
     if isinstance(clause, Words):

@@ -3,6 +3,17 @@
 From dialect 2 on, `-`, `~` and `@field:` apply to one operand, and an intersection binds more tightly than a
 union. In dialect 1, adjacent words bind most tightly, then unions, then `@field:`, then intersections, and
 `-` and `~` extend to the right. Dialect 1 also lacks parameters, comparisons and vector queries.
+
+A tree depends on neither the index nor the values of parameters. Trees are cached and shared, so callers must
+not change them. The grammar from dialect 2 on, in outline:
+
+    query         ("*" | union) ["=>" "[" KNN count @field $vector option... "]" [attributes]]
+    union         intersection ("|" intersection)...
+    intersection  unary...
+    unary         ("-" | "~") unary | primary [attributes]
+    primary       "(" ("*" | union) ")" | field | comparison | ismissing(@field) | %fuzzy% | term
+    field         @field ":" ("{" tags "}" | "[" bracketed "]") | @field ("|" name)... ":" unary
+    attributes    "=>" "{" $name ":" value ";" ... "}"
 """
 
 from __future__ import annotations
@@ -70,12 +81,14 @@ class _Parser:
         return children[0] if len(children) == 1 else syntax.Or(tuple(children))
 
     def _intersection(self, ends: tuple[str, ...] = _SEQUENCE_ENDS) -> Node:
+        """Read operands up to a token in `ends`. One operand is required, so `()` is a syntax error."""
         children: list[Node] = []
         while not children or self._tokens.kind not in ends:
             children.append(self._union(self._unary) if self._dialect == 1 else self._unary())
         return children[0] if len(children) == 1 else syntax.And(tuple(children))
 
     def _unary(self) -> Node:
+        """Read one operand. Every cycle of the grammar passes through this rule, which limits the depth."""
         tokens = self._tokens
         self._depth += 1
         if self._depth > DEPTH_MAX:
@@ -114,12 +127,14 @@ class _Parser:
     # Terms.
 
     def _adjacent_terms(self) -> tuple[Term, ...]:
+        """Read plain words that belong together, as in the tag `{new york}`. Any other form stands alone."""
         terms = [self._term()]
         while terms[0].form is Form.PLAIN and self._tokens.kind in _SIMPLE:
             terms.append(self._term())
         return tuple(terms)
 
     def _term(self) -> Term:
+        """Read a term and keep its escapes, which a pattern needs to tell a literal star from a wildcard."""
         if self._tokens.is_at_apostrophe():
             raise self._tokens.error(b"escape each apostrophe with a backslash")
         kind, text, _ = self._tokens.take(*_SIMPLE, "quoted", "wildcard", "affix")
@@ -131,6 +146,7 @@ class _Parser:
             return Term(self._operand_of(text))
         if not text.startswith(b"*"):
             return Term(self._operand_of(text[:-1]), Form.PREFIX)
+        # After an odd number of backslashes, the final star is part of the word.
         backslashes = len(text) - 1 - len(text[:-1].rstrip(b"\\"))
         if text.endswith(b"*") and backslashes % 2 == 0:
             return Term(self._operand_of(text[1:-1]), Form.INFIX)
@@ -161,6 +177,7 @@ class _Parser:
         return FieldName(unescaped(token.text.removeprefix(b"@")), token.offset)
 
     def _field_expression(self) -> Node:
+        """Read `@field:` and its operand. The bracket selects the type, which the planner checks."""
         tokens = self._tokens
         fields = [self._field_name()]
         while tokens.skip("|"):
@@ -182,6 +199,7 @@ class _Parser:
         return syntax.InFields(tuple(fields), child)
 
     def _bracketed(self, field: FieldName) -> Node:
+        """Read a vector range, a shape relation, a range of one or two numbers, or `lon lat radius unit`."""
         tokens = self._tokens
         if tokens.skip_keyword(b"VECTOR_RANGE"):
             self._require_dialect_2(b"VECTOR_RANGE")
@@ -198,6 +216,7 @@ class _Parser:
         return syntax.Circle(field, first.value, second.value, self._number(), self._operand(*_SIMPLE))
 
     def _comparison(self) -> Node:
+        """Rewrite a comparison as a range. `!=` is a negation, so it matches documents without the field."""
         self._require_dialect_2(b"a comparison")
         _, text, offset = self._tokens.take("comparison")
         sign = text[-2:] if text.endswith(b"=") else text[-1:]
@@ -213,6 +232,7 @@ class _Parser:
         return Bound(self._number(), is_exclusive)
 
     def _number(self) -> Operand:
+        """Read a number as text, or a parameter. The value of `-$name` is negated when it is bound."""
         if self._tokens.skip_keyword(b"INF") or self._tokens.skip_keyword(b"INFINITY"):
             return b"inf"
         if self._tokens.skip("-"):
@@ -228,6 +248,7 @@ class _Parser:
     # Attributes and KNN.
 
     def _attributed(self, node: Node) -> Node:
+        """Attach any attributes. A vector range takes them itself, because they configure its search."""
         attributes = self._attributes({})
         if isinstance(node, syntax.Similarity) and attributes and not node.attributes:
             self._vector_ranges.append(replace(node, attributes=attributes))
@@ -235,6 +256,7 @@ class _Parser:
         return syntax.Attributed(node, attributes) if attributes else node
 
     def _attributes(self, attributes: dict[bytes, Operand]) -> dict[bytes, Operand]:
+        """Add each `=>{...}` to the given dict. An arrow before "[" is left for the KNN rule."""
         tokens = self._tokens
         while tokens.peek(1).kind == "{" and tokens.skip("=>"):
             tokens.take("{")

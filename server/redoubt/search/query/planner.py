@@ -85,6 +85,7 @@ class Planner:
         return Knn(field, query.knn, parameters, count, name)
 
     def _clause(self, node: Node, scope: Scope) -> Work[Clause | None]:
+        """Bind a node. None drops out of its parent, whereas `nothing()` empties an intersection."""
         self._node_count += 1
         if not self._node_count % CLAUSES_PER_STEP:
             yield
@@ -119,12 +120,17 @@ class Planner:
         return clauses.Wildcard()
 
     def _intersection(self, children: list[Clause], scope: Scope, slop: int, is_ordered: bool) -> Clause:
+        """Combine clauses, and check positions only if needed. A negative slop allows any distance."""
         label = scope.label() + b"INTERSECT "
         if slop < 0 and not is_ordered:
             return clauses.Intersection(children, label)
         return Proximity(children, label, self._index.corpus, slop, is_ordered)
 
     def _attributed(self, node: syntax.Attributed, scope: Scope) -> Work[Clause | None]:
+        """Apply attributes.
+
+        `$phonetic` reaches all terms below, but slop and order only the top intersection.
+        """
         attributes = node.attributes
         weight, slop, is_ordered = 1.0, self._slop, self._options.inorder
         for name, operand in attributes.items():
@@ -156,6 +162,7 @@ class Planner:
     # Text.
 
     def _term(self, term: Term, scope: Scope) -> Clause | None:
+        """Choose how a term expands, or return None for a stop word. Only a plain word gets a stem."""
         text = lowered(value_of(term.text, self._parameters))
         if term.form is Form.FUZZY:
             return FuzzyWord(scope, unescaped(text), term.distance)
@@ -195,6 +202,7 @@ class Planner:
         return _any_of(alternatives, scope)
 
     def _chinese_affix(self, form: Form, text: bytes, scope: Scope) -> Clause | None:
+        """Match an affix inside one word or across several, because Chinese text does not mark word ends."""
         if len(characters(text)) < self._options.prefix_length_min:
             return nothing()
         alternatives: list[Clause | None] = [WordPattern(scope, Pattern(form, text, 1))]
@@ -206,6 +214,7 @@ class Planner:
         return _any_of(alternatives, scope)
 
     def _words(self, text: bytes, scope: Scope) -> list[Clause]:
+        """Split a phrase into verbatim words. The limit applies to all phrases of the query together."""
         words = [normalized(token[0]) for token in islice(tokens(text, self.language), PHRASE_WORDS_MAX + 1)]
         self._phrase_words += len(words)
         if self._phrase_words > PHRASE_WORDS_MAX:
@@ -266,6 +275,7 @@ class Planner:
         return clauses.Among(field.missing, b"ISMISSING{%b}" % name.name)
 
     def _field(self, name: FieldName, kind: type[F]) -> F | None:
+        """Resolve a field of exactly this type. `isinstance` would accept a GEO field as NUMERIC."""
         field = self._index.fields.get(name.name)
         if type(field) is kind:
             return field

@@ -59,6 +59,8 @@ class Locator:
             first, last = yield from (_windows_in_order if is_ordered else _windows)(terms, len(block))
             rows = first >> _ROW_SHIFT
             is_close = counts < 2
+            # A window of n terms has last - first + 1 - n other words. A window that reaches into another
+            # document is always too long.
             is_close[rows[last - first < (_APART if slop < 0 else min(slop, _APART // 2) + counts[rows])]] = 1
             found.update(array("I", block[is_close].tobytes()))
             yield
@@ -73,6 +75,7 @@ class Locator:
                 if len(previous) and len(term):
                     squares[done : done + len(block)] += _gaps(previous, term, len(block)) ** 2
                 if count < len(terms):
+                    # A document without this term measures the next distance from its latest earlier term.
                     kept = previous[~_presence(term, len(block))[previous >> _ROW_SHIFT]]
                     previous = np.sort(np.concatenate([kept, term]), kind="stable")
                 yield
@@ -91,6 +94,7 @@ class Locator:
                 yield from np.split(rows, np.flatnonzero(np.diff(ends // words_max)) + 1)
 
     def _positions(self, block: NDArray[np.uint32]) -> Work[list[Positions]]:
+        """Return the ascending positions of each term. Rows are places in the block, and not document ids."""
         words, starts = self._corpus.sequences_of(block)
         terms = []
         for count, entries in enumerate(self._terms, 1):
@@ -103,6 +107,7 @@ class Locator:
 
 
 def _numbers_of(clause: Clause) -> set[int]:
+    """Return the lexicon entries that count as one term, so that any word of `(a|b)` fills its place."""
     return {number for leaf in clause.leaves() if isinstance(leaf, Words) for number in leaf.numbers}
 
 

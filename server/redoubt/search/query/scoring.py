@@ -71,6 +71,7 @@ class Scorer:
 
     @cached_property
     def norms(self) -> Floats | None:
+        """The frequency at which a term earns half its factor in each document, or None for linear scores."""
         return None
 
     def total(self, clause: Clause) -> Work[Floats]:
@@ -86,6 +87,7 @@ class Scorer:
         return found
 
     def holder_count(self, expansion: Expansion) -> int:
+        """Return the number of documents with a term: on all shards if that was counted, or else here."""
         return self.statistics.holders.get(expansion.text) or expansion.document_count
 
     def column(self, values: array[float]) -> Floats:
@@ -126,6 +128,8 @@ class Scorer:
     ) -> None:
         """Add the scores of a term. The frequency in each document is the sum of the planes that have it."""
         entries, weights = term.entries if self._has_frequencies else [], self.index.corpus.lexicon.weights
+        # Every document has the frequency `common`, plus the amount of each set in `further` that has it.
+        # With one entry, all the ids are in its postings, which therefore need not be read.
         common, further = 0.0 if entries else 1.0, []
         for entry in entries:
             weight = weights[entry.field_number]
@@ -140,9 +144,14 @@ class Scorer:
 
 
 class _Bm25(Scorer):
-    """Okapi BM25."""
+    """Okapi BM25.
+
+    A term adds IDF * (k1 + 1) * f / (f + k1 * (1 - b + b * length / average length)). `factor` is the part
+    before f, and `norms` is the part of the divisor after f.
+    """
 
     def factor(self, holder_count: int) -> float:
+        # The two counts can be from different moments, and the IDF must stay positive.
         others = max(self.statistics.document_count - holder_count, 0)
         return log(1 + (others + 0.5) / (holder_count + 0.5)) * self._gain()
 
@@ -177,6 +186,7 @@ class _SpreadScorer(Scorer):
         return scores
 
     def factor(self, holder_count: int) -> float:
+        """Return floor(log2(1 + (documents + 1) / holders))."""
         return (1 + (self.statistics.document_count + 1) // max(holder_count, 1)).bit_length() - 1
 
 
@@ -203,6 +213,8 @@ class _TfIdfByLength(_SpreadScorer):
 
 
 class _DisMax(Scorer):
+    """Adds frequencies without IDF or document score. A union counts only its best alternative."""
+
     takes_best_alternative = True
 
     def scores(self, root: Clause) -> Work[Floats]:
@@ -215,6 +227,8 @@ class _DocumentScore(Scorer):
 
 
 class _Hamming(Scorer):
+    """Scores 1 / (1 + differing bits) between payloads of equal length, and otherwise 0."""
+
     def scores(self, root: Clause) -> Work[Floats]:
         scores = np.zeros(len(self.ids))
         if wanted := self.options.payload:

@@ -69,6 +69,7 @@ class Words(Clause):
         """Look up the term in the lexicon."""
 
     def select(self, within: BitMap) -> Work[BitMap]:
+        """Expand the term on each run, because writes can add words and reuse the numbers of entries."""
         found = BitMap()
         earlier, self.expansions, self.numbers = self.expansions, {}, set()
         for count, expansion in enumerate((yield from self.expand()), 1):
@@ -89,6 +90,7 @@ class Words(Clause):
         return Expansion(word, self.scope.lexicon.entries_of(word), self.scope.fields)
 
     def _check_expansions(self, count: int) -> None:
+        """Fail a pattern or fuzzy term with too many words, because truncating would lose matches."""
         if count > self.scope.expansions_max and self.cost is Cost.SCAN:
             raise CommandError(
                 b"ERR %b matches more than %d words. Use a longer term, or raise "
@@ -122,6 +124,10 @@ class Word(Words):
         return b"\n".join(enclosed(scope + b"UNION ", [word, *others])) if others else word
 
     def _variants(self) -> list[Expansion]:
+        """Return the word itself first. "~" marks a synonym group, "<" a sound and "+" the words of a stem.
+
+        These texts also identify the terms in the statistics that shards exchange.
+        """
         lexicon, stem = self.scope.lexicon, self._stem
         variants = [self._expansion_of(self.word)]
         for group, words in self._groups.items():
@@ -180,6 +186,7 @@ class FuzzyWord(Words):
 
 
 def _documents_of(entries: list[Entry]) -> BitMap:
+    """Return the union of the postings, for reading. The result can be a live set."""
     if len(entries) == 1:
         return as_bitmap(entries[0].postings)
     return BitMap().union(*[as_bitmap(entry.postings) for entry in entries])

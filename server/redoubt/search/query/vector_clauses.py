@@ -102,6 +102,10 @@ class VectorRange(Clause):
             raise CommandError(_ERROR + b"negative radius (%g) given in a range query" % self._radius)
 
     def select(self, within: BitMap) -> Work[BitMap]:
+        """Search among the candidates.
+
+        A rerun replaces their distances, and keeps those of other documents.
+        """
         query = self._query
         found = yield from query.field.within(query.vector, self._radius, within.copy(), query.epsilon)
         for document_id in self.matched & within:

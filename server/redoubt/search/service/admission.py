@@ -8,6 +8,9 @@ passes the long queries.
 A line refuses a query if its oldest query has already waited long. The time that a refused query has used
 is wasted. When the waste exceeds 5% of all query time, the line before refuses queries too, which wastes
 less. Waste is measured in time, because a first slice plans its query and can be as long as five others.
+
+Debt needs no timer, because its clock is the total time of all queries. Refusing a query that has run for 8
+ms moves its line's `paid_at_us` 160 ms further ahead of that clock.
 """
 
 from __future__ import annotations
@@ -53,13 +56,17 @@ class Line(Generic[Q]):
         self.paid_at_us = 0  # the total query time at which the debt is paid
 
     def is_congested(self, query: Q, now_ms: int) -> bool:
+        """Return whether the oldest waiting query predicts too long a wait for this query's timeout."""
         while self.waiting and self.waiting[0].is_done:
             self.waiting.popleft()
         waited_ms = now_ms - self.waiting[0].queued_ms if self.waiting else 0
         return 0 < CONGESTED_SHARE * query.wait_ms_max < waited_ms
 
     def next_query(self, now_ms: int) -> Q | None:
-        """Remove and return the query whose turn it is."""
+        """Remove and return the query whose turn it is.
+
+        The caller appends the query to `running` again if the query stays in this line.
+        """
         while self.waiting and len(self.running) < self.running_max:
             query = self.waiting.popleft()
             if not query.is_done:
@@ -86,6 +93,7 @@ class Admission(Generic[Q]):
         return len(self) - len(self.lines[0].waiting)
 
     def count_slice(self, query: Q, used_us: int) -> None:
+        """Charge a time slice to a query. The same time pays off the debt of every line."""
         query.slices += 1
         query.used_us += used_us
         self._used_us += used_us

@@ -93,11 +93,13 @@ class BackfillMemory:
         return not limit or self._used_bytes() + needed <= limit or self._can_evict()
 
     def _forget_finished(self) -> None:
+        """End the group with its last backfill. Until then, a finished index can still be chosen to fail."""
         if not any(live.is_backfilling for live in self._is_new):
             self._is_new.clear()
             self._had_budget_ms = self._state.now_ms
 
     def _margin_bytes(self, live: LiveIndex) -> float:
+        """Return how far this backfill may exceed maxmemory, so that an index that once fit fits again."""
         limit = self._state.config.maxmemory
         if self._is_new[live]:
             return 0

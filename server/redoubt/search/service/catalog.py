@@ -178,6 +178,10 @@ class Catalog:
         self._count(record, -1)
 
     def _count(self, record: Record, sign: int) -> None:
+        """Count a live record in (1) or out (-1).
+
+        XOR makes the digest independent of the order of changes.
+        """
         encoded = encode_records([record])
         self.size_bytes += sign * (RECORD_BYTES + len(encoded))
         self._digest ^= int.from_bytes(blake2b(encoded, digest_size=DIGEST_BYTES).digest())

@@ -117,6 +117,10 @@ class Listing(Aggregate):
         return not isinstance(reply, ErrorReply) or UNKNOWN_OPERATION in reply.text
 
     def conclude(self, ctx: Session, reply: Reply) -> Reply:
+        """Read the first page.
+
+        An error here means an older shard, so run the query again with stored rows.
+        """
         if not isinstance(reply, ErrorReply):
             return _page(self._service, ctx, self._cursor, self._keys)
         argv = [b"FT.AGGREGATE", *self._argv[1:]]
@@ -157,6 +161,7 @@ class Page(Aggregate):
         return rows
 
     def merge(self, partials: list[Partial], ctx: Session) -> Work[Reply]:
+        """Restore the order of the listing. A page is short if some of its documents no longer match."""
         cursor, meter = self._cursor, Meter()
         assert cursor is not None
         found: dict[bytes, Row | None] = dict.fromkeys(self._keys)
@@ -170,7 +175,11 @@ class Page(Aggregate):
 
 
 def _has_independent_rows(operation: Aggregate, dialect: int) -> bool:
-    """Return whether a cursor has several pages, and one document is enough to compute its row."""
+    """Return whether a cursor has several pages, and one document is enough to compute its row.
+
+    A page repeats the query for its own keys only. KNN and normalized scores would then change, because both
+    compare a document with all other matches.
+    """
     request = operation.request
     first, *others = request.plan.stages
     if request.cursor is None or not isinstance(first.collector, Arrangement):

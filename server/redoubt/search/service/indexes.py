@@ -114,6 +114,7 @@ class Indexes(KeyListener):
     # Following the catalog.
 
     def replace_catalog(self, records: list[Record]) -> None:
+        """Drop all indexes and adopt these records. A later tick or query creates the new indexes."""
         for live in self.all():
             self._retire(live)
         self.catalog = Catalog()
@@ -149,6 +150,7 @@ class Indexes(KeyListener):
             self._try_to_create(database, name, is_new=live is None)
 
     def _try_to_create(self, database: int, name: bytes, is_new: bool) -> None:
+        """Create an index, or only log why not. A stored definition must not stop a load or replication."""
         record = self.catalog.get(database, INDEX, name)
         if record is not None and name not in self.by_database[database]:
             try:
@@ -191,6 +193,7 @@ class Indexes(KeyListener):
         return live
 
     def _retire(self, live: LiveIndex) -> None:
+        """Detach an index and free it in the background. Its paused queries fail when they resume."""
         live.retire()
         self._prefixes[live.record.database].remove(live, live.definition.prefixes)
         self._active.pop(live, None)
@@ -240,6 +243,7 @@ class Indexes(KeyListener):
             self.state.search.is_congested = ctx.is_interrupted = ctx.awaits_indexing = True
 
     def key_evicted(self, database: int, key: bytes) -> None:
+        """Remove the document at once, so that eviction sees the freed memory and stops in time."""
         for live in self._prefixes[database].covering(key):
             live.remove_now(key)
             self.measure_one(live)
@@ -274,6 +278,7 @@ class Indexes(KeyListener):
         return [live for live in self.by_database[database].values() if live.failure is None]
 
     def _rebuild(self, database: int) -> None:
+        """Retire a database's indexes. A later tick creates those that the catalog still has."""
         for live in list(self.by_database[database].values()):
             self._retire(live)
             self._unbuilt[database, live.name] = None
@@ -364,6 +369,10 @@ class Indexes(KeyListener):
             self.measure()
 
     def _retry_failed(self) -> None:
+        """Restart the oldest failed index that fits.
+
+        Only one starts, because all saw the same free memory.
+        """
         failed = [live for live in self._active if live.failure is not None]
         for live in sorted(failed, key=lambda one: one.record.version):
             if self.memory.fits_now(live):
@@ -375,6 +384,7 @@ class Indexes(KeyListener):
                 return
 
     def _wake(self) -> None:
+        """Make sure that the one background job for all indexes is scheduled."""
         if not self._is_updating:
             self._is_updating = True
             self.scheduler.spawn(self._update(), self._updated)
@@ -383,6 +393,7 @@ class Indexes(KeyListener):
         self._is_updating = False
 
     def _lagging(self) -> list[LiveIndex]:
+        """Return the indexes that can make progress now. A backfill without memory waits for a tick."""
         has_room = self.memory.has_room()
         return [live for live in self._active if _steps_of(live, has_room or not live.is_backfilling)]
 

@@ -3,6 +3,13 @@
 Jobs take turns, one time slice each, and clients are served between two slices. Queries first wait for their
 `admission`. A simulation has no running clock, so the number of steps also ends a slice. Under a hard memory
 limit, each query has a `Footprint`, and the memory budget fails the largest queries before it evicts a key.
+
+A step is the work between two yields. A time slice is a run of steps of one job. A round has one turn for the
+jobs without admission, such as indexing and merges, and one for each query that a line may run. A flood of
+queries therefore cannot starve the indexing that those queries wait for.
+
+A query's timeout applies twice: to its wait in line (TRYAGAIN), and to its run on the clock of
+`Scheduler.running_ms` (a timeout error).
 """
 
 from __future__ import annotations
@@ -45,7 +52,10 @@ INTERNAL_ERROR: Final = ErrorReply(b"ERR the search command failed unexpectedly.
 
 
 class Job(Generic[T]):
-    """A computation, and the callback for its result or its error."""
+    """A computation, and the callback for its result or its error.
+
+    The callback runs at most once. A cancelled job stays in its queue until the scheduler skips it.
+    """
 
     def __init__(
         self, work: Work[T], on_done: Callable[[T | ErrorReply], None], footprint: Footprint | None
@@ -91,6 +101,7 @@ class Scheduler(MemoryHolder):
         self.refusal_count = 0
         self.queries: Admission[Job[Any]] = Admission()
         self._jobs: deque[Job[Any]] = deque()  # those that need no admission
+        # The turns of one round. None stands for the jobs without admission.
         self._turns: deque[Line[Job[Any]] | None] = deque([None])
         self._turns += [line for line in self.queries.lines for _ in range(line.running_max)]
         self._direct_us = 0
@@ -115,6 +126,7 @@ class Scheduler(MemoryHolder):
         Raise StopIteration with an immediate result, or CommandError.
         """
         job.wait_ms_max = wait_ms_max
+        # A direct start must not overtake a query that still waits for its first slice.
         is_first = self._direct_us < DIRECT_US_MAX and not self.queries.lines[0].waiting
         if is_first and (not self.state.search.is_behind or self.queries.is_open(job, self.steady_ms())):
             began_us = self.clock_us()
@@ -169,6 +181,7 @@ class Scheduler(MemoryHolder):
         return sum([size_bytes for size_bytes, _ in self._large_queries()])
 
     def shed(self, wanted_bytes: int) -> None:
+        """Fail the largest queries first, so that few clients see an error."""
         for size_bytes, job in sorted(self._large_queries(), key=lambda pair: -pair[0]):
             if wanted_bytes > 0 and not job.is_done:
                 wanted_bytes -= size_bytes
@@ -184,12 +197,14 @@ class Scheduler(MemoryHolder):
         return self.steady_ms() - self._waited_ms
 
     def _large_queries(self) -> list[tuple[int, Job[Any]]]:
+        """Return the size in bytes and the job of each query that is worth stopping for its memory."""
         jobs = [job for job in (*self._jobs, *self.queries) if not job.is_done]
         sizes = [(job.footprint.size_bytes(), job) for job in jobs if job.footprint]
         return [pair for pair in sizes if pair[0] > UNCHECKED_BYTES]
 
     def _next_turn(self) -> bool:
         """Advance one job of the next line that has any. Return False if there is no job."""
+        # These rounds use up all skipped turns, so a line is never skipped in favor of idling.
         for _ in range(len(self._turns) * (SKIPPED_TURNS_MAX + 1)):
             line = self._turns[0]
             self._turns.rotate(-1)
@@ -229,6 +244,10 @@ class Scheduler(MemoryHolder):
         return used_us
 
     def _refuse(self, job: Job[Any]) -> None:
+        """Answer TRYAGAIN, unless the job has ended.
+
+        An earlier job's callback may have cancelled this job.
+        """
         if not job.is_done:
             self.refusal_count += 1
             job.cancel()
@@ -261,6 +280,7 @@ class Scheduler(MemoryHolder):
 
 
 def _refused() -> Work[Any]:
+    """Fail at the first step, so that a refusal reaches its callback like any other error."""
     yield from ()
     raise CommandError(OVERLOADED.text)
 

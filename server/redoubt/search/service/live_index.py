@@ -100,6 +100,7 @@ class LiveIndex:
 
     @property
     def is_building(self) -> bool:
+        """Whether any scan is pending. Unlike `is_backfilling`, this includes a review of deleted slots."""
         return bool(self._scans)
 
     def progress(self) -> float:
@@ -161,6 +162,7 @@ class LiveIndex:
     # Naming keys.
 
     def note_change(self, key: bytes) -> None:
+        """Queue a key, which keeps its place if already queued. A full queue indexes inside this write."""
         self.changed[key] = None
         while len(self.changed) > CHANGED_KEYS_MAX:
             self.step()
@@ -206,6 +208,7 @@ class LiveIndex:
         return not self._scans
 
     def _covered_keys(self, keyspace: Keyspace) -> Iterator[bytes | None]:
+        """Scan for the keys to read. A key that is written behind the cursor arrives as a changed key."""
         cursor = 0
         while True:
             cursor, keys = scan_keys(keyspace, cursor, KEYS_PER_SCAN)
@@ -309,6 +312,7 @@ class LiveIndex:
             self._update = None
 
     def _changed_key(self) -> bytes:
+        """Take the oldest changed key, and count it so that `catch_up` can tell when its writes are done."""
         self._changes_taken += 1
         return self.changed.popitem(last=False)[0]
 
@@ -316,6 +320,7 @@ class LiveIndex:
         return next(iter(self._deadlines.due(self.state.now_ms, 1)), None)
 
     def _scanned_key(self) -> bytes | None:
+        """Return the next key of the oldest scan, or None for a pause or its end. A scan must be pending."""
         try:
             return next(self._scans[0])
         except StopIteration:

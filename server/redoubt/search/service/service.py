@@ -216,6 +216,7 @@ class SearchService(SearchHook):
         return checked() if self.state.memory.limit_bytes else work
 
     def _run_alone(self, ctx: Session, live: LiveIndex, operation: Operation) -> Work[Reply]:
+        """Run both halves of an operation here. Keys of a slot import are indexed, but must stay hidden."""
         wait_ms = self.state.config.search_build_wait
         if ctx.is_atomic:
             wait_ms = min(wait_ms, ATOMIC_BUILD_WAIT_MS)
@@ -260,6 +261,7 @@ class SearchService(SearchHook):
                 return
 
     def _on_shard(self, operation: Operation, view: ShardView) -> Work[Partial]:
+        """Run an operation with the index pinned, so that its ids stay valid from matching to loading."""
         began_us = view.clock_us()
         try:
             with view.index.pinned():

@@ -67,6 +67,7 @@ def pieces_of(indexes: list[LiveIndex]) -> Iterator[bytes]:
 
 
 def _messages(live: LiveIndex) -> Iterator[list[Any] | None]:
+    """Yield one image, with None for a pause. A dropped index ends without END, so readers discard it."""
     from redoubt.search.index.image import is_worth_storing, records_of
 
     if live.is_retired or not is_worth_storing(live.index):
@@ -107,7 +108,10 @@ class StoredIndexes:
             self._drop(error.text.decode("latin-1") if isinstance(error, CommandError) else str(error))
 
     def claim(self, record: Record) -> Index | None:
-        """Hand over the image of a definition, if the load had one."""
+        """Hand over the image of a definition, if the load had one.
+
+        The arguments of FT.CREATE must be equal too, because an AOF can alter an index after its image.
+        """
         return self._complete.pop((record.database, record.name, record.words or ()), None)
 
     def discard(self) -> None:
@@ -118,9 +122,14 @@ class StoredIndexes:
         self._complete_bytes = 0
 
     def _read(self, data: bytes) -> None:
+        """Check and apply one whole message.
+
+        After a dropped image, skip the messages up to the next BEGIN.
+        """
         from msgpack import unpackb
 
         checksum, packed = int.from_bytes(data[:4]), memoryview(data)[4:]
+        # Only BEGIN has a checksum that continues no other, so the previous image must have ended by now.
         if checksum == crc32(packed):
             self._drop("the image is incomplete")
         elif self._reading is None:
@@ -139,6 +148,7 @@ class StoredIndexes:
             self._complete[identity] = reader.index
 
     def _begin(self, format_number: int, *values: Any) -> None:
+        """Start an image, or raise before any library is loaded if this server cannot use the format."""
         if format_number != FORMAT or values[0] != sys.byteorder:
             raise ValueError("another release or platform wrote the image")
         self._prepare()
@@ -160,6 +170,7 @@ class StoredIndexes:
             raise MemoryError("the image does not fit in the memory limit")
 
     def _drop(self, reason: str) -> None:
+        """Abandon the image that is being read, if any. Complete images stay, and the load continues."""
         reading, self._reading, self._pieces = self._reading, None, []
         if reading is not None:
             name = reading[0][1].decode(errors="replace")

@@ -40,6 +40,10 @@ class AntiEntropy:
         self._round_ms = 0
 
     def tick(self, now_ms: int) -> None:
+        """Start the due exchanges.
+
+        A new bus link makes a master due, because the master may have restarted.
+        """
         if now_ms - self._checked_ms < CHECK_MS:
             return
         self._checked_ms = now_ms
@@ -89,6 +93,7 @@ class AntiEntropy:
         }
 
     def _send(self, node: ClusterNode, records: list[Record], digest: bytes | None) -> None:
+        """Send a digest to compare the catalogs, or records without a digest to end an exchange."""
         self._running.add(node)
         self._compared[node] = node.link
         message = [wire.CATALOG, encode_records(records), digest]
@@ -98,6 +103,7 @@ class AntiEntropy:
         self._heard = {node, *self._heard.intersection(self._member.topology.node_list())}
 
     def _received(self, node: ClusterNode, had_digest: bool, outcome: Outcome) -> None:
+        """Merge a differing catalog, and send back what the peer lacks. An unavailable peer is due again."""
         self._running.discard(node)
         if isinstance(outcome, Unavailable):
             self._compared.pop(node, None)

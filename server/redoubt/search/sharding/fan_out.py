@@ -5,6 +5,13 @@ current slot map. The client gets the complete result, or an error that names a 
 
 A query with text scores has two such rounds. The first collects the statistics of all shards. A shard of an
 older release knows no such round, so the query then runs with each shard's own statistics.
+
+The steps of a query:
+
+    Lookup    only if this node lacks the definition
+    counting  only for text scores: document counts, lengths and term counts of each shard
+    query     each shard returns its candidates
+    merge     a local job, which needs no admission
 """
 
 from __future__ import annotations
@@ -70,6 +77,7 @@ class FanOut(Task):
         blocking.block(self._ctx, JobWaiter(self._cancel))
 
     def wake(self) -> None:
+        """Give up, or ask for the missing slots again. A new definition voids all results so far."""
         member, index = self._member, self._index
         now_ms = member.state.now_ms
         owners = member.topology.owners_of(self._coverage.missing)
@@ -90,6 +98,7 @@ class FanOut(Task):
             self._restart()
 
     def _restart(self) -> None:
+        """Discard all results and begin again, within the original deadline."""
         self._cancel()
         try:
             self._begin()
@@ -108,6 +117,7 @@ class FanOut(Task):
             self._begin_round(operation, self._argv)
 
     def _begin_scoring(self) -> None:
+        """Start the second round. Writes between the rounds can shift scores, but not what matches."""
         from redoubt.search.pipeline.shared_statistics import Informed, summed
 
         operation, counts = self._operation, summed(self._partials)
@@ -116,6 +126,7 @@ class FanOut(Task):
         )
 
     def _begin_round(self, operation: Operation, argv: list[bytes]) -> None:
+        """Start with all slots missing, because slots can move between rounds. No request may be running."""
         self._round, self._round_argv = operation, argv
         self._coverage = Coverage()
         self._partials: list[Partial] = []
@@ -130,6 +141,10 @@ class FanOut(Task):
         self._schedule()
 
     def _request(self, node: ClusterNode, share: Share) -> None:
+        """Send one share. The outcome arrives in a later event, even from this node.
+
+        Running shares are disjoint, so their slots identify them, even if one node has two shares.
+        """
         member, index = self._member, self._index
         self._asked.add(node)
         on_done = partial(self._received, node, share)
@@ -146,6 +161,7 @@ class FanOut(Task):
         self._running[share.slots] = (node, cancel)
 
     def _received(self, node: ClusterNode, share: Share, outcome: Outcome) -> None:
+        """Handle the outcome of a share. An error ends the query, but an unavailable node causes a retry."""
         del self._running[share.slots]
         is_unknown = isinstance(outcome, ErrorReply) and UNKNOWN_OPERATION in outcome.text
         if is_unknown and self._round is not self._operation:
@@ -165,12 +181,14 @@ class FanOut(Task):
             self._schedule()
 
     def _accept(self, share: Share, done: Done) -> None:
+        """Keep a partial result, and then ask for the missing slots, start the next round, or merge."""
         member, service = self._member, self._member.service
         receipt = Receipt.from_wire(done.result[0])
         self._coverage.record(share, receipt)
         self._partials.append(done.result[1])
         self._size_bytes += done.size_bytes
         member.partial_bytes += done.size_bytes
+        # Only a whole slot counts as progress. An open slot can go back and forth between two nodes forever.
         if receipt.slots.bit_count() > len(receipt.open_slots):
             self._stalled_ms = NEVER_MS
         if member.partial_bytes > self._bytes_max:
@@ -186,6 +204,7 @@ class FanOut(Task):
             self._request_missing()
 
     def _schedule(self) -> None:
+        """Set the next `wake`: a retry with back-off while slots are missing, or else the deadline."""
         member = self._member
         due_ms = self._deadline_ms
         if self._coverage.missing:

@@ -86,9 +86,11 @@ class Lookup(_Inquiry):
             self._retry_later()
 
     def _awaited(self) -> list[ClusterNode]:
+        """Return the masters that have not denied the index, by the current slot map."""
         return [node for node in self._member.other_shards() if node not in self._denied]
 
     def _received(self, node: ClusterNode, outcome: Outcome) -> None:
+        """Fetch the catalog of a peer that has the index. A permanent error counts as a denial."""
         del self._calls[node]
         if isinstance(outcome, Done) and outcome.result:
             self._peer_has_index = True

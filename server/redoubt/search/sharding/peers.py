@@ -97,6 +97,7 @@ class Pool:
             connection.carry(call)
 
     def cancel(self, call: Call) -> None:
+        """Forget a call without its callback. If the call has a connection, closing it stops the peer."""
         self.waiting.pop(call, None)
         for connection in [one for one in self.connections if one.call is call]:
             connection.call = None
@@ -127,6 +128,7 @@ class Connection(LinkOwner):
         state.effects.append(Dial(self._link, pool.host, pool.port, DIAL_TIMEOUT_MS, dials_tls(state.config)))
 
     def carry(self, call: Call) -> None:
+        """Reserve this idle connection for a call, whose request is sent after the login."""
         self.call = call
         if self._is_logged_in:
             self.state.send(self._link, call.request)
@@ -176,6 +178,7 @@ class Connection(LinkOwner):
             self._handle_status(reply)
 
     def _handle_status(self, reply: Reply) -> None:
+        """Handle a reply that is no search message: a rejection, the OK of AUTH, or None for invalid data."""
         if self.call is not None and isinstance(reply, ErrorReply):
             self.close(_rejection(self.call.node, reply.text.decode(errors="replace")))
         elif reply is not None and not self._is_logged_in:
@@ -189,6 +192,7 @@ class Connection(LinkOwner):
             self.carry(self.call)
 
     def _finish(self, outcome: Outcome) -> None:
+        """Free the connection before the callback, whose new calls must queue behind the waiting calls."""
         call, self.call = self.call, None
         self.used_ms = self.state.now_ms
         self.pool.dispatch()

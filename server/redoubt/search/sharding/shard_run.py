@@ -106,6 +106,11 @@ class ShardRun(Operation):
         self._job.account = self._account
 
     def _served_slots(self) -> int:
+        """Return the mask of the requested slots that this node can answer for now.
+
+        A granted slot may already take writes at its target. An importing slot counts only after its source
+        has listed the covered keys. A deletion also leaves out the slots whose writes are paused.
+        """
         topology = self._member.topology
         served = topology.myself.slots & ~topology.granted()
         for slot in self._share.covered_keys:
@@ -116,6 +121,10 @@ class ShardRun(Operation):
         return served & self._share.slots
 
     def _has_lost_keys(self) -> bool:
+        """Return whether keys may have left since `_start`. Any migrated key counts, whatever its slot.
+
+        For a read, a slot's new owner is harmless until the sweeper deletes the local keys.
+        """
         member = self._member
         if not member.topology.myself.is_master or member.state.transfers.keys_moved != self._keys_moved:
             return True
@@ -127,6 +136,7 @@ class ShardRun(Operation):
         own, foreign = index.slots & self._slots, index.slots & ~self._slots
         if not (foreign or self._open_slots or self._share.covered_keys):
             return None
+        # Collect the ids of the side that has fewer slots.
         if own.bit_count() < foreign.bit_count():
             allowed = yield from _ids_in(index, self._slots)
         else:
@@ -157,6 +167,7 @@ class ShardRun(Operation):
         return keys
 
     def _ended(self, result: Partial | ErrorReply) -> None:
+        """Report the outcome, or repeat a disturbed run while MIGRATE waits."""
         self._job = None
         is_disturbed = bool(self._slots) and result == []
         self._hold_transfers(is_disturbed)
@@ -170,6 +181,7 @@ class ShardRun(Operation):
             self._on_done(result if isinstance(result, ErrorReply) else Done(result))
 
     def _hold_transfers(self, holds: bool) -> None:
+        """Take or release this run's hold on MIGRATE, at most once each, because runs can overlap."""
         if holds != self._holds_transfers:
             self._holds_transfers = holds
             self._member.state.transfers.hold(holds)

@@ -116,6 +116,7 @@ class _Parser:
             raise self.tokens[-1].error()
 
     def nested(self, parse: Callable[[], Evaluator]) -> Evaluator:
+        """Run a rule one level deeper. Every recursion that the input controls must pass through here."""
         self.depth += 1
         if self.depth > DEPTH_MAX:
             raise CommandError(b"The expression is nested more than %d levels deep" % DEPTH_MAX)
@@ -124,6 +125,7 @@ class _Parser:
         return inner
 
     def binary(self, level: int = 0) -> Evaluator:
+        """Read the operators of one entry of `_LEVELS`, whose operands are of the next stronger level."""
         if level == len(_LEVELS):
             return self.power()
         symbols, operands = [], [self.binary(level + 1)]
@@ -137,6 +139,7 @@ class _Parser:
         return _chain(symbols, operands)
 
     def power(self) -> Evaluator:
+        """Read `a ^ b ^ c` as `a ^ (b ^ c)`. A sign belongs to the base, so `-2 ^ 2` is 4."""
         base = self.unary()
         return _chain([b"^"], [base, self.nested(self.power)]) if self.accept(b"^") else base
 
@@ -172,6 +175,7 @@ class _Parser:
         raise token.error()
 
     def reference(self, name: bytes) -> Evaluator:
+        """Return the strict reader of a property, and register a lenient reader for `binary`."""
         self.properties.append(name)
 
         def read(row: Fields) -> Value:
@@ -183,6 +187,7 @@ class _Parser:
         return read
 
     def call(self, name: bytes) -> Evaluator:
+        """Read a call after its "(". Functions that need the row or lazy arguments are not in `FUNCTIONS`."""
         arguments: list[Evaluator] = []
         while not self.accept(b")"):
             if arguments:
