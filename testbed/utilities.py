@@ -28,6 +28,7 @@ DEBIAN_PACKAGES: Final = {
     "prometheus": ("prometheus",),
     "promtool": ("prometheus",),
     "ps": ("procps",),
+    "skopeo": ("skopeo",),
     "strace": ("strace",),
     "systemd-analyze": ("systemd",),
 }
