@@ -10,7 +10,8 @@ COMPILED := .venv-compiled
 # `make test` compiles at level 1, which is quicker. The mark keeps benchmarks from using that build.
 COMPILED_MARK := $(COMPILED)/.level-$(or $(REDOUBT_OPT_LEVEL),2)
 BIN := $(CURDIR)/$(VENV)/bin
-SOURCES := server operator devcluster testbed campaigns bench tests tools/site setup.py
+SCRIPTS := tools/base-image tools/check-install
+SOURCES := server operator devcluster testbed campaigns bench tests tools/site tools/container $(SCRIPTS) setup.py
 FAST := not process and not differential and not cluster and not slow
 # These tests run again with the Cython modules in place of their Python twins.
 NATIVE := $(addprefix tests/redoubt/,data resp core scripting runtime/test_monotonic.py runtime/test_network.py runtime/test_poller.py runtime/test_readiness.py runtime/test_receiving.py runtime/test_sending.py)
@@ -47,8 +48,8 @@ demo: $(VENV)/.demo ## start a control plane, the operator and a cluster, then k
 check: $(VENV)/.installed ## the fast loop: format, lint, types, layers, tidy, unit tests
 	@$(BIN)/ruff format --check --quiet $(SOURCES) || { echo "run: make format"; exit 1; }
 	@$(BIN)/ruff check --quiet $(SOURCES)
-	@$(BIN)/mypy --no-error-summary server/redoubt server/redoubt_build operator/redoubt_operator \
-	  devcluster testbed campaigns bench tools/site
+	@$(BIN)/mypy --no-error-summary --scripts-are-modules server/redoubt server/redoubt_build operator/redoubt_operator \
+	  devcluster testbed campaigns bench tools/site tools/container $(SCRIPTS)
 	@$(BIN)/lint-imports --no-logo >$(VENV)/lint-imports.log 2>&1 || { cat $(VENV)/lint-imports.log; exit 1; }
 	@$(BIN)/python -m pytest -n 2 -m "$(FAST)" tests
 	@$(if $(NATIVE),$(BIN)/python -m pytest -n 2 -p tests.native -m "$(FAST)" $(NATIVE))
