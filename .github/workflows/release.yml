@@ -13,8 +13,23 @@ permissions:
   id-token: write
 env:
   REGISTRY: ${{ vars.REGISTRY }}
+defaults:
+  run:
+    shell: bash # This turns on pipefail.
 jobs:
+  preconditions:
+    runs-on: ubuntu-latest
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@v4
+      - run: tools/base-image check
+      - run: |
+          grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" pyproject.toml ||
+            { echo "The tag $GITHUB_REF_NAME does not match the version in pyproject.toml." >&2; exit 1; }
+
   test:
+    needs: preconditions
     uses: ./.github/workflows/test.yml
 
   # pyproject.toml configures cibuildwheel. The profile-guided build runs the server, so it needs native runners.
@@ -40,40 +55,75 @@ jobs:
           path: wheelhouse/*.whl
           if-no-files-found: error
 
+  # Each native runner pushes the images that it has just run, with the tag VERSION-ARCHITECTURE.
   images:
     needs: test
-    runs-on: ubuntu-latest
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    permissions:
+      contents: read
     strategy:
       matrix:
-        target: [server, operator]
+        include:
+          - {architecture: amd64, runner: ubuntu-24.04}
+          - {architecture: arm64, runner: ubuntu-24.04-arm}
+    env:
+      ARCHITECTURE: ${{ matrix.architecture }}
     steps:
       - uses: actions/checkout@v4
-      - uses: docker/setup-qemu-action@v3
-      - uses: docker/setup-buildx-action@v3
-      - uses: sigstore/cosign-installer@v3
-      - run: printf 'VERSION=%s\nREVISION=%s\nHOST=%s\n' "${GITHUB_REF_NAME#v}" "${GITHUB_SHA::8}" "${REGISTRY%%/*}" >>"$GITHUB_ENV"
+      - run: printf 'VERSION=%s\nHOST=%s\n' "${GITHUB_REF_NAME#v}" "${REGISTRY%%/*}" >>"$GITHUB_ENV"
+      - run: tools/image
+      - run: tools/check-images images
       - uses: docker/login-action@v3
         with:
           registry: ${{ env.HOST }}
           username: ${{ secrets.REGISTRY_USER }}
           password: ${{ secrets.REGISTRY_PASSWORD }}
-      - id: build
-        uses: docker/build-push-action@v6
+      - run: |
+          for name in redoubt-server redoubt-operator; do docker tag "$name:$VERSION" "$name:$VERSION-$ARCHITECTURE"; done
+          VERSION=$VERSION-$ARCHITECTURE tools/publish "$REGISTRY" >"images/images-$ARCHITECTURE.txt"
+      - uses: actions/upload-artifact@v4
         with:
-          context: .
-          target: ${{ matrix.target }}
-          platforms: linux/amd64,linux/arm64
-          build-args: |
-            REVISION=${{ env.REVISION }}
-            VERSION=${{ env.VERSION }}
-          tags: ${{ env.REGISTRY }}/redoubt-${{ matrix.target }}:${{ env.VERSION }}
-          push: true
-          sbom: true
-          provenance: mode=max
-      - run: cosign sign --yes "$REGISTRY/redoubt-${{ matrix.target }}@${{ steps.build.outputs.digest }}"
+          name: images-${{ matrix.architecture }}
+          path: images
+          if-no-files-found: error
+
+  # The tag VERSION appears only after every image and wheel has passed its check.
+  manifests:
+    needs: [images, wheels]
+    runs-on: ubuntu-latest
+    permissions:
+      id-token: write
+    strategy:
+      matrix:
+        name: [redoubt-server, redoubt-operator]
+    env:
+      NAME: ${{ matrix.name }}
+    steps:
+      - uses: sigstore/cosign-installer@v3
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: images-*
+          merge-multiple: true
+      - run: printf 'VERSION=%s\nHOST=%s\n' "${GITHUB_REF_NAME#v}" "${REGISTRY%%/*}" >>"$GITHUB_ENV"
+      - uses: docker/login-action@v3
+        with:
+          registry: ${{ env.HOST }}
+          username: ${{ secrets.REGISTRY_USER }}
+          password: ${{ secrets.REGISTRY_PASSWORD }}
+      - run: |
+          images=()
+          for architecture in amd64 arm64; do
+            image=$(grep -F "/$NAME:" "images-$architecture.txt")
+            cosign attest --yes --type cyclonedx --predicate "$NAME-$architecture.cdx.json" "$image"
+            images+=("$image")
+          done
+          docker buildx imagetools create --tag "$REGISTRY/$NAME:$VERSION" "${images[@]}"
+          digest=$(docker buildx imagetools inspect --format '{{json .Manifest}}' "$REGISTRY/$NAME:$VERSION" | jq -r .digest)
+          cosign sign --yes --recursive "$REGISTRY/$NAME@$digest"
 
   packages:
-    needs: [images, wheels]
+    needs: manifests
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
@@ -84,7 +134,7 @@ jobs:
           ADDRESS: ${{ github.server_url }}/${{ github.repository }}/releases/download/${{ github.ref_name }}
       - uses: actions/download-artifact@v4
         with:
-          pattern: wheel-*
+          pattern: "{wheel,images}-*"
           path: dist
           merge-multiple: true
       - run: printf 'HOST=%s\n' "${REGISTRY%%/*}" >>"$GITHUB_ENV"

@@ -2,7 +2,7 @@
 
     python -m tests.packaging.published DIRECTORY
 
-DIRECTORY has the packed charts; the images are those that `tools/image` has just built, unless IMAGES=0. Each
+DIRECTORY has the packed charts and the SBOMs; the images are those of `tools/image`, unless IMAGES=0. Each
 image has to say the platform of this machine, its version and commit, and a user that is not root; then it is
 pulled by its digest and its program is run. Called by `make release-check`; `make test` pushes only small
 images (`test_publishing.py`), since these take minutes to build.
@@ -10,6 +10,7 @@ images (`test_publishing.py`), since these take minutes to build.
 
 from __future__ import annotations
 
+import json
 import os
 import platform
 import shutil
@@ -43,7 +44,7 @@ def main() -> int:
                 expect((found["name"], found["version"]), (Path(name).name, version))
                 print(f"  {name}:{tag}: a chart")
             else:
-                look_at_image(found, Path(name).name, version, revision)
+                look_at_image(found, Path(name).name, version, revision, release)
                 said = run(f"{registry.address}/{name}@{digest}", Path(name).name)
                 server = f"Redoubt server v={version} sha={revision} build=compiled"
                 expect(said, server if name.endswith("server") else f"redoubt-operator {version}")
@@ -51,16 +52,17 @@ def main() -> int:
     return 0
 
 
-def look_at_image(found: Any, name: str, version: str, revision: str) -> None:
+def look_at_image(found: Any, name: str, version: str, revision: str, release: Path) -> None:
     """Compare what an image says about itself with what it should."""
     expect((found["os"], found["architecture"]), ("linux", ARCHITECTURES[platform.machine()]))
     settings, labels = found["config"], found["config"]["Labels"]
     expect((settings["User"], settings["Entrypoint"]), ("10001:10001", [name]))
     expect(set(settings["ExposedPorts"]), PORTS[name])
-    said = [
-        labels.get(f"org.opencontainers.image.{key}") for key in ("title", "licenses", "version", "revision")
-    ]
-    expect(said, [name, "Apache-2.0", version, revision])
+    said = [labels.get(f"org.opencontainers.image.{key}") for key in ("title", "version", "revision")]
+    expect(said, [name, version, revision])
+    sbom = json.loads((release / f"{name}-{found['architecture']}.cdx.json").read_text())
+    [licenses] = sbom["metadata"]["component"]["licenses"]
+    expect(labels.get("org.opencontainers.image.licenses"), licenses["expression"])
 
 
 def run(address: str, program: str) -> str:
