@@ -132,7 +132,8 @@ def count_terms(
         counted.total_length -= int(gathered(index.corpus.lengths, ids).sum())
         yield
     for leaf in root.leaves():
-        for count, each in enumerate((yield from leaf.expand()) if isinstance(leaf, Words) else (), 1):
+        expansions = (yield from leaf.expand_for_statistics()) if isinstance(leaf, Words) else ()
+        for count, each in enumerate(expansions, 1):
             if holders := each.document_count if allowed is None else len(each.holders() & allowed):
                 counted.holders[each.text] = holders
             if not count % CLAUSES_PER_STEP:

@@ -141,7 +141,8 @@ class _Parser:
         if kind == "quoted":
             return Term(text[1:-1], Form.QUOTED)
         if kind == "wildcard":
-            return Term(self._operand_of(text[2:-1]), Form.WILDCARD)
+            pattern = text[2:-1]  # Further quotes are part of the pattern.
+            return Term(self._operand_of(pattern) if pattern.startswith(b"$") else pattern, Form.WILDCARD)
         if kind != "affix":
             return Term(self._operand_of(text))
         if not text.startswith(b"*"):

@@ -68,6 +68,10 @@ class Words(Clause):
     def expand(self) -> Work[Iterable[Expansion]]:
         """Look up the term in the lexicon."""
 
+    def expand_for_statistics(self) -> Work[Iterable[Expansion]]:
+        """Include words that occur only in other fields, because they can match on another shard."""
+        return self.expand()
+
     def select(self, within: BitMap) -> Work[BitMap]:
         """Expand the term on each run, because writes can add words and reuse the numbers of entries."""
         found = BitMap()
@@ -154,12 +158,22 @@ class WordPattern(Words):
         self._pattern = pattern
 
     def expand(self) -> Work[Iterable[Expansion]]:
+        return self._scan(0)
+
+    def expand_for_statistics(self) -> Work[Iterable[Expansion]]:
+        return self._scan(self.scope.expansions_max)
+
+    def _scan(self, others_max: int) -> Work[Iterable[Expansion]]:
+        """Find the words of the searched fields, and up to about `others_max` words of other fields."""
         words: dict[bytes, None] = {}
+        others: dict[bytes, None] = {}
         for block in self._pattern.scan(self.scope.lexicon.words, SUFFIX_BYTES):
             words |= {entry.word: None for entry in block if entry.field_number in self.scope.fields}
             self._check_expansions(len(words))
+            if len(others) < others_max:
+                others |= {entry.word: None for entry in block if entry.word not in words}
             yield
-        return map(self._expansion_of, words)
+        return map(self._expansion_of, words | others)
 
     def label(self) -> bytes:
         return self.scope.label() + self._pattern.label

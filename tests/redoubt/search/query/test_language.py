@@ -188,3 +188,8 @@ def test_excerpts_mark_inflections_and_prefer_fragments_with_more_terms() -> Non
     assert finish(summarize(matches, text, 1, 2, b"|", (b"[", b"]"))) == b"One [red] [fox] ran|"
     assert finish(summarize(matches, text, 3, 2, b"|", None)) == b"Foxes sleep|One red fox ran|"
     assert finish(summarize(matches, b"no hit in here", 1, 2, b"|", None)) == b"no hit"
+
+
+def test_double_quotes_are_part_of_a_wildcard_pattern() -> None:
+    indexed = Indexed("SCHEMA g TAG", quoted={"g": b'"abc"'}, plain={"g": b"abc"})
+    assert list(indexed.scores("""@g:{w'"ab*"'}""")) == ["quoted"]

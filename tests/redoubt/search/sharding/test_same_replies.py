@@ -65,3 +65,16 @@ def test_a_shard_of_an_older_release_scores_with_its_own_statistics(both, monkey
     line = "FT.SEARCH things rocket WITHSCORES NOCONTENT SORTBY rank"
     found, expected = stage.ask(0, *line.split()), single.run(line)
     assert found[1::2] == expected[1::2] and found[2::2] != expected[2::2]
+
+
+def test_a_word_that_a_shard_has_only_in_another_field_counts_for_the_score():
+    single, stage = SearchServer().connect(), Searching(replicas=0)
+    create = ("FT.CREATE", "posts", "SCHEMA", "title", "TEXT", "body", "TEXT")
+    assert single.ask(*create) == stage.ask(0, *create)
+    for words in [("post", "title", "hello"), *((f"post:{n}", "body", "hello") for n in range(20))]:
+        single.ask("HSET", *words)
+        stage.on_key("HSET", *(word.encode() for word in words))
+    for term in ("hello", "hel*", "*llo", "*ell*", "w'h?llo'", "%hallo%"):
+        query = ("FT.SEARCH", "posts", f"@title:{term}", "WITHSCORES", "DIALECT", 2)
+        expected = single.ask(*query)
+        assert expected[0] == 1 and stage.ask(0, *query) == expected, term
