@@ -38,6 +38,7 @@ QUERIES = [
     (r"@g:{a\-b | new  york}", "a b", "a b"),
     ('@g:{"a-"* | 1.5}', "a c", "a c"),
     ("@n:[-inf (1] | @n:[(1e0, +inf]", "b c", "b c"),
+    ("@n:[(10e +inf]", None, None),
     ("@n:[(inf inf]", "", ""),
     ("@p:[1 2 3 km]", "a", "a"),
     ("(fox red)=>{$slop: 0; $inorder: false; $weight: .5}", "a", "a"),
