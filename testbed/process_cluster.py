@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from redoubt.data.key_slot import key_slot
+from redoubt.resp.replies import OK
 from testbed.preloaded import BACKUP, CLI, run, server_process
 from testbed.processes import ServerProcess, environment, until
 
@@ -49,6 +50,11 @@ def ask(server: ServerProcess, *words: str | bytes | int) -> Any:
         return connection.ask(*words)
     finally:
         connection.close()
+
+
+def save(server: ServerProcess) -> None:
+    """Write the RDB file. Redis refuses until it has reaped the child of a full sync, at its next tick."""
+    until(lambda: ask(server, "SAVE") == OK, "a successful SAVE")
 
 
 def is_master(server: ServerProcess) -> bool:

@@ -10,7 +10,7 @@ import pytest
 
 from testbed.follow import everything, following, set_keys
 from testbed.preloaded import BACKUP, run, server_process
-from testbed.process_cluster import AT_ONCE, address, ask, cluster, fill
+from testbed.process_cluster import AT_ONCE, address, ask, cluster, fill, save
 from testbed.processes import ServerProcess, redis_process, until
 
 pytestmark = pytest.mark.process
@@ -165,7 +165,7 @@ def test_a_lost_source_stays_refused_until_it_restarts_with_its_data() -> None:
         set_keys(source, 20, size=2)  # The applications write the same keys again.
         assert "without its data" in wait_for_verdict(source, target)
         assert everything([target]) == before
-        ask(source, "SAVE")  # The file stands for a backup.
+        save(source)  # The file stands for a backup.
         source.kill()
         source.start()
         assert wait_for_verdict(source, target) == ""
@@ -178,7 +178,7 @@ def test_new_keys_do_not_hide_that_a_restarted_source_lost_the_old_keys(is_saved
         set_keys(source, 200)
         follow_briefly(address(source), target)
         if is_saved:
-            ask(source, "SAVE")
+            save(source)
         source.kill()
         source.start()
         ask(source, "MSET", *[f"new{number}" for number in range(600)])

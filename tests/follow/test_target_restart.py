@@ -8,14 +8,14 @@ import pytest
 
 from testbed.follow import everything, following
 from testbed.preloaded import server_process
-from testbed.process_cluster import AT_ONCE, address, ask
+from testbed.process_cluster import AT_ONCE, address, ask, save
 from testbed.processes import ServerProcess, redis_process
 
 pytestmark = pytest.mark.process
 
 
 def restart(server: ServerProcess) -> None:
-    ask(server, "SAVE")
+    save(server)
     server.kill()
     server.start()
 
