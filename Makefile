@@ -78,31 +78,19 @@ soak: $(VENV)/.installed ## simulate 10,000 power failures, then run a 30-minute
 chaos: $(VENV)/.installed ## inject random faults for MINUTES=60, and check linearizability (SYNCHRONOUS=1: without WAIT)
 	@$(BIN)/python -u -m bench.chaos --minutes $(or $(MINUTES),60) $(if $(filter 1,$(SYNCHRONOUS)),--synchronous) $(if $(SEED),--seed $(SEED))
 
-bench: bench-server bench-operator bench-scale ## run all benchmarks
+bench: bench-server bench-operator bench-scale ## run the main benchmarks, and update their results in the manual
 
 bench-server: $(VENV)/.installed $(COMPILED_MARK)
-	@$(BIN)/python -u -m bench.server --only compiled --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.server --only compiled --form one --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.commands --write docs/reference/benchmarks.md
+	@$(BIN)/python -u -m bench.server --peers redis-8.8,valkey-9 --write docs/reference/benchmarks.md
+	@$(BIN)/python -u -m bench.commands --mode standalone --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.unpipelined --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.applications --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.json_documents --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.bloom --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.vectors --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.search --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.latency --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.latency --unpipelined --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.sharing --write docs/reference/benchmarks.md
-	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.pauses --write docs/reference/benchmarks.md
-	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.large_values --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.memory --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.deletions --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.memory_accuracy --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.compression --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.hit_rates --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.persistence --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.snapshots --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.many_keys --write docs/reference/benchmarks.md
+	@$(BIN)/python -u -m bench.memory --write docs/reference/benchmarks.md
+	@$(BIN)/python -u -m bench.vectors --write docs/reference/benchmarks.md
+	@$(BIN)/python -u -m bench.search --parts text,shards,overload,vectors --write docs/reference/benchmarks.md
 	@$(BIN)/python -m bench.chart
 
 bench-operator: $(VENV)/.installed $(COMPILED_MARK)
@@ -110,10 +98,10 @@ bench-operator: $(VENV)/.installed $(COMPILED_MARK)
 	@$(BIN)/python -u -m bench.slot_moves
 
 bench-scale: $(VENV)/.installed $(COMPILED_MARK) ## benchmark 1,000 simulated nodes and 1,000 simulated clusters
-	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.large_cluster --shards 100 --write docs/reference/benchmarks.md
-	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.large_cluster --write docs/reference/benchmarks.md
-	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.scaling --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.fleet --write docs/reference/benchmarks.md
+	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.large_cluster --shards 100
+	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.large_cluster
+	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.scaling
+	@$(BIN)/python -u -m bench.fleet
 
 release-check: $(VENV)/.installed ## build all release artifacts into dist/ without publishing them
 	@tools/release

@@ -22,7 +22,7 @@ from typing import Final
 from bench.latency import percentile
 from bench.persistence import Process
 from bench.support.report import BUILDS_HELP, WRITE_HELP, Report, display_name
-from bench.support.servers import commands
+from bench.support.servers import BUILDS, NEWEST_REDIS, peers
 from bench.support.workloads import Words, batches, encoded
 
 TITLE: Final = "Snapshots under load"
@@ -198,12 +198,11 @@ def main() -> None:
     parser.add_argument("--write", type=Path, help=WRITE_HELP)
     options = parser.parse_args()
     report = Report(TITLE, options.write)
-    for name, command in commands(options.only.split(",")).items():
-        if name == "redis-server":
-            report_results(name, measure(command, options), report)
-            continue
+    for name, command in peers((NEWEST_REDIS,)).items():
+        report_results(name, measure(command, options), report)
+    for name in options.only.split(","):
         for mode, column in MODES.items():
-            outcome = measure([*command, "--snapshot-mode", mode], options)
+            outcome = measure([BUILDS[name], "--snapshot-mode", mode], options)
             report_results(f"{display_name(name)}{column}", outcome, report)
             if mode == "forkless" and outcome.peak_bytes > GOAL_FORKLESS * outcome.before_bytes:
                 report.say(f"The forkless peak exceeds the target of {GOAL_FORKLESS}x")

@@ -15,25 +15,22 @@ import pytest
 
 from bench import (
     applications,
-    bloom,
     chart,
     commands,
-    compression,
-    hit_rates,
-    json_documents,
+    latency,
+    memory,
     persistence,
+    search,
     server,
+    sharing,
     slot_moves,
+    snapshots,
+    unpipelined,
     vectors,
 )
 from bench.support.report import (
-    BACKGROUND_TASKS,
     FAILOVER,
-    PROCESS_MEMORY,
     RESULTS,
-    ROLLING_UPDATES,
-    ROTATION,
-    STARTUP,
     Figure,
     Report,
     figures_in,
@@ -44,25 +41,17 @@ from bench.support.report import (
 from testbed.processes import server_command
 
 PAGE = chart.PAGE
-OWN_TITLES = [
-    title
-    for path in sorted(Path(chart.__file__).parent.glob("*.py"))
-    for title in re.findall(r'^TITLE: Final = "(.*)"$', path.read_text(), re.MULTILINE)
-]
 WRITTEN_WHOLE = [
-    *server.TITLES.values(),
-    *commands.TITLES.values(),
+    server.TITLES["keys"],
+    commands.TITLES["standalone"],
     applications.SECTION,
-    bloom.TITLE,
+    unpipelined.SECTION,
     vectors.TITLE,
-    json_documents.TITLE,
-    compression.TITLE,
-    hit_rates.TITLE,
+    search.TEXT_TITLE,
+    search.LOAD_TITLE,
+    search.VECTORS_TITLE,
 ]
-TABLES = [
-    *(title for title in OWN_TITLES if title not in WRITTEN_WHOLE),
-    *(BACKGROUND_TASKS, FAILOVER, PROCESS_MEMORY, ROLLING_UPDATES, ROTATION, STARTUP),
-]
+TABLES = [FAILOVER, latency.UNPIPELINED_TITLE, memory.TITLE, sharing.SECTION, snapshots.TITLE]
 
 
 @pytest.fixture
@@ -75,8 +64,15 @@ def section(page: Path, title: str) -> str:
 
 
 def test_every_topic_has_its_section() -> None:
-    assert len(TABLES) > 20
     assert [title for title in (*TABLES, *WRITTEN_WHOLE) if not RESULTS.search(section(PAGE, title))] == []
+
+
+def test_the_manual_names_every_benchmark() -> None:
+    sources = [PAGE, *(chart.DOCS / "development").glob("*.md"), chart.DOCS.parent / "tools" / "proof"]
+    named = {name for path in sources for name in re.findall(r"\bbench[./](\w+)", path.read_text())}
+    programs = {path.stem for path in Path(chart.__file__).parent.glob("[a-z]*.py")}
+    assert len(programs) > 40
+    assert programs - named == set()
 
 
 def test_a_new_figure_takes_the_cell_of_the_last_one(page: Path) -> None:
@@ -148,9 +144,9 @@ def test_the_tables_of_the_page_are_as_the_programs_write_them(page: Path, title
 
 def test_published_results_replace_the_old_results_and_nothing_else(page: Path) -> None:
     before = page.read_text()
-    [old] = RESULTS.findall(section(page, compression.TITLE))
+    [old] = RESULTS.findall(section(page, vectors.TITLE))
     new = "| a |\n|---|\n| 1 |\n\nMeasured with `x`.\n"
-    publish(new, compression.TITLE, page)
+    publish(new, vectors.TITLE, page)
     assert page.read_text() == before.replace(old, new)
 
 

@@ -135,6 +135,7 @@ nav:
       - development/devcluster.md
       - development/realnode.md
       - development/performance.md
+      - development/benchmarks.md
       - development/protocol-extensions.md
       - development/releases.md
       - decisions/index.md
