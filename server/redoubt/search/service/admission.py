@@ -24,6 +24,12 @@ from typing import Final, Generic, Protocol, TypeVar
 LINES: Final = ((1, 1), (16, 1), (sys.maxsize, 2))
 # A line is congested for a query when its oldest query has waited for this share of that query's timeout.
 CONGESTED_SHARE: Final = 1 / 4
+# Queries that have begun hold memory, and dozens of them slow the others with page faults and cache misses.
+# For RECOVERY_MS after a congestion, their line therefore accepts only a fraction of the usual wait. Those
+# refusals do not prolong the period, because they could sustain themselves under a bearable load.
+RECOVERY_MS: Final = 2000
+RECOVERY_SHARE: Final = 1 / 8
+RECOVERY_WAITING_MIN: Final = 4
 # Wasted time is paid off by this multiple of query time.
 DEBT_PER_WASTE: Final = 20
 # A line can owe this much time before the line before it refuses queries.
@@ -54,13 +60,22 @@ class Line(Generic[Q]):
         self.waiting: deque[Q] = deque()
         self.turns_to_skip = 0
         self.paid_at_us = 0  # the total query time at which the debt is paid
+        self.recovered_at_ms = 0
+        self.congested_wait_ms = 0  # the wait that began the recovery
 
     def is_congested(self, query: Q, now_ms: int) -> bool:
         """Return whether the oldest waiting query predicts too long a wait for this query's timeout."""
         while self.waiting and self.waiting[0].is_done:
             self.waiting.popleft()
         waited_ms = now_ms - self.waiting[0].queued_ms if self.waiting else 0
-        return 0 < CONGESTED_SHARE * query.wait_ms_max < waited_ms
+        limit_ms = CONGESTED_SHARE * query.wait_ms_max
+        if 0 < limit_ms < waited_ms:
+            self.recovered_at_ms, self.congested_wait_ms = now_ms + RECOVERY_MS, waited_ms
+            return True
+        # A congestion for another query's short timeout does not concern this query.
+        is_recovering = now_ms < self.recovered_at_ms and 0 < limit_ms < self.congested_wait_ms
+        holds_memory = len(self.waiting) >= RECOVERY_WAITING_MIN and self.waiting[0].slices > 0
+        return is_recovering and holds_memory and RECOVERY_SHARE * limit_ms < waited_ms
 
     def next_query(self, now_ms: int) -> Q | None:
         """Remove and return the query whose turn it is.
