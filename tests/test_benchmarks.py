@@ -67,8 +67,9 @@ def test_every_topic_has_its_section() -> None:
     assert [title for title in (*TABLES, *WRITTEN_WHOLE) if not RESULTS.search(section(PAGE, title))] == []
 
 
-def test_the_manual_names_every_benchmark() -> None:
-    sources = [PAGE, *(chart.DOCS / "development").glob("*.md"), chart.DOCS.parent / "tools" / "proof"]
+def test_every_benchmark_is_in_the_manual_or_has_a_make_target() -> None:
+    sources = [PAGE, *(chart.DOCS / "development").glob("*.md")]
+    sources += [chart.DOCS.parent / name for name in ("Makefile", "tools/proof")]
     named = {name for path in sources for name in re.findall(r"\bbench[./](\w+)", path.read_text())}
     programs = {path.stem for path in Path(chart.__file__).parent.glob("[a-z]*.py")}
     assert len(programs) > 40
