@@ -1,4 +1,4 @@
-"""Upgrade from the released commit to this version under load, and roll the operator back.
+"""Upgrade from a released commit to this version under load, and roll the operator back.
 
 1. Add a shard, and upgrade the CRD and the operator during slot migration.
 2. Upgrade the servers, and kill a master while both versions serve.
@@ -12,8 +12,8 @@ a Pod. Servers are not rolled back, because an older release need not read newer
 With `random`, each step also kills a master. Shards then need two replicas, because the rolling update
 removes one member.
 
-The released server has one known bug. After a restart, it rejects commands with LOADING until it has a role,
-where this version delays them. That error is counted separately, and only in a step that killed a released
+The server of 8f977e9 has one known bug. After a restart, it rejects commands with LOADING until it has a
+role, where this version delays them. That error is counted separately, and only in a step that killed such a
 server.
 
 The scenario leaves this version's operator installed.
@@ -36,6 +36,7 @@ from devcluster.workloads.cluster_writer import ClusterWriter
 from devcluster.workloads.dataset import Dataset
 
 RELEASED: Final = "8f977e9"
+RELEASES: Final = (RELEASED, "e5de73c", "9e8ae098")
 RELEASED_IMAGE: Final = f"redoubt-server:{commits.TAG}{RELEASED}"
 RELEASED_FAULT: Final = "BusyLoadingError: Redoubt is waiting for its role"
 SHARDS: Final = (2, 3)
@@ -53,7 +54,8 @@ KILLED_WITHIN_S: Final = 6.0  # The typical duration of a step.
 class UpgradeScenario:
     """One run of all steps. `lost` and `errors` are empty after a successful run."""
 
-    def __init__(self, deployment: Deployment, random: Random | None = None) -> None:
+    def __init__(self, deployment: Deployment, random: Random | None = None, release: str = RELEASED) -> None:
+        self._release = release
         self._deployment = deployment
         self._random = random
         self._released = self._installed = MANIFESTS
@@ -71,8 +73,8 @@ class UpgradeScenario:
 
     def run(self, **spec: Any) -> None:
         """Run all steps on a new cluster with this spec. Raise TimeoutError if a step does not finish."""
-        self._released = commits.build(RELEASED) / "manifests"
-        self._spec = spec | {"image": RELEASED_IMAGE, "shards": SHARDS[0]}
+        self._released = commits.build(self._release) / "manifests"
+        self._spec = spec | {"image": f"redoubt-server:{commits.TAG}{self._release}", "shards": SHARDS[0]}
         with ExitStack() as resources:
             resources.callback(lambda: self._install(MANIFESTS))
             self._begin()

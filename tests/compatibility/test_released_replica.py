@@ -17,12 +17,12 @@ from tests.differential.newest_writes import Writer, contents
 
 pytestmark = pytest.mark.process
 
-LAST_RELEASE: Final = "e5de73c"
+RELEASE: Final = "e5de73c"
 
 
 @contextmanager
 def released_process(*directives: str) -> Iterator[ServerProcess]:
-    program = commits.build(LAST_RELEASE) / commits.ENVIRONMENT / "bin" / "redoubt-server"
+    program = commits.build(RELEASE) / commits.ENVIRONMENT / "bin" / "redoubt-server"
     # PYTHONPATH leads to today's sources.
     server = ServerProcess(["env", "-u", "PYTHONPATH", str(program)], directives, free_port())
     try:

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from campaigns.upgrade import UpgradeScenario
+from campaigns.upgrade import RELEASES, UpgradeScenario
 from devcluster import commits
 from devcluster.cluster import DevCluster
 from devcluster.deployment import Deployment
-from tests.compatibility.test_released_replica import LAST_RELEASE
 from tests.e2e.conftest import RESOURCES, wait_for_reconciles
 from tests.e2e.lifecycle import wait, wait_until_idle
 
@@ -26,7 +25,8 @@ def test_an_upgrade_under_clients_loses_nothing_and_no_client_sees_an_error(depl
 
 
 @pytest.mark.proof
-def test_an_upgrade_from_the_last_release_restarts_no_server(deployment: Deployment) -> None:
+@pytest.mark.parametrize("release", RELEASES[1:])
+def test_an_upgrade_from_a_release_with_tls_restarts_no_server(deployment: Deployment, release: str) -> None:
     def restarts() -> dict[str, int]:
         return {
             one["metadata"]["uid"]: one["status"]["containerStatuses"][0]["restartCount"]
@@ -37,8 +37,8 @@ def test_an_upgrade_from_the_last_release_restarts_no_server(deployment: Deploym
     if not isinstance(platform, DevCluster):
         pytest.skip("only a devcluster has the released version beside today's")
     try:
-        deployment.install_operator(manifests=commits.build(LAST_RELEASE) / "manifests")
-        image = f"redoubt-server:{commits.TAG}{LAST_RELEASE}"
+        deployment.install_operator(manifests=commits.build(release) / "manifests")
+        image = f"redoubt-server:{commits.TAG}{release}"
         deployment.apply(
             shards=1, image=image, resources=RESOURCES, storage={"size": "1Gi"}, tls={"mode": "Required"}
         )

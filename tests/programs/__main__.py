@@ -53,6 +53,7 @@ def main() -> int:
         packages.jars_of_clients,
         partial(commits.build, "8f977e9"),
         partial(commits.build, "e5de73c"),
+        partial(commits.build, "9e8ae098"),
         *(partial(golang.download_module, module) for module in modules.WITH_CRDS),
     ]
     with ThreadPoolExecutor(DOWNLOADS_AT_ONCE) as pool:
