@@ -53,20 +53,13 @@ def main() -> None:
 
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description="Run a full, busy master and replica under memory limits.")
-    parser.add_argument(
-        "--limit", type=_quantity, default="256Mi", help="Memory limit of each server. Default: 256Mi."
-    )
+    add_server_options(parser, limit="256Mi")
     parser.add_argument("--minutes", type=float, default=0, help="Duration of the run. Default: one round.")
     parser.add_argument(
         "--seed",
         type=int,
         default=SystemRandom().randrange(1_000_000),
         help="Seed of the first round. Each further round uses the next number.",
-    )
-    parser.add_argument(
-        "--server",
-        default=str(ROOT / ".venv-compiled/bin/redoubt-server"),
-        help="Command that starts a server. Default: the compiled server.",
     )
     parser.add_argument(
         "--phase",
@@ -91,6 +84,18 @@ def _parser() -> argparse.ArgumentParser:
         "--no-cgroups", action="store_true", help="Use memory-limit, and check peak anonymous memory."
     )
     return parser
+
+
+def add_server_options(parser: argparse.ArgumentParser, limit: str) -> None:
+    """Add --server, and --limit with this default."""
+    parser.add_argument(
+        "--limit", type=_quantity, default=limit, help=f"Memory limit of each server. Default: {limit}."
+    )
+    parser.add_argument(
+        "--server",
+        default=str(ROOT / ".venv-compiled/bin/redoubt-server"),
+        help="Command that starts a server. Default: the compiled server.",
+    )
 
 
 def _quantity(text: str) -> int:

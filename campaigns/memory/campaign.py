@@ -86,7 +86,7 @@ def run_round(options: Options, seed: int, say: Callable[[str], None], deadline:
         phase = "end"
         check_emptied(round.data)
     except (Violation, OSError, subprocess.TimeoutExpired) as error:
-        return _report(round, f"seed {seed}, phase {phase}", error)
+        return failure_report(round, f"seed {seed}, phase {phase}", error)
     finally:
         round.end()
     return ""
@@ -127,7 +127,8 @@ def _run_phase(round: Round, phase: str) -> str:
     return f"{phase}: {time.monotonic() - began:.0f} s, {writes}, {fullness:.0%} full, peaks {peaks} MiB"
 
 
-def _report(round: Round, where: str, error: Exception) -> str:
+def failure_report(round: Round, where: str, error: Exception) -> str:
+    """Describe a failure, with the logs and the memory of all servers."""
     time.sleep(EXIT_S)
     lines = [f"FAILED: {where}: {round.fault() or error}"]
     lines += [f"error: {error}"] if round.fault() else []

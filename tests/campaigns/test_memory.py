@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import ExitStack, closing
 from pathlib import Path
 from random import Random
 
@@ -13,9 +14,11 @@ import pytest
 from campaigns.memory.campaign import Options, run_round
 from campaigns.memory.checks import check_contents
 from campaigns.memory.client import Violation
+from campaigns.memory.drift import SteadyShard
 from campaigns.memory.limits import Cgroup, Limit, find_cgroup_parent
 from campaigns.memory.member import Settings
 from campaigns.memory.round import Round
+from campaigns.memory.trend import DESCRIPTORS, RSS, trends
 from campaigns.memory.values import MIXTURE, Strings
 from redoubt_operator.resource.spec import ClusterSpec, Resources
 from testbed.processes import server_command
@@ -54,6 +57,31 @@ def test_a_full_shard_stays_within_its_memory_limit(policy: str, phases: tuple[s
         pytest.skip("only the compiled server compacts its heap")
     options = Options(tuple(server_command()), LIMIT_BYTES, find_cgroup_parent(), phases, policy, "rdb")
     assert run_round(options, 2, print) == ""
+
+
+def test_the_drift_test_notices_leaked_connections(round: Round) -> None:
+    master, replica = round.shard.members
+    shard = SteadyShard(round, replica.client)
+    shard.fill(level=0.03)
+    with ExitStack() as leaked:
+        for _ in range(4):
+            for _ in range(10):
+                leaked.enter_context(closing(master.connect()))
+            shard.run_for(0)
+    shard.check()
+    assert ("master", DESCRIPTORS) in [(one.role, one.metric) for one in trends(shard.samples) if one.drifts]
+
+
+@pytest.mark.parametrize(
+    ("values", "drifts"),
+    [
+        pytest.param([50, 70, 90] + [100] * 9, False, id="warm-up"),
+        pytest.param([100] * 11 + [200], False, id="one peak"),
+        pytest.param(list(range(100, 112)), True, id="slow leak"),
+    ],
+)
+def test_only_lasting_growth_after_the_warm_up_is_drift(values: list[int], drifts: bool) -> None:
+    assert [one.drifts for one in trends([{("master", RSS): value} for value in values])] == [drifts]
 
 
 def test_the_model_agrees_with_a_server_for_every_kind_of_entry(round: Round) -> None:
