@@ -15,9 +15,9 @@
 ARG BASE=python:3.11-slim-bookworm
 # The licenses of everything that an image adds to its base. The build fails if a component needs another license.
 ARG SERVER_LICENSES="Apache-2.0 AND 0BSD AND Artistic-2.0 AND BSD-2-Clause AND BSD-3-Clause \
-AND BSD-3-Clause-Open-MPI AND BSL-1.0 AND CC0-1.0 AND GPL-3.0-or-later WITH GCC-exception-3.1 \
-AND LGPL-2.1-only AND LGPL-2.1-or-later AND MIT AND MPL-2.0 AND PSF-2.0 AND Unicode-3.0 AND Zlib"
-ARG OPERATOR_LICENSES="${SERVER_LICENSES} AND Apache-2.0 WITH LLVM-exception AND ISC AND MIT-0 AND Unicode-DFS-2016"
+AND BSD-3-Clause-Open-MPI AND BSL-1.0 AND CC0-1.0 AND GPL-3.0-or-later WITH GCC-exception-3.1 AND ICU AND ISC \
+AND LGPL-2.1-only AND LGPL-2.1-or-later AND MIT AND MPL-2.0 AND NAIST-2003 AND PSF-2.0 AND Unicode-3.0 AND Zlib"
+ARG OPERATOR_LICENSES="${SERVER_LICENSES} AND Apache-2.0 WITH LLVM-exception AND MIT-0 AND Unicode-DFS-2016"
 
 FROM ${BASE} AS base
 
