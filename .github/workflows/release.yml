@@ -25,6 +25,8 @@ jobs:
       - uses: actions/checkout@v4
       - run: tools/base-image check
       - run: |
+          : "${REGISTRY:?Set the repository variable REGISTRY.}"
+      - run: |
           grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" pyproject.toml ||
             { echo "The tag $GITHUB_REF_NAME does not match the version in pyproject.toml." >&2; exit 1; }
 
@@ -124,9 +126,15 @@ jobs:
 
   packages:
     needs: manifests
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
+    env:
+      PIP_CONSTRAINT: ${{ github.workspace }}/constraints.txt
     steps:
       - uses: actions/checkout@v4
+      # pip selects the plugin's packages for this Python, so it must be the oldest that the plugin supports.
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
       - uses: sigstore/cosign-installer@v3
       - run: make install
       - run: IMAGES=0 WHEELS=0 tools/release dist

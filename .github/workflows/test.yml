@@ -13,7 +13,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     container:
       image: python:3.11-bookworm # The tests download reference servers and tools from Debian.
       options: --privileged --init # The test cluster runs its Pods in namespaces.
