@@ -12,7 +12,7 @@
 # OPT_LEVEL the optimization level of the C compiler; 1 builds faster
 # PROFILED  1 for the profile-guided build, 0 for the faster plain build
 
-ARG BASE=python:3.11-slim-bookworm
+ARG BASE=python:3.11-slim-bookworm@sha256:0a310eeecf4e1f5a0743f9a6520c90c88d089c903ca5fd283f501e3a805f5f89
 # The licenses of everything that an image adds to its base. The build fails if a component needs another license.
 ARG SERVER_LICENSES="Apache-2.0 AND 0BSD AND Artistic-2.0 AND BSD-2-Clause AND BSD-3-Clause \
 AND BSD-3-Clause-Open-MPI AND BSL-1.0 AND CC0-1.0 AND GPL-3.0-or-later WITH GCC-exception-3.1 AND ICU AND ISC \
