@@ -1,6 +1,6 @@
 """Measure search at production size, beside RediSearch, tantivy and the vector sets of Redis.
 
-    python -m bench.search [--documents 1000000] [--parts text,shards] [--write docs/reference/benchmarks.md]
+    python -m bench.search [--documents 1000000] [--parts text,shards]
 
 The parts are in `bench.support.search`. The goals are these ratios: 1 for GROUPBY and SORTBY, 1.5 for other
 queries beside RediSearch, 5 beside tantivy, 2 for restarts, 2.3 for the RSS of a vector, 4 for a vector in

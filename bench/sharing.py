@@ -1,6 +1,6 @@
 """Measure what one user's flood does to a light client, and what limits cost.
 
-    python -m bench.sharing [--baseline REDOUBT_SERVER] [--write docs/reference/benchmarks.md]
+    python -m bench.sharing [--baseline REDOUBT_SERVER]
 
 A light client sends a GET about every 2 ms while another user floods the server with deep pipelines, with
 scripts of 1 ms, or with replies of 1 MiB. Redoubt runs each flood with and without a limit. Redis and Valkey
