@@ -164,7 +164,10 @@ class Workload:
         """Run TRIMSLOTS, which accepts only slots that the master does not serve."""
         slot = slot_of(tag)
         trim = ("TRIMSLOTS", "RANGES", 1, slot, slot)
-        self._empty_slot(tag, [("CLUSTER", "DELSLOTS", slot), trim, ("CLUSTER", "ADDSLOTS", slot)])
+        commands: list[Command] = [("CLUSTER", "DELSLOTS", slot), trim, ("CLUSTER", "ADDSLOTS", slot)]
+        # A master protects an imported slot until a majority has heard its claim.
+        refusal = b"ERR the slot %d is served by this node" % slot
+        self.machine.until(lambda: self._empty_slot(tag, commands, refusal), f"slot {slot} is trimmed")
 
     # Steps.
 
@@ -311,16 +314,17 @@ class Workload:
         )
         self.model.record(Write(sent_ms, self.machine.now_ms(), changes))
 
-    def _empty_slot(self, tag: bytes, commands: list[Command]) -> None:
-        """Send a transaction that deletes the keys of a tag in all databases."""
+    def _empty_slot(self, tag: bytes, commands: list[Command], refusal: bytes = b"TRYAGAIN") -> bool:
+        """Send a transaction that deletes the keys of a tag in all databases. Return False if refused."""
         sent_ms = self.machine.now_ms()
         replies = self.deployment.execute(tag, [("MULTI",), *commands, ("EXEC",)])
         errors = [one.text for one in replies if isinstance(one, ErrorReply)]
         if not errors:
             changes: View = {key: None for key in self.model.data if key[1].startswith(b"{%s}" % tag)}
             self.model.record(Write(sent_ms, self.machine.now_ms(), changes))
-        elif not errors[0].startswith(b"TRYAGAIN"):  # A slot that is changing its owner keeps its keys.
+        elif not errors[0].startswith(refusal):  # A slot that is changing its owner keeps its keys.
             raise Violation(f"The transaction {commands} failed with {errors}")
+        return not errors
 
     # Sending.
 
