@@ -114,8 +114,15 @@ def _is_serving(member: Member) -> bool:
 
 
 def _introduce(new: Member, known: Member) -> None:
-    new.client.must("CLUSTER", "MEET", "127.0.0.1", known.port)
-    wait_until(lambda: _knows(new, known) and _knows(known, new), f"{new.name} and {known.name} have met")
+    def have_met() -> bool:
+        if _knows(new, known) and _knows(known, new):
+            return True
+        # A handshake with a busy server expires after the node timeout, so the operator also repeats it.
+        if b"handshake" not in new.client.must("CLUSTER", "NODES"):
+            new.client.must("CLUSTER", "MEET", "127.0.0.1", known.port)
+        return False
+
+    wait_until(have_met, f"{new.name} and {known.name} have met")
 
 
 def _knows(member: Member, other: Member) -> bool:
