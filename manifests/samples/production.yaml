@@ -1,8 +1,10 @@
-# A starting point for production: two replicas per shard, an append-only file, TLS and an ACL user.
-# Needs three nodes. Add backups/schedule.yaml or the archive of archive.yaml for disaster recovery.
+# For production: two replicas per shard, an append-only file, TLS and ACL users.
+# Needs three nodes, each with 3 CPUs and 6Gi free, and a default StorageClass.
+# For backups, add backups/schedule.yaml with `clusterName: production`.
 #
-# Create the user's password first:
+# Create the passwords first:
 #   kubectl create secret generic app-password --from-literal=password="$(openssl rand -hex 24)"
+#   kubectl create secret generic admin-password --from-literal=password="$(openssl rand -hex 24)"
 #
 # Guide: docs/getting-started/production-checklist.md
 apiVersion: redoubt.dev/v1alpha1
@@ -34,7 +36,12 @@ spec:
     mode: Required
   config:
     cluster-preferred-endpoint-type: hostname  # Lets clients verify host names.
+  auth:
+    defaultUser: Disabled
   users:
+    - name: admin  # Keep first, for `kubectl redoubt connect`.
+      passwordSecretName: admin-password
+      acl: ["~*", "&*", "+@all"]
     - name: app
       passwordSecretName: app-password
-      acl: ["~*", "&*", "+@all", "-@dangerous", "+cluster|slots"]
+      acl: ["~*", "&*", "+@all", "-@dangerous", "+info"]
