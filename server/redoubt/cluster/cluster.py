@@ -87,7 +87,7 @@ class Cluster(ClusterRouter):
         )
         self.fence = WriteFence(state, self.topology, self.gossip, now_ms)
         member = Member(state, self.topology, self.file, self.settle)
-        self.synchronous = SynchronousShard(member, self.manual_failover, self.fence)
+        self.synchronous = SynchronousShard(member, self.manual_failover, self.fence, self.failures)
         self.election.guard = self.synchronous.takeover
         state.replication.quorum = self.synchronous
         self.availability = Availability(state, self.topology, self.bus, self.fence, now_ms)

@@ -232,3 +232,34 @@ def test_each_second_somebody_is_pinged_though_all_are_well() -> None:
             made.talk(STEP_MS)
         made.talk(1_000)
         assert pings() == before + 2
+
+
+def stage_with_failed_master() -> Stage:
+    """Return a node that has just been told that SECOND, which has a replica, has failed."""
+    made = Stage(FILE.replace(f"slave {ME}", f"slave {SECOND}"), "--cluster-node-timeout", str(TIMEOUT_MS))
+    made.talk(300)
+    message = made.peers[THIRD].message(messages.FAIL)
+    message.about = SECOND
+    made.peers[THIRD].say(message)
+    return made
+
+
+@pytest.mark.parametrize(("epoch", "is_failed"), [(2, True), (4, False)])
+def test_a_failed_master_recovers_early_only_under_a_new_epoch(epoch: int, is_failed: bool) -> None:
+    made = stage_with_failed_master()
+    made.peers[SECOND].config_epoch = epoch
+    made.talk(TIMEOUT_MS)
+    assert made.cluster.topology.nodes[SECOND].is_failed == is_failed
+
+
+@pytest.mark.parametrize(("silence_ms", "ip"), [(0, "10.0.0.2"), (2 * TIMEOUT_MS, "10.0.0.9")])
+def test_gossip_moves_a_failed_node_only_if_that_node_is_silent(silence_ms: int, ip: str) -> None:
+    made = stage_with_failed_master()
+    second, third = made.peers[SECOND], made.peers[THIRD]
+    second.say(second.message(messages.PING))
+    second.answers = False
+    made.talk(silence_ms)
+    message = third.message(messages.PING)
+    message.gossip = [GossipEntry(SECOND, 0, 0, "10.0.0.9", 6379, 16379, MASTER)]
+    third.say(message)
+    assert made.cluster.topology.nodes[SECOND].ip == ip

@@ -11,7 +11,9 @@ which receivers accept without a vote. A refused connection is gossiped immediat
 within a few round trips of a crash.
 
 FAIL is cleared when the node answers again. A master with slots and replicas must first wait two node
-timeouts, in which a replica may take over.
+timeouts, in which a replica may take over. That wait ends when the master has a newer config epoch, because
+the master has then been promoted again. Otherwise its replicas would hold elections against a healthy master,
+and each election stops the writes of a synchronous shard.
 
 Source: the Redis Cluster specification, "Failure detection".
 """
@@ -117,13 +119,17 @@ class FailureDetector:
             self.topology.set_health(node, 0)
             self.listener.suspicion_changed(now_ms)
         if node.is_failed and self._may_clear_fail(node, now_ms):
-            log.warning("Clear FAIL state for node %s: it is reachable again.", node.node_id)
-            self.topology.set_health(node, 0)
-            self.file.mark_lazily()
-            self.listener.suspicion_changed(now_ms)
+            self.clear_fail(node, now_ms)
+
+    def clear_fail(self, node: ClusterNode, now_ms: int) -> None:
+        """Clear FAIL locally and notify the listener."""
+        log.warning("Clear FAIL state for node %s: it is reachable again.", node.node_id)
+        self.topology.set_health(node, 0)
+        self.file.mark_lazily()
+        self.listener.suspicion_changed(now_ms)
 
     def _may_clear_fail(self, node: ClusterNode, now_ms: int) -> bool:
-        if not node.owns_slots or not node.replicas:
+        if not node.owns_slots or not node.replicas or node.config_epoch > node.fail_epoch:
             return True
         return now_ms - node.fail_ms > self.state.config.cluster_node_timeout * FAIL_UNDO_TIMEOUTS
 
@@ -182,7 +188,7 @@ class FailureDetector:
     def fail(self, node: ClusterNode, now_ms: int) -> None:
         """Set FAIL locally and notify the listener."""
         self.topology.set_health(node, FAILED)
-        node.fail_ms = now_ms
+        node.fail_ms, node.fail_epoch = now_ms, node.config_epoch
         self.file.mark_lazily()
         self.listener.suspicion_changed(now_ms)
         self.listener.node_failed(node, now_ms)

@@ -189,10 +189,14 @@ class Membership:
         is_undisputed = is_well and not node.is_suspected and not node.ping_sent_ms and not node.reports
         if is_undisputed and node.pong_received_ms < entry.pong_received_ms <= now_ms + CLOCK_SKEW_MS_MAX:
             node.pong_received_ms = entry.pong_received_ms
-        if is_well and node.is_suspected:
+        if is_well and node.is_suspected and not self._reports_own_address(node, now_ms):
             # A sender older than Redis 7.2 knows only one port.
             ports = (entry.port or node.port, entry.tls_port or node.tls_port)
             self.move(node, entry.ip, ports, entry.bus_port)
+
+    def _reports_own_address(self, node: ClusterNode, now_ms: int) -> bool:
+        """Return whether a node's own PINGs arrive. After a restart, gossip may still have its old IP."""
+        return node.inbound is not None and now_ms - node.heard_ms < self.state.config.cluster_node_timeout
 
     # Forgetting.
 

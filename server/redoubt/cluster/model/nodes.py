@@ -71,6 +71,7 @@ class ClusterNode:
         self.heard_ms = 0
         self.answered_ms = 0  # the send time of the last answered PING
         self.fail_ms = 0
+        self.fail_epoch = 0  # the config epoch when FAIL was set
         self.is_refusing = False  # connections are refused, so the process is gone
         self.reports: dict[str, int] = {}  # failure reports: reporter ID -> time in ms
         # Elections.

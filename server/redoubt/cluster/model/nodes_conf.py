@@ -192,7 +192,7 @@ def _parse_node(number: int, words: list[str], now_ms: int) -> ClusterNode:
     except ValueError as error:
         raise CorruptNodes(f"line {number} of the cluster configuration: {error}") from error
     if flags & FAILED:
-        node.fail_ms = now_ms
+        node.fail_ms, node.fail_epoch = now_ms, node.config_epoch
     return node
 
 

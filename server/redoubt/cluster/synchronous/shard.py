@@ -15,6 +15,7 @@ import logging
 from typing import Final
 
 from redoubt.clients import pauses
+from redoubt.cluster.bus.failure_detector import FailureDetector
 from redoubt.cluster.failover.manual_failover import ManualFailover
 from redoubt.cluster.failover.write_fence import WriteFence
 from redoubt.cluster.model.roster import NONE, Group, Roster, parse_roster, parse_term
@@ -42,12 +43,15 @@ NO_CLAIM: Final = "this replica does not know its new master's slots yet. Try ag
 class SynchronousShard(QuorumHook):
     """This node's part in a synchronous shard."""
 
-    def __init__(self, member: Member, manual_failover: ManualFailover, fence: WriteFence) -> None:
+    def __init__(
+        self, member: Member, manual_failover: ManualFailover, fence: WriteFence, failures: FailureDetector
+    ) -> None:
         self.member = member
         self.state = member.state
         self.topology = member.topology
         self.manual_failover = manual_failover
         self.fence = fence
+        self.failures = failures
         self.takeover = Takeover(member, manual_failover)
         self.requests = Requests(member, manual_failover)
         self.leader: Leader | None = None
@@ -306,6 +310,10 @@ class SynchronousShard(QuorumHook):
             return f"the master sent an invalid roster: {line!r}"
         if not member.store(roster):
             return "the master's term is outdated, so the master may lack acknowledged writes"
+        if master.is_failed and 0 < member.data_term < roster.term:
+            # A master begins a term only while a majority of the voters hears it. Those voters refuse this
+            # replica, so further elections would only stop the master's writes again.
+            self.failures.clear_fail(master, self.state.now_ms)
         member.begin_stream(roster.term, start_offset, is_durable == "1")
         self.takeover.finish()
         return ""
