@@ -72,6 +72,7 @@ from redoubt_operator.plan.rollout.master_spread import spread_masters
 from redoubt_operator.plan.rollout.node_drain import move_masters_off_cordoned_nodes
 from redoubt_operator.plan.rollout.rolling_update import replace_outdated_pods
 from redoubt_operator.plan.rollout.topology_change import next_topology_step
+from redoubt_operator.plan.rollout.unformed_shards import update_unformed_shard
 from redoubt_operator.plan.scaling.autoscaling import autoscale, with_autoscaled_size
 from redoubt_operator.plan.scaling.hibernation import hibernate, should_hibernate
 from redoubt_operator.plan.scaling.open_slots import close_open_slots
@@ -224,7 +225,7 @@ def _repair_shard(
         fail_over_with_proof(view, shard, draft, now_s)
     elif shard.was_formed:
         fail_over(view, shard, draft, now_s)
-    else:
+    elif not update_unformed_shard(view, shard, draft, now_s):
         assign_first_master(view, shard, draft)
     report_unjoined(view, shard, draft, now_s)
     report_busy_members(shard, draft)
