@@ -58,16 +58,22 @@ async def find_login(kube: Kube, manifest: Json, words: list[str]) -> Login | No
 
 
 def _chosen_user(manifest: Json, words: list[str]) -> Json | None:
-    """Return the user that `--user` names, or the first administrator if `default` is disabled."""
+    """Return the user that `--user` names, or the least restricted user if `default` is disabled."""
     if not PASSWORD_OPTIONS.isdisjoint(words):
         return None
     listed = (manifest.get("spec") or {}).get("users") or ()
     users: list[Json] = [one for one in listed if one.get("passwordSecretName")]
     if "--user" in words[:-1]:
         return next((one for one in users if one["name"] == words[words.index("--user") + 1]), None)
-    return next(filter(_is_administrator, users), None) if is_default_disabled(manifest) else None
+    if not is_default_disabled(manifest):
+        return None
+    able = (one for one in users if {"~*", "+@all"} <= _rules(one))
+    return min(able, key=_has_denied_commands, default=None)
 
 
-def _is_administrator(user: Json) -> bool:
-    rules = split_rules(normal_form(split_rules(" ".join(user.get("acl") or ()))))
-    return {"~*", "+@all"} <= set(rules)
+def _has_denied_commands(user: Json) -> bool:
+    return any(rule.startswith("-") for rule in _rules(user))
+
+
+def _rules(user: Json) -> set[str]:
+    return set(split_rules(normal_form(split_rules(" ".join(user.get("acl") or ())))))
