@@ -48,6 +48,8 @@ LINK_DOWN_S: Final = 60.0  # Links reconnect within a second. A full sync does n
 UNREACHABLE_S: Final = 5.0  # A server that is unreachable for longer is reported.
 
 SIDECAR_HINT: Final = "Correct the container in spec.podTemplate, or in the webhook that injects it."
+# The fixed texts of kube-scheduler, in lower case, for obstacles that a new volume does not remove.
+NO_ROOM: Final = ("insufficient ", "too many pods", "free ports", "affinity rules", "topology spread")
 CREATING: Final = ("ContainerCreating", "PodInitializing")
 STUCK: Final = frozenset(
     {
@@ -139,7 +141,7 @@ def _report_stuck(view: ClusterView, shard: Shard, server: Server, draft: Draft,
         hint = "Check that kube-scheduler, or the scheduler in spec.podTemplate.schedulerName, is running."
     elif server.pod.unschedulable:
         hint = "Add node capacity, or change spec.placement, spec.resources or spec.storage."
-        if any(one.name == server.pod.claim and one.phase != "Pending" for one in shard.claims):
+        if _may_be_pinned(shard, server):
             case = "If the volume is on a node that will not return"
             hint += f" {retirement_hint(server, master_with_all_data(shard), case)}"
     elif server.pod.sidecar_problem:
@@ -156,6 +158,17 @@ def _report_stuck(view: ClusterView, shard: Shard, server: Server, draft: Draft,
             is_stalling=not is_creating,
         )
     )
+
+
+def _may_be_pinned(shard: Shard, server: Server) -> bool:
+    """Return whether its volume can be the reason why a Pod is unschedulable.
+
+    The scheduler names one obstacle for each node, so a pinned volume shows as soon as a node has room.
+    """
+    message = server.pod.unschedulable.lower()
+    if "volume" not in message and any(text in message for text in NO_ROOM):
+        return False
+    return any(one.name == server.pod.claim and one.phase != "Pending" for one in shard.claims)
 
 
 def _has_unwanted_volume(view: ClusterView, shard: Shard, server: Server) -> bool:

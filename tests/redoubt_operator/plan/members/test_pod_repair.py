@@ -128,3 +128,22 @@ def test_a_master_in_back_off_without_a_successor_is_not_deleted():
     world.now_s += 60
     world.kill("demo-0-0", down_for=5)
     assert kinds(look(world), DeletePod) == []
+
+
+@pytest.mark.parametrize(
+    ("message", "is_suggested"),
+    [
+        ("1 Insufficient cpu", False),
+        ("1 node(s) didn't satisfy existing pods anti-affinity rules", False),
+        ("1 node(s) didn't match pod topology spread constraints", False),
+        ("1 Insufficient cpu, 2 node(s) didn't match PersistentVolume's node affinity", True),
+        ("1 node(s) had untolerated taint(s)", True),
+    ],
+)
+def test_retiring_a_volume_is_suggested_only_if_the_volume_can_be_the_cause(message, is_suggested):
+    world = World({**LONE, "storage": {"size": "1Gi"}})
+    world._scheduled = lambda pod: replace(pod, unschedulable=message)
+    for _ in range(10):
+        world.reconcile()
+        world.step()
+    assert ("retired=true" in blocker_of(world, "PodCannotStart")["hint"]) == is_suggested
