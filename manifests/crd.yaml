@@ -5419,7 +5419,7 @@ spec:
                     description: Pod of the new master.
                   unavailableSeconds:
                     type: string
-                    description: Measured time in seconds without a serving master.
+                    description: Time in seconds without a serving master.
               lastSwitchover:
                 type: object
                 description: Most recent request through the `redoubt.dev/switchover` annotation.

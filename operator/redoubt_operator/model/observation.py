@@ -367,6 +367,10 @@ class MemberStatus:
     site_problem_message: str = ""
 
     @property
+    def is_serving(self) -> bool:
+        return self.phase is Phase.ASSIGNED and self.role is Role.MASTER and self.slots > 0
+
+    @property
     def is_blocked(self) -> bool:
         return self.synchronous_state == "blocked"
 
@@ -403,6 +407,8 @@ class KnownNode:
     slots: tuple[SlotRange, ...] = ()
     open_slots: tuple[str, ...] = ()  # [93-<-id] and [93->-id] as printed
     host: str = ""  # The announced hostname, or empty.
+    ping_sent_s: float = field(default=0.0, compare=False)  # The first unanswered PING, or 0.
+    pong_received_s: float = field(default=0.0, compare=False)  # Both are Unix times on the member's clock.
 
     @property
     def is_master(self) -> bool:
@@ -484,8 +490,7 @@ class Member:
 class Outage:
     """A measured period in which a shard had no serving master.
 
-    The outage begins when the connection to the master closes or the master is found dead. The outage ends
-    when any member is first observed serving. `ended_at_s` is None until then.
+    observe/outages.py defines both times. `ended_at_s` is None until a member is observed serving.
     """
 
     shard: int

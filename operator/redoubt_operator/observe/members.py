@@ -3,6 +3,9 @@
 All queries to a server go in one pipeline, and servers are queried concurrently, so unreachable servers cost
 one deadline together. A missing or invalid reply becomes `Unknown`, with the reason.
 
+The wait for a frozen master ends as soon as the servers have elected a new master, because the clients of a
+Service are waiting for this observation. Later observations give the old master the whole deadline again.
+
 Sources: the Redis documentation for CLUSTER NODES, and docs/development/protocol-extensions.md for REDOUBT
 STATUS.
 """
@@ -12,7 +15,8 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import MISSING, dataclass, fields, replace
+from contextlib import suppress
+from dataclasses import MISSING, dataclass, field, fields, replace
 from typing import Any, Final, get_type_hints
 
 from redoubt.resp.replies import MapReply, Reply
@@ -47,6 +51,15 @@ CONCURRENT_QUERIES_MAX: Final = 128
 # One slot's statistics take a server about 20 us, so one query delays its clients by at most 10 ms.
 SLOTS_PER_QUERY: Final = 512
 SLOT_STATS_DEADLINE_S: Final = 2.0
+ELECTION_POLL_S: Final = 0.1  # A healthy master replies before the first poll.
+
+
+@dataclass(frozen=True, slots=True)
+class LastMaster:
+    """The last known master of a shard."""
+
+    node_id: str
+    candidates: tuple[str, ...]  # The uids of the shard's other Pods.
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +72,8 @@ class Queries:
     users: frozenset[str] = frozenset()  # The ACL users to report.
     # The users to authenticate as, the most likely first. Empty means `default`.
     logins: tuple[str, ...] = ("",)
+    # By Pod uid. The failover candidates of these masters are polled while a master does not reply.
+    masters: Mapping[str, LastMaster] = field(default_factory=dict)
 
 
 async def query_all(
@@ -67,11 +82,23 @@ async def query_all(
     """Query all servers. Return the members in the order of the addresses, without samples."""
     gate = asyncio.Semaphore(CONCURRENT_QUERIES_MAX)
 
-    async def query_gated(address: Address) -> Member:
+    async def query_first(address: Address) -> Member | None:
+        async with gate:
+            return await _query_unless_replaced(pool, address, keyring, queries)
+
+    async def query_again(address: Address, first: Member | None) -> Member:
+        if first is None:
+            return _unreachable(address, "timed out")
+        if isinstance(first.status, Unknown):
+            return first
         async with gate:
             return await query_member(pool, address, keyring, queries)
 
-    return list(await asyncio.gather(*(query_gated(address) for address in addresses)))
+    found = await asyncio.gather(*map(query_first, addresses))
+    if all(found):
+        return list(filter(None, found))
+    # The other members may have replied before the election.
+    return list(await asyncio.gather(*map(query_again, addresses, found)))
 
 
 async def query_member(pool: ConnectionPool, address: Address, keyring: Keyring, queries: Queries) -> Member:
@@ -89,8 +116,7 @@ async def query_member(pool: ConnectionPool, address: Address, keyring: Keyring,
         connection = await pool.get(address, keyring)
         futures = connection.send_pipeline(tuple(commands))
     except (ConnectionFailed, CommandRefused) as error:
-        unknown = Unknown(str(error), time.time())
-        return Member(address.uid, unknown, unknown, unknown, _not_scraped())
+        return _unreachable(address, str(error))
     loop = asyncio.get_running_loop()
     ends_at_s = loop.time() + DEADLINE_S
     replies = [await _reply(connection, future, max(0.0, ends_at_s - loop.time())) for future in futures]
@@ -110,6 +136,43 @@ async def query_member(pool: ConnectionPool, address: Address, keyring: Keyring,
     if queries.slot_stats:
         return replace(member, slot_stats=await _query_slot_stats(connection, member))
     return member
+
+
+async def _query_unless_replaced(
+    pool: ConnectionPool, address: Address, keyring: Keyring, queries: Queries
+) -> Member | None:
+    """Query one server. Return None for a master that an election replaces before the master replies."""
+    master = queries.masters.get(address.uid)
+    if master is None:
+        return await query_member(pool, address, keyring, queries)
+    query = asyncio.create_task(query_member(pool, address, keyring, queries))
+    polls = [asyncio.create_task(_wait_until_elected(pool, uid, master)) for uid in master.candidates]
+    tasks: list[asyncio.Task[Member | None]] = [query, *polls]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        return query.result() if query.done() else done.pop().result()
+    finally:
+        for task in tasks:
+            task.cancel()
+
+
+async def _wait_until_elected(pool: ConnectionPool, uid: str, master: LastMaster) -> None:
+    """Wait until a candidate has slots and flags the master as FAIL. The master's query limits the wait."""
+    while True:
+        await asyncio.sleep(ELECTION_POLL_S)
+        with suppress(ConnectionFailed, CommandRefused):  # The candidate's own query reports a failure.
+            status = _parsed(await pool.existing(uid).call("REDOUBT", "STATUS"), status_of)
+            if isinstance(status, Unknown) or not status.is_serving:
+                continue
+            nodes = _parsed(await pool.existing(uid).call("CLUSTER", "NODES"), known_nodes)
+            known = () if isinstance(nodes, Unknown) else nodes
+            if any(one.node_id == master.node_id and one.is_failed and not one.slots for one in known):
+                return
+
+
+def _unreachable(address: Address, reason: str) -> Member:
+    unknown = Unknown(reason, time.time())
+    return Member(address.uid, unknown, unknown, unknown, _not_scraped())
 
 
 def _login(user: Any, sent: Any, keyring: Keyring) -> Seen[Login]:
@@ -197,7 +260,7 @@ def _text(value: Any) -> str:
 
 
 _STATUS_TYPES: Final = get_type_hints(MemberStatus)
-_STATUS_REQUIRED: Final = {field.name for field in fields(MemberStatus) if field.default is MISSING}
+_STATUS_REQUIRED: Final = {one.name for one in fields(MemberStatus) if one.default is MISSING}
 
 
 def status_of(reply: Reply) -> MemberStatus:
@@ -294,7 +357,7 @@ def slot_stats(reply: Reply) -> tuple[SlotStats, ...]:
 
 
 def _known_node(line: str) -> KnownNode:
-    node_id, address, flags, master_id, _, _, epoch, link_state, *slots = line.split(" ")
+    node_id, address, flags, master_id, ping_ms, pong_ms, epoch, link_state, *slots = line.split(" ")
     place, host, *_ = [*address.split(","), ""]
     endpoint, _, bus = place.partition("@")
     ip, _, port = endpoint.rpartition(":")
@@ -310,6 +373,8 @@ def _known_node(line: str) -> KnownNode:
         slots=tuple(_slot_range(text) for text in slots if text and not text.startswith("[")),
         open_slots=tuple(text for text in slots if text.startswith("[")),
         host=host,
+        ping_sent_s=int(ping_ms) / 1000,
+        pong_received_s=int(pong_ms) / 1000,
     )
 
 

@@ -14,7 +14,7 @@ import asyncio
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, Final, TypeAlias
 
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.resources import (
@@ -78,6 +78,9 @@ from redoubt_operator.resource.tls import PHASE_NAMES
 from redoubt_operator.resource.topology import Topology, optional_services
 from redoubt_operator.servers.connections import Address, ConnectionPool
 
+Masters: TypeAlias = Mapping[str, members.LastMaster]  # By Pod uid.
+NONE: Final[Masters] = {}
+
 
 @dataclass(frozen=True, slots=True)
 class ObservationResult:
@@ -131,7 +134,7 @@ class Observer:
             self._secret_watch.forget(key)
 
     async def observe(
-        self, manifest: Json, spec: ClusterSpec | InvalidSpec, lease_transitions: int
+        self, manifest: Json, spec: ClusterSpec | InvalidSpec, lease_transitions: int, masters: Masters = NONE
     ) -> ObservationResult:
         """Observe the cluster of this RedoubtCluster manifest."""
         meta = self._meta(manifest, spec)
@@ -163,7 +166,9 @@ class Observer:
         listed = ((SERVICES, services), (CONFIG_MAPS, config_maps), (BUDGETS, budgets))
         nodes, asked, warned, endpoints, conflicts, own = await asyncio.gather(
             self._nodes.observe(key, pods, _zone_label(spec)),
-            self._members(meta, queries_for(spec, status, passwords), pods, keyring),
+            self._members(
+                meta, replace(queries_for(spec, status, passwords), masters=masters), pods, keyring
+            ),
             warnings(self._kube, key.namespace, pods, claims),
             observe_endpoints(self._kube, manifest, pods, names_wanted(meta.name, 0, further)["Service"]),
             self._remaining_conflicts(key),
@@ -195,9 +200,8 @@ class Observer:
             archive=await observe_archive(self._kube, meta, spec, status),
             status=status,
         )
-        return ObservationResult(
-            self._with_unknown_since(key, seen), keyring, self.certificates.last_mounted(key)
-        )
+        mounted = self.certificates.last_mounted(key)
+        return ObservationResult(self._with_unknown_since(key, seen), keyring, mounted)
 
     async def _secrets(
         self, meta: ClusterMeta, spec: ClusterSpec | InvalidSpec

@@ -1,9 +1,11 @@
 """Measure how long a shard had no serving master, for `lastFailover` and the metrics.
 
 An outage starts when the connection to the serving master closes. If the connection stays open (a frozen
-process, a lost host), the outage starts at the first reconcile that finds no serving master. The outage ends
-at the first reconcile that finds one again. The error is therefore the time between two reconciles, which is
-`POLL_INTERVAL_S` during an outage.
+process, a lost host), the operator notices seconds later. The start then comes from the PING times in the
+members' CLUSTER NODES, or else from the first reconcile that finds no serving master.
+
+The outage ends at the first reconcile that finds a serving master again. Servers do not report the time of a
+promotion, so an election that completed before the operator noticed is taken to last at most `ELECTED_S`.
 
 If the same process turns out to be still serving, only the operator had lost contact, and the outage is
 discarded. Times are Unix seconds.
@@ -28,6 +30,8 @@ from redoubt_operator.model.observation import (
 POLL_INTERVAL_S: Final = 0.1
 # A longer outage is waiting for something slower than an election, so fast polling does not help.
 POLL_DURATION_S: Final = 15.0
+# From the first unanswered PING: `cluster-node-timeout` in resource/directives.py, and 1 s for the votes.
+ELECTED_S: Final = 4.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +43,8 @@ class _Serving:
     started_at_s: float
     uptime_s: float
     config_epoch: int
+    node_id: str
+    seen_at_s: float
 
 
 class Outages:
@@ -47,7 +53,7 @@ class Outages:
     def __init__(self) -> None:
         self._serving: dict[int, _Serving] = {}
         self._outages: dict[int, Outage] = {}
-        # When the connection to each serving master closed, until the next observation explains it.
+        # When the connection to each serving master closed, until a master is observed again.
         self._ended: dict[int, float] = {}
 
     def all(self) -> tuple[Outage, ...]:
@@ -66,6 +72,10 @@ class Outages:
         """Return whether a Pod was a serving master when it was last observed."""
         return any(serving.pod_uid == pod_uid for serving in self._serving.values())
 
+    def master_ids(self) -> dict[str, str]:
+        """Return the node ID of each shard's last serving master, by Pod uid."""
+        return {serving.pod_uid: serving.node_id for serving in self._serving.values()}
+
     def connection_closed(self, pod_uid: str, at_s: float) -> bool:
         """Record that the connection to a Pod closed. Return whether the Pod was a serving master."""
         for shard, serving in self._serving.items():
@@ -83,9 +93,9 @@ class Outages:
         for shard in sorted(set(self._serving) | set(masters)):
             found = masters.get(shard)
             if found is None:
-                self._open(shard, now_s)
+                self._open(seen, shard, now_s)
             else:
-                self._close(shard, found, now_s)
+                self._close(seen, shard, found, now_s)
 
     def _drop_drained(self, seen: Observation, pods: tuple[Pod, ...]) -> None:
         """Forget masters that have migrated all their slots away. Their shards have no outage."""
@@ -100,30 +110,53 @@ class Outages:
                 if shard in self._outages and self._outages[shard].ended_at_s is None:
                     del self._outages[shard]
 
-    def _open(self, shard: int, now_s: float) -> None:
+    def _open(self, seen: Observation, shard: int, now_s: float) -> None:
         lasting = self._outages.get(shard)
+        began_at_s, _ = _period(seen, self._serving[shard], self._ended.get(shard), now_s)
         if lasting is not None and lasting.ended_at_s is None:
-            return
-        began_at_s = self._ended.pop(shard, now_s)
+            began_at_s = min(began_at_s, lasting.began_at_s)
         self._outages[shard] = Outage(shard, began_at_s, None, from_pod=self._serving[shard].pod)
 
-    def _close(self, shard: int, found: _Serving, now_s: float) -> None:
+    def _close(self, seen: Observation, shard: int, found: _Serving, now_s: float) -> None:
         before = self._serving.get(shard)
         self._serving[shard] = found
-        ended_at_s = self._ended.pop(shard, None)
+        closed_at_s = self._ended.pop(shard, None)
         lasting = self._outages.get(shard)
         is_open = lasting is not None and lasting.ended_at_s is None
         if before is None or _is_same_run(before, found):
             if is_open:
                 del self._outages[shard]
             return
+        began_at_s, ended_at_s = _period(seen, before, closed_at_s, now_s)
         if is_open:
             assert lasting is not None
-            self._outages[shard] = replace(lasting, ended_at_s=now_s, to_pod=found.pod)
-        elif before.pod_uid != found.pod_uid or ended_at_s is not None:
+            began_at_s = min(began_at_s, lasting.began_at_s)
+            self._outages[shard] = replace(lasting, began_at_s=began_at_s, ended_at_s=now_s, to_pod=found.pod)
+        elif before.pod_uid != found.pod_uid or closed_at_s is not None:
             # The master changed between two observations. A switchover closes no connection beforehand.
-            began_at_s = now_s if ended_at_s is None else ended_at_s
-            self._outages[shard] = Outage(shard, began_at_s, now_s, before.pod, found.pod)
+            self._outages[shard] = Outage(shard, began_at_s, ended_at_s, before.pod, found.pod)
+
+
+def _period(
+    seen: Observation, master: _Serving, closed_at_s: float | None, now_s: float
+) -> tuple[float, float]:
+    """Return when a master failed, and when an unobserved election ended. Both default to `now_s`.
+
+    The master failed between its last PONG to any member and the next PING. The operator's own observations
+    limit the effect of a member's wrong clock.
+    """
+    if closed_at_s is not None:
+        return closed_at_s, now_s
+    views = (one.nodes for one in seen.members if not isinstance(one.nodes, Unknown))
+    reports = [one for nodes in views for one in nodes if one.node_id == master.node_id]
+    if not any(one.is_master and one.is_suspected for one in reports):
+        return now_s, now_s
+    pong_s = max(one.pong_received_s for one in reports)
+    ping_s = min((one.ping_sent_s for one in reports if one.ping_sent_s >= pong_s > 0), default=None)
+    if ping_s is None:
+        return now_s, now_s
+    pong_s, ping_s = max(pong_s, master.seen_at_s), max(ping_s, master.seen_at_s)
+    return min((pong_s + ping_s) / 2, now_s), min(ping_s + ELECTED_S, now_s)
 
 
 def _is_same_run(before: _Serving, found: _Serving) -> bool:
@@ -147,7 +180,9 @@ def _serving_masters(seen: Observation, pods: tuple[Pod, ...], now_s: float) -> 
         # Two masters may briefly claim the shard. The higher config epoch wins.
         if other is None or status.config_epoch > other.config_epoch:
             uptime_s = status.uptime_ms / 1000
-            masters[pod.shard] = _Serving(pod.uid, pod.name, now_s - uptime_s, uptime_s, status.config_epoch)
+            masters[pod.shard] = _Serving(
+                pod.uid, pod.name, now_s - uptime_s, uptime_s, status.config_epoch, status.node_id, now_s
+            )
     return masters
 
 
@@ -155,10 +190,4 @@ def _serving_status(member: Member | None) -> MemberStatus | None:
     if member is None or isinstance(member.status, Unknown):
         return None
     status = member.status
-    is_serving = (
-        status.role is Role.MASTER
-        and status.phase is Phase.ASSIGNED
-        and status.slots > 0
-        and not status.loading
-    )
-    return status if is_serving else None
+    return status if status.is_serving and not status.loading else None

@@ -11,7 +11,7 @@ import asyncio
 from collections.abc import Collection
 from typing import Final
 
-from redoubt_operator.model.observation import MemberStatus, Phase, Role
+from redoubt_operator.model.observation import MemberStatus
 from redoubt_operator.observe.members import status_of
 from redoubt_operator.observe.outages import POLL_DURATION_S
 from redoubt_operator.servers.connections import CommandRefused, ConnectionFailed, ConnectionPool
@@ -27,7 +27,7 @@ async def wait_for_promotion(
     ends_at_s = loop.time() + within_s
     while members and loop.time() < ends_at_s:
         answers = await asyncio.gather(*(_status(pool, uid) for uid in members))
-        if any(one is not None and _serves(one) for one in answers):
+        if any(one is not None and one.is_serving for one in answers):
             return True
         await asyncio.sleep(POLL_INTERVAL_S)
     return False
@@ -38,7 +38,3 @@ async def _status(pool: ConnectionPool, uid: str) -> MemberStatus | None:
         return status_of(await pool.existing(uid).call("REDOUBT", "STATUS"))
     except (ConnectionFailed, CommandRefused, ValueError, TypeError):
         return None  # The next reconcile reports the failure.
-
-
-def _serves(status: MemberStatus) -> bool:
-    return status.phase is Phase.ASSIGNED and status.role is Role.MASTER and status.slots > 0

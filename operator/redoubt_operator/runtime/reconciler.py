@@ -34,6 +34,7 @@ from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import ApiRefusal, ConfigRefusal, Observation, Role, Unknown
 from redoubt_operator.model.user_requests import UserRequests
 from redoubt_operator.observe import projection
+from redoubt_operator.observe.members import LastMaster
 from redoubt_operator.observe.observer import Observer, statuses
 from redoubt_operator.observe.outages import Outages
 from redoubt_operator.observe.scrapes import Monitor, ScrapeTarget
@@ -73,6 +74,17 @@ class _Cluster:
     refusals: dict[tuple[str, tuple[str, ...]], ConfigRefusal] = field(default_factory=dict)
     # The requests that the API refused in the last reconcile.
     api_refusals: tuple[ApiRefusal, ...] = ()
+
+    def masters(self) -> dict[str, LastMaster]:
+        """Return the last known masters, by Pod uid."""
+        uids: dict[int | None, list[str]] = {}
+        for uid, shard in self.shards.items():
+            uids.setdefault(shard, []).append(uid)
+        return {
+            uid: LastMaster(node_id, tuple(one for one in uids[self.shards[uid]] if one != uid))
+            for uid, node_id in self.outages.master_ids().items()
+            if uid in self.shards
+        }
 
     def note_refusals(self, failures: Sequence[Failure]) -> None:
         """Keep the refusals from servers and from the API for the next plan."""
@@ -168,7 +180,7 @@ class Reconciler:
         if projection.has_new_spec(manifest):
             # A key written to another database just before the edit must block the topology change.
             await self._monitor.catch_up(key, must_be_new=projection.has_new_topology(manifest))
-        observed = await self._observer.observe(manifest, spec, self._lease_transitions())
+        observed = await self._observer.observe(manifest, spec, self._lease_transitions(), cluster.masters())
         now_s = time.time()
         cluster.outages.update(observed.seen, now_s)
         observed = replace(

@@ -198,7 +198,7 @@ async def connect(
         raise ConnectionFailed(CONNECTION_REFUSED) from None
     except OSError as error:
         raise ConnectionFailed(f"cannot connect: {error.strerror or error}") from error
-    except CommandRefused:
+    except (CommandRefused, asyncio.CancelledError):
         connection.close()
         raise
     return connection

@@ -11,7 +11,7 @@ from redoubt_operator.model.keyring import Keyring
 from redoubt_operator.model.names import PORT_CLIENT
 from redoubt_operator.model.observation import KnownNode, MemberStatus, Phase, Role, Unknown
 from redoubt_operator.model.slots import SlotRange
-from redoubt_operator.observe.members import Queries, known_nodes, query_all, status_of
+from redoubt_operator.observe.members import LastMaster, Queries, known_nodes, query_all, status_of
 from redoubt_operator.servers.connections import DEADLINE_S, Address, ConnectionPool
 from tests.redoubt_operator.fake_api import run
 from tests.redoubt_operator.fake_server import NODE_ID, PASSWORD, free_address, server, status_reply
@@ -117,5 +117,28 @@ def test_silent_refusing_and_failing_servers_are_unknown_each_with_its_reason() 
             assert isinstance(members[0].nodes, Unknown) and members[0].nodes.reason == "timed out"
             assert isinstance(members[2].nodes, tuple)
             links.close()
+
+    run(scenario())
+
+
+@pytest.mark.parametrize("silent_from", ["AUTH", "REDOUBT"])
+@pytest.mark.parametrize(("flags", "is_elected"), [("master,fail", True), ("master", False)])
+def test_an_election_ends_the_wait_for_a_master_but_a_switchover_does_not(
+    silent_from: str, flags: str, is_elected: bool
+) -> None:
+    async def scenario() -> None:
+        async with server() as frozen, server() as sibling:
+            frozen.silent_from = silent_from
+            sibling.replies["REDOUBT STATUS"] = status_reply(role="replica", slots=0)
+            nodes = f"old-id :0@0 {flags} - 0 0 2 connected".encode()
+            promoted = {"REDOUBT STATUS": status_reply(), "CLUSTER NODES": nodes}
+            loop, pool = asyncio.get_running_loop(), ConnectionPool(lambda _: None)
+            loop.call_later(0.25, sibling.replies.update, promoted)
+            addresses = [Address("old", frozen.ip, PORT_CLIENT), Address("new", sibling.ip, PORT_CLIENT)]
+            queries, begun_s = Queries(masters={"old": LastMaster("old-id", ("new",))}), loop.time()
+            old, new = await query_all(pool, addresses, Keyring([PASSWORD]), queries)
+            assert (loop.time() - begun_s < 0.8 * DEADLINE_S) == is_elected
+            assert isinstance(old.status, Unknown) and (new.status == SERVING) == is_elected
+            pool.close()
 
     run(scenario())

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
+import pytest
+
 from redoubt_operator.model.observation import (
     ClusterMeta,
     Member,
@@ -13,6 +17,7 @@ from redoubt_operator.model.observation import (
     Role,
     Unknown,
 )
+from redoubt_operator.observe.members import known_nodes
 from redoubt_operator.observe.outages import POLL_DURATION_S, POLL_INTERVAL_S, Outages
 
 META = ClusterMeta("ns", "cache", "uid", 1)
@@ -132,3 +137,43 @@ def test_a_slow_observation_of_the_same_process_is_no_failover() -> None:
     outages.update(seen(a=GONE), 110)
     outages.update(seen(a=serving(0, 200)), 203)
     assert outages.all() == ()
+
+
+def reported(observation: Observation, *reports: tuple[str, int, int]) -> Observation:
+    """Add a peer for each report about the first master: flags, unanswered PING and last PONG in seconds."""
+    lines = (f"n :0@0 {flags} - {ping_s}000 {pong_s}000 1 connected" for flags, ping_s, pong_s in reports)
+    peers = (Member("peer", replica(), known_nodes(line.encode()), {}, GONE) for line in lines)
+    return replace(observation, members=(*observation.members, *peers))
+
+
+@pytest.mark.parametrize(
+    ("reports", "now_s", "period"),
+    [
+        pytest.param([("master,fail", 131, 130)], 134.5, (130.5, 134.5), id="freeze"),
+        pytest.param([("master,fail", 131, 130)], 190, (130.5, 135), id="late reconcile"),
+        pytest.param(
+            [("master,fail", 111, 110), ("master,fail", 131, 130)], 135, (130.5, 135), id="isolated peer"
+        ),
+        pytest.param([("master,fail", 31, 30)], 104, (100, 104), id="slow clock"),
+        pytest.param([("master,fail", 231, 230)], 135, (135, 135), id="fast clock"),
+        pytest.param([("master", 131, 130)], 132, (132, 132), id="switchover"),
+        pytest.param([("slave,fail", 131, 130)], 140, (140, 140), id="freeze after a switchover"),
+    ],
+)
+def test_peers_date_an_outage_that_no_reconcile_saw(reports, now_s, period) -> None:
+    outages = Outages()
+    outages.update(seen(a=serving(0, 100), b=replica()), 100)
+    outages.update(reported(seen(a=GONE, b=serving(0, now_s, epoch=2)), *reports), now_s)
+    assert outages.all() == (Outage(0, *period, "cache-a", "cache-b"),)
+
+
+@pytest.mark.parametrize(("closed_at_s", "began_at_s"), [(None, 130.5), (130.9, 130.9)])
+def test_peers_date_an_open_outage_unless_the_connection_closed(closed_at_s, began_at_s) -> None:
+    outages = Outages()
+    outages.update(seen(a=serving(0, 100), b=replica()), 100)
+    if closed_at_s:
+        outages.connection_closed("a", closed_at_s)
+    outages.update(reported(seen(a=GONE, b=replica()), ("master", 131, 130)), 133)
+    outages.update(reported(seen(a=GONE, b=replica()), ("master,fail?", 131, 130)), 149)
+    outages.update(seen(b=serving(0, 150, epoch=2)), 150)
+    assert outages.all() == (Outage(0, began_at_s, 150, "cache-a", "cache-b"),)

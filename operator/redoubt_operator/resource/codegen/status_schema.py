@@ -373,7 +373,9 @@ def _last_failover_schema() -> Schema:
             "at": text("Time when the new master started serving."),
             "from": text("Pod of the old master."),
             "to": text("Pod of the new master."),
-            "unavailableSeconds": text("Measured time in seconds without a serving master."),
+            "unavailableSeconds": text(
+                "Time in seconds without a serving master. An estimate if the master froze or was cut off."
+            ),
         },
     }
 
