@@ -39,7 +39,7 @@ spec:
   auth:
     defaultUser: Disabled
   users:
-    - name: admin  # Keep first, for `kubectl redoubt connect`.
+    - name: admin  # For `kubectl redoubt connect`.
       passwordSecretName: admin-password
       acl: ["~*", "&*", "+@all"]
     - name: app
