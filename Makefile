@@ -17,7 +17,7 @@ FAST := not process and not differential and not cluster and not slow
 NATIVE := $(addprefix tests/redoubt/,data resp core scripting runtime/test_monotonic.py runtime/test_network.py runtime/test_poller.py runtime/test_readiness.py runtime/test_receiving.py runtime/test_sending.py)
 .DEFAULT_GOAL := help
 # Images of Python set it for containers. Here each of many short processes would compile the same sources:
-# a server starts in 0.2 s of processor time instead of 0.6, and the tests are imported in 5 s instead of 14.
+# a server starts in 0.2 s of CPU time instead of 0.6, and the tests are imported in 5 s instead of 14.
 unexport PYTHONDONTWRITEBYTECODE
 .PHONY: help install compiled demo docs test proof check format mutants soak chaos bench bench-server bench-operator bench-scale image release-check clean
 
