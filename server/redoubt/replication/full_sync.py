@@ -20,7 +20,12 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.replica_guard import NEEDS_MODULES
 from redoubt.persist.codec.formats import NEEDS_LONG_BACK_LENGTHS, PROBE
-from redoubt.persist.snapshot.forkless import LONG_SLICE_BYTES, begin_snapshot
+from redoubt.persist.snapshot.forkless import (
+    CATCH_UP_US,
+    LONG_SLICE_BYTES,
+    begin_snapshot,
+    deferred_bytes_max,
+)
 from redoubt.replication.peer import SENDING, SERVED, Peer, SyncProgress
 
 if TYPE_CHECKING:
@@ -102,11 +107,21 @@ class FullSync(SyncProgress):
         return None if self._reads_long_back_lengths else self.snapshot.long_back_length_key()
 
     def _catch_up(self) -> None:
-        """Serialize queued values beyond a share of the limits, which only a slow link may approach."""
+        """Serialize queued values beyond a share of the limits, which only a slow link may approach.
+
+        The output stays in memory until the links take it, so the output has a limit too. Otherwise, the
+        entries behind a large value would cause a copy of that whole value.
+        """
         limit = self.state.config.client_output_buffer_limit["replica"]
         limits = [size_bytes for size_bytes in (limit.soft_bytes, limit.hard_bytes) if size_bytes]
-        while 0 < min(limits, default=0) // 2 < self.snapshot.own_bytes:
-            self.snapshot.write_queued()
+        share = min(limits, default=0) // 2
+        snapshot, clock_us = self.snapshot, self.state.latency.clock_us
+        if not 0 < share < snapshot.own_bytes:
+            return
+        pending_max = min(share, deferred_bytes_max(self.state) or share)
+        until_us = clock_us() + CATCH_UP_US
+        while share < snapshot.own_bytes and snapshot.pending_bytes < pending_max and clock_us() < until_us:
+            snapshot.write_queued()
 
     def pending_bytes(self) -> int:
         """Return the size of the snapshot's unsent output and of its copies."""

@@ -1,7 +1,7 @@
 """Large values are written in steps, and as they were when the snapshot began."""
 
 import gc
-from itertools import count, pairwise
+from itertools import chain, count, pairwise, repeat
 from random import Random
 
 import pytest
@@ -190,7 +190,7 @@ def test_what_waits_behind_a_value_and_what_it_keeps_is_counted():
 def test_a_save_holds_no_more_than_maxmemory_leaves(maxmemory, held_max):
     _, client, state = server_with(words=("--maxmemory", str(maxmemory)))
     run(client, [["SET", number, b"old " * 25_000] for number in range(38)])
-    state.latency.clock_us = count(0, 10**6).__next__
+    state.latency.clock_us = chain([0], repeat(10**6)).__next__  # The regular slice ends after one step.
     snapshot, expected = begin_snapshot(state), held_by(state)
     file = SlicedFile(state, "file", snapshot, syncs_early=False)
     run(client, [["SET", number, b"new " * 25_000] for number in range(38)])
@@ -204,7 +204,6 @@ def test_a_save_hurries_so_that_new_keys_take_no_more_than_maxmemory_leaves():
     harness, client, state = server_with()
     run(client, [["MSET", *range(20_000)]])
     run(client, [["CONFIG", "SET", "maxmemory", int(client.info("memory")["used_memory"]) + 200_000]])
-    state.latency.clock_us = count(0, 10**6).__next__
     expected = held_by(state)
     client.ask("BGSAVE")
     snapshot, most = harness.node.dump.background.file.snapshot, 0

@@ -24,7 +24,7 @@ from redoubt.data.vector_sets.shape import Q8, Element, Shape
 from redoubt.data.vector_sets.value import VectorSet
 from redoubt.data.work import finish
 from redoubt.persist.codec.checksum import crc64
-from redoubt.persist.snapshot.forkless import begin_snapshot
+from redoubt.persist.snapshot.forkless import CATCH_UP_US
 from redoubt.resp.replies import OK, CommandError, ErrorReply, encode_command
 from testbed.processes import ServerProcess, free_port, server_command, until
 from tests.redoubt.data.knn.test_vector_memory import Budget
@@ -136,11 +136,16 @@ def test_a_snapshot_without_memory_for_the_links_has_all_vectors_and_a_chain(fil
 
 
 def test_a_snapshot_that_must_catch_up_does_not_derive_all_links_at_once(filled):
-    filled.send(b"".join(encode_command(addition(number)) for number in range(COUNT, 2 * COUNT)))
-    snapshot, results = begin_snapshot(filled.session.state), []
-    while not snapshot.is_done:
-        results.append(snapshot.advance_briefly())
-    assert False in results
+    harness = filled.harness
+    filled.ask("CONFIG", "SET", "maxmemory", int(filled.info("memory")["used_memory"]) + 100_000)
+    harness.node.state.latency.clock_us = itertools.count(0, CATCH_UP_US // 10).__next__
+    filled.ask("BGSAVE")
+    file = harness.node.dump.background.file
+    filled.pipeline(*[f"VREM v {number}" for number in range(1, COUNT)])
+    harness.advance(3)
+    assert file.size_bytes < 1000 and file.snapshot.held_bytes > 100_000
+    harness.advance(3000)
+    assert Harness(files=harness.files).connect().ask("VCARD", "v") == COUNT
 
 
 @pytest.mark.parametrize(("sets", "elements"), [(200, 1), (1, 500)])

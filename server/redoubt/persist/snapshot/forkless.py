@@ -50,9 +50,9 @@ CHUNK_BYTES: Final = 1024 * 1024
 # The size and time limits of a slice. This many bytes take 0.2 ms for long values and 5 ms for counters.
 SLICE_BYTES: Final = 128 * 1024
 SLICE_US: Final = 1_000
-# A vector set derives its links for seconds before its first output. A snapshot that must catch up lets the
-# event loop run after this many steps, or the other nodes would suspect this node.
-STEPS_WITHOUT_OUTPUT_MAX: Final = 512
+# A snapshot that must catch up lets the event loop run after this time, or the other nodes would suspect this
+# node. Output that waits behind a large value is freed only at the end of that value, which can take minutes.
+CATCH_UP_US: Final = 200_000
 # Long values get larger slices. Otherwise a save would spend a fifth of its time copying and the rest
 # waiting.
 LONG_SLICE_BYTES: Final = 1024 * 1024
@@ -213,25 +213,14 @@ class Snapshot:
     def advance(self, bytes_wanted: int) -> None:
         """Serialize until `bytes_wanted` are pending or the snapshot is done."""
         while not self.is_done and self.pending_bytes < bytes_wanted:
-            self._write_next()
-
-    def advance_briefly(self) -> bool:
-        """Serialize until there is more output. Return False if a value needs too many steps for that."""
-        pending_bytes, steps = self.pending_bytes, 0
-        while not self.is_done and self.pending_bytes == pending_bytes:
-            if not (self._queue.is_empty() and self._cursors):
-                steps += 1
-                if steps > STEPS_WITHOUT_OUTPUT_MAX:
-                    return False
-            self._write_next()
-        return True
+            self.write_next()
 
     def write_slice(self, clock_us: Callable[[], int]) -> None:
         """Serialize for one time slice."""
         until_us = clock_us() + SLICE_US
         bytes_max = SLICE_BYTES
         while not self.is_done and self.pending_bytes < bytes_max:
-            self._write_next()
+            self.write_next()
             if clock_us() + max(0, self.pending_bytes // PASSED_BYTES_PER_US - PASSING_US) >= until_us:
                 break
             if not self._queue.is_empty():
@@ -241,7 +230,8 @@ class Snapshot:
         """Serialize one step of the queued values, which turns held bytes into pending bytes."""
         self._collect(self._queue.step())
 
-    def _write_next(self) -> None:
+    def write_next(self) -> None:
+        """Do one step, which may have no output: a vector set first derives all its links."""
         if not self._queue.is_empty():
             self._collect(self._queue.step())
         elif not self._cursors and self.index_images is not None:

@@ -6,7 +6,8 @@ delayed them by up to 0.7 s. Clients get only half of the time within and betwee
 while writes make the snapshot hold memory.
 
 A snapshot that exceeds its share of the free memory keeps writing until it is within that share. A pause is
-better than an OOM kill, and works on a replica too, which cannot slow its writers.
+better than an OOM kill, and works on a replica too, which cannot slow its writers. The event loop still runs
+after each `CATCH_UP_US`. If the writes of those iterations approach a hard limit, the governor holds them.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.interfaces import FileJob, RemoveFile, WriteFile
 from redoubt.persist.snapshot.forkless import (
+    CATCH_UP_US,
     CHUNK_BYTES,
     SLICE_BYTES,
     Snapshot,
@@ -50,6 +52,8 @@ class SlicedFile:
         # The limits of the queued values and of the keys to skip. 0 is no limit.
         self._held_bytes_max = 0
         self._skipped_bytes_max = 0
+        # When catching up stops until the next slice, or 0 if the snapshot has kept up since the last slice.
+        self._catch_up_until_us = 0
         self._measure_room()
 
     def advance(self, job: FileJob) -> None:
@@ -60,6 +64,7 @@ class SlicedFile:
         keys_before = snapshot.keys_written
         snapshot.write_slice(state.latency.clock_us)
         self._measure_room()
+        self._catch_up_until_us = 0
         self._catch_up()
         pause_ms = 0
         is_within_bucket = snapshot.keys_written == keys_before
@@ -96,8 +101,12 @@ class SlicedFile:
         """Serialize up to a chunk while the snapshot is over a limit. `spill` runs again after a write."""
         snapshot = self.snapshot
         while not snapshot.is_done and snapshot.pending_bytes < CHUNK_BYTES and self._is_behind():
-            if not snapshot.advance_briefly():
+            now_us = self.state.latency.clock_us()
+            if not self._catch_up_until_us:
+                self._catch_up_until_us = now_us + CATCH_UP_US
+            elif now_us >= self._catch_up_until_us:
                 return
+            snapshot.write_next()
 
     def _is_behind(self) -> bool:
         """Return whether queued values, or the keys to skip, take more than their share.
