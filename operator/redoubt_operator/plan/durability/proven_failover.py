@@ -80,8 +80,9 @@ def _is_turn_of_successor(now_s: float) -> bool:
     """Return whether to propose the successor when both the candidate and the successor have refused.
 
     A server updates its refusal only when it is proposed, so either refusal may be outdated, and asking only
-    one server could block the shard forever. The status does not record the last proposal. Each round of
-    the clock therefore gives its first turn to the successor, and its second turn to the candidate.
+    one server could block the shard forever. Asking both at once would let each supersede the other's term.
+    A server also drops an attempt that is not repeated, so a turn must span consecutive reconciles. Each
+    round of the clock gives its first turn to the successor, and its second turn to the candidate.
     """
     elapsed_in_round_s = now_s % ROUND_S
     return elapsed_in_round_s < TURN_S
