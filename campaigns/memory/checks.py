@@ -24,6 +24,11 @@ QUIET_S: Final = 0.15
 QUIET_INTERVALS: Final = 3
 # An empty server uses less than this share of maxmemory.
 EMPTY: Final = 0.1
+# Readers get at most one margin on a full server, and less until the gaps of the latest writes are reclaimed.
+# A value above this size may therefore be refused, but must be readable soon without a deletion.
+ALWAYS_READABLE_BYTES: Final = 2 << 20
+READABLE_S_MAX: Final = 5.0
+REFUSED_READ: Final = b"-OOM the reply does not fit in the memory limit"
 
 
 def check_contents(data: Dataset) -> None:
@@ -80,9 +85,22 @@ def _check_series(data: Dataset, series: Series) -> None:
         master.client.begin(reads)
         replica.client.begin(reads)
         on_master, on_replica = master.client.finish(), replica.client.finish()
+        if kind.size_bytes > ALWAYS_READABLE_BYTES:
+            on_master = _retry_if_refused(master, reads, on_master)
+            on_replica = _retry_if_refused(replica, reads, on_replica)
         _check_replies(master, series, batch, on_master, may_be_evicted=data.settings.evicts)
         if on_replica != on_master:
             _check_replies(replica, series, batch, on_replica, may_be_evicted=False)
+
+
+def _retry_if_refused(member: Member, read: bytes, reply: bytes) -> bytes:
+    """Return the first reply that is not a refusal, or the last refusal."""
+    deadline = time.monotonic() + READABLE_S_MAX
+    while reply.startswith(REFUSED_READ) and time.monotonic() < deadline:
+        print(f"  {member.name} refused a large read, which is repeated")
+        time.sleep(READABLE_S_MAX / 5)
+        reply = member.client.exchange(read)
+    return reply
 
 
 def _check_replies(

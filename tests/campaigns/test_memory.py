@@ -11,15 +11,16 @@ from random import Random
 
 import pytest
 
+from campaigns.memory import checks
 from campaigns.memory.campaign import Options, run_round
 from campaigns.memory.checks import check_contents
-from campaigns.memory.client import Violation
+from campaigns.memory.client import Violation, encode
 from campaigns.memory.drift import SteadyShard
 from campaigns.memory.limits import Cgroup, Limit, find_cgroup_parent
 from campaigns.memory.member import Settings
 from campaigns.memory.round import Round
 from campaigns.memory.trend import DESCRIPTORS, RSS, trends
-from campaigns.memory.values import MIXTURE, Strings
+from campaigns.memory.values import MIXTURE, JsonDocuments, Strings
 from redoubt_operator.resource.spec import ClusterSpec, Resources
 from testbed.processes import server_command
 
@@ -108,6 +109,17 @@ def test_a_lost_changed_or_additional_key_is_a_violation(
     round.data.apply(series, [(index, 1) for index in series.extend(3)])
     round.shard.master.client.must(*(word.format(key=series.kind.key(1).decode()) for word in command))
     with pytest.raises(Violation, match=error):
+        check_contents(round.data)
+
+
+def test_a_large_value_that_stays_unreadable_is_a_violation(round, monkeypatch):
+    monkeypatch.setattr(checks, "READABLE_S_MAX", 0.1)
+    series = round.data.new_series(JsonDocuments, 3_000_000)
+    round.data.apply(series, [(index, 1) for index in series.extend(1)])
+    check_contents(round.data)
+    refused = encode("EVAL_RO", "return {err = ARGV[1]}", 0, checks.REFUSED_READ[1:])
+    monkeypatch.setattr(series.kind, "read", lambda index, variant: refused)
+    with pytest.raises(Violation, match="the reply does not fit"):
         check_contents(round.data)
 
 
