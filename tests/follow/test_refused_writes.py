@@ -79,6 +79,21 @@ def test_a_duplicate_that_redis_replicates_adds_no_entry() -> None:
             assert not follow.cut_over().get("refusedCommands")
 
 
+@pytest.mark.parametrize("target_process", [server_process, redis_process])
+def test_a_trim_of_acknowledged_entries_keeps_the_highest_deleted_id(target_process) -> None:
+    """The trim replicates as XDEL and as an XSETID that the target ignores from a client."""
+    with server_process(*AT_ONCE) as source, target_process(*AT_ONCE) as target:
+        for line in ("XADD s 1 f v", "XADD s 2 f v", "XGROUP CREATE s g 0"):
+            ask(source, *line.split())
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            for line in ("XREADGROUP GROUP g c STREAMS s >", "XACK s g 2", "XTRIM s MAXLEN 0 ACKED"):
+                ask(source, *line.split())
+            follow.cut_over()
+        info = ask(target, "XINFO", "STREAM", "s")
+        assert [info[info.index(name) + 1] for name in (b"length", b"max-deleted-entry-id")] == [1, b"0-0"]
+
+
 def test_a_restart_makes_up_for_a_write_that_failed_before_it() -> None:
     with redis_process(*AT_ONCE) as source, server_process(*AT_ONCE) as target:
         ask(source, "SET", "a", 0)

@@ -201,8 +201,11 @@ class Applier:
         name = call[0].upper()
         if name in self._refusals.unsupported:
             return False
-        # Without the source, a replay that is rarely wrong is better than a key that is certainly stale.
-        return not (name.startswith(b"JSON.") and self.has_source and depends_on_release(call))
+        if not self.has_source:
+            return True  # A replay that is rarely wrong is better than a key that is certainly stale.
+        if name == b"XSETID":
+            return not calls.clears_deleted_id(call)
+        return not (name.startswith(b"JSON.") and depends_on_release(call))
 
     def _crosses(self, one: int, other: int | None) -> bool:
         """Return whether only one of two databases is followed."""

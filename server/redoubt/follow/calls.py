@@ -117,6 +117,14 @@ def is_duplicate_entry(call: Call) -> bool:
     return call[at : at + 1] == [b"*"]
 
 
+def clears_deleted_id(call: Call) -> bool:
+    """Return whether an XSETID sets the highest deleted ID to 0-0, which from a client means "unchanged".
+
+    Redoubt replicates this command after an ACKED trim that has left older entries in place.
+    """
+    return call[-2:] == [b"MAXDELETEDID", b"0-0"]
+
+
 def without_foreign_keys(call: Call, is_served: Callable[[Key], bool]) -> Call | None:
     """Drop the keys of other masters from DEL or UNLINK. Return None if no key is left.
 
