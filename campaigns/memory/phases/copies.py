@@ -114,8 +114,10 @@ def _save(round: Round, command: str, status_field: str) -> None:
     for member in members:
         # A save point or the growth of the AOF may have started a save already.
         round.data.overwrite_until(partial(_accepts, member, command), f"{member.name} accepts {command}")
-    round.data.overwrite_until(lambda: not any(map(_is_saving, members)), f"{command} has finished")
+    # Automatic saves can follow each other, so the members may never be idle at the same time.
     for member in members:
+        finished = f"{command} has finished on {member.name}"
+        round.data.overwrite_until(partial(_has_finished, member, command), finished)
         if member.client.info("persistence")[status_field] != "ok":
             raise Violation(f"{command} failed on {member.name}")
 
@@ -124,10 +126,11 @@ def _accepts(member: Member, command: str) -> bool:
     return not isinstance(member.client.ask(command), ErrorReply)
 
 
-def _is_saving(member: Member) -> bool:
+def _has_finished(member: Member, command: str) -> bool:
     persistence = member.client.info("persistence")
-    fields = ("rdb_bgsave_in_progress", "aof_rewrite_in_progress", "aof_rewrite_scheduled")
-    return any(persistence[field] != "0" for field in fields)
+    if command == "BGSAVE":
+        return persistence["rdb_bgsave_in_progress"] == "0"
+    return persistence["aof_rewrite_in_progress"] == persistence["aof_rewrite_scheduled"] == "0"
 
 
 def _write_during_sync(round: Round, syncs_before: int) -> None:
