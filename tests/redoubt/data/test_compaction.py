@@ -142,3 +142,23 @@ def test_commands_between_the_steps_find_every_key_of_a_cluster_node():
     assert sorted(keyspace.all_keys()) == sorted(names[::7])
     assert all(keyspace.get(name) == name * 40 for name in names[::7])
     assert all(bucket.list_index == index for index, bucket in enumerate(keyspace.buckets.all()))
+
+
+@pytest.mark.parametrize("policy", ["allkeys-lru", "allkeys-lfu"])
+def test_a_full_cache_evicts_nothing_during_a_compaction_or_reads(policy):
+    """used_memory includes an estimate from a sample of the buckets, which must stay the same sample."""
+    harness = Harness(*CLUSTER, "--maxmemory-policy", policy, "--memory-limit", "1gb")
+    client, state = harness.connect(), harness.node.state
+    client.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    harness.advance(3000)
+    names = [f"{{{slot}}}{number}" for slot in range(8000 if PACKED else 80) for number in range(slot % 7)]
+    client.pipeline(*(f"SET {name} {name * 9}" for name in names))
+    client.pipeline(*(f"DEL {name}" for name in names if "1}" not in name))
+    harness.advance(300)
+    client.ask("CONFIG", "SET", "maxmemory", used_memory(state.keyspaces))
+    order = [list(bucket.values) for bucket in state.keyspaces[0].buckets.all()]
+    compact(harness)
+    assert [list(bucket.values) for bucket in state.keyspaces[0].buckets.all()] == order
+    client.pipeline(*(f"GET {name}" for name in names))
+    harness.advance(300)
+    assert state.statistics.evicted_keys == 0

@@ -23,6 +23,7 @@ BUCKETS_PER_MERGE: Final = 1024
 # The sample size for measuring the overhead of a bucket.
 BUCKETS_MEASURED: Final = 16
 _grown: Final = grown  # Bound once, to avoid a global lookup per call.
+_PLACEHOLDER: Final = Bucket(0)
 
 
 @mypyc_attr(acyclic=True)
@@ -70,6 +71,12 @@ class BucketList:
         self.count -= 1
         if not part:
             self.joined = [other for other in self.joined if other]
+
+    def vacate(self, bucket: Bucket) -> list[Bucket]:
+        """Drop the reference to a bucket. The caller must refill its `list_index` in the returned list."""
+        part = self._part_with(bucket)
+        part[bucket.list_index] = _PLACEHOLDER
+        return part
 
     def join(self, other: BucketList) -> None:
         """Adopt the buckets of `other` in O(1). The caller must not use `other` again."""

@@ -133,12 +133,16 @@ def _move_rows(owner: object, position: int) -> bool:
 
 
 def _move_bucket(keyspace: Keyspace, table: Table, index: int) -> None:
-    """Move a bucket of a database. The bucket leaves `Keyspace.buckets` meanwhile, to have one reference."""
+    """Move a bucket of a database. The bucket leaves `Keyspace.buckets` meanwhile, to have one reference.
+
+    The bucket returns to the same position, because `measure_buckets` samples by position. Another sample
+    would change used_memory, and a full cache would evict keys without any write.
+    """
     is_moving = _is_in_closed_slab(table.buckets[index])
-    if is_moving:
-        keyspace.buckets.remove(table.buckets[index])
+    vacated = keyspace.buckets.vacate(table.buckets[index]) if is_moving else None
     _move_attribute(table, "directory")
     if isinstance(table.directory, list):
         _move_items(table.directory, index, index + 1)
-    if is_moving:
-        keyspace.buckets.add(table.buckets[index])
+    if vacated is not None:
+        moved = table.buckets[index]
+        vacated[moved.list_index] = moved
