@@ -25,6 +25,7 @@ from redoubt.persist.aof.manifest import Manifest, ManifestEntry, read_manifest
 from redoubt.persist.aof.position import MARK, read_position
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.rdb.loader import DatasetLoader
+from redoubt.persist.rdb.pacing import load_chunk
 from redoubt.persist.rdb.reader import RdbReader
 from redoubt.persist.replay.databases import NONE_MISSING, Databases
 from redoubt.persist.replay.errors import (
@@ -199,7 +200,7 @@ class AofLoader(FileJob):
             else:
                 self._commands = CommandFile(self, self._path, 0)
         if self._snapshot is not None:
-            self._snapshot.take(data)
+            load_chunk(self._snapshot, data, self.state.memory)
             if self._snapshot.is_done:
                 self._end_snapshot()
         elif self._commands is not None:
@@ -411,6 +412,8 @@ class CommandFile:
                     self.session.semantics_version = self.load.origin()
                 else:
                     self.load.count(size_bytes)
+                    # The check above covers the input. The data of one chunk can be many times as large.
+                    self.load.state.memory.before_replay(size_bytes)
                     self._run(argv)
                 self.consumed_bytes = consumed
                 if self._transaction is None:

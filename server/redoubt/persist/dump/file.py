@@ -20,6 +20,7 @@ from redoubt.interfaces import NO_SUCH_FILE, FileJob, ReadFile, SaveFile
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.dump.background import CANCELLED, BackgroundSave, ForkedSave, SlicedSave
 from redoubt.persist.rdb.loader import DatasetLoader
+from redoubt.persist.rdb.pacing import load_chunk
 from redoubt.persist.rdb.reader import RdbReader
 from redoubt.persist.replay.errors import exit_after_load
 from redoubt.persist.snapshot.forkless import begin_snapshot, drained
@@ -277,10 +278,8 @@ class Load(FileJob):
     def chunk(self, data: bytes, now_ms: int) -> None:
         if self.has_failed or self.reader.is_done:
             return
-        # Growing buckets leave gaps in the heap faster than the passes between two chunks can close them.
-        self.dump.state.memory.before_replay(len(data))
         try:
-            self.reader.take(data)
+            load_chunk(self.reader, data, self.dump.state.memory)
         except CorruptFile as corrupt:
             self.fail(corrupt)
 

@@ -16,6 +16,7 @@ from redoubt.command_table.gates import GATE_LOADING
 from redoubt.interfaces import FileJob, ReadFile
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.rdb.loader import DatasetLoader
+from redoubt.persist.rdb.pacing import load_chunk
 from redoubt.persist.rdb.reader import RdbReader
 
 if TYPE_CHECKING:
@@ -53,7 +54,7 @@ class Reload(FileJob):
         if self.error or self.reader.is_done:
             return
         try:
-            self.reader.take(data)
+            load_chunk(self.reader, data, self.dump.state.memory)
         except CorruptFile as corrupt:
             self.error = str(corrupt)
 

@@ -1,0 +1,66 @@
+"""Data that fitted below the hard limit also fits while it is loaded. A fake process reports the memory."""
+
+import pytest
+
+from redoubt.data.keyspace.memory import used_memory
+from redoubt.hooks.process import ProcessHook
+from redoubt.runtime.files.disk import READ_BYTES
+from tests.redoubt.harness import Harness
+from tests.redoubt.replication.network import dataset
+
+LIMIT = 16 << 20
+
+
+class GrowingProcess(ProcessHook):
+    """Each new byte of data leaves a byte of gaps, as growing buckets do. A pass returns the gaps."""
+
+    def __init__(self, state):
+        super().__init__()
+        self.state = state
+        self.compact_bytes = self.peak_bytes = 0
+
+    def unreclaimable_bytes(self):
+        data_bytes = used_memory(self.state.keyspaces)
+        self.compact_bytes = min(self.compact_bytes, data_bytes)
+        real_bytes = 2 * data_bytes - self.compact_bytes
+        self.peak_bytes = max(self.peak_bytes, real_bytes)
+        return real_bytes
+
+    def release_memory_slice(self):
+        self.unreclaimable_bytes()
+        self.compact_bytes = used_memory(self.state.keyspaces)
+        return False
+
+
+class RestartedServer(Harness):
+    """Has its fake process before it reads the first file."""
+
+    def turn(self):
+        state = self.node.state
+        if not isinstance(state.process, GrowingProcess):
+            state.process = GrowingProcess(state)
+        super().turn()
+
+
+@pytest.mark.parametrize("source", ["RDB file", "DEBUG RELOAD", "AOF base", "AOF commands"])
+def test_compressed_data_that_expands_to_many_margins_per_chunk_loads_below_the_limit(source, monkeypatch):
+    monkeypatch.setattr("tests.redoubt.harness.READ_BYTES", READ_BYTES)
+    words = ("--appendonly", "yes" if "AOF" in source else "no", "--enable-debug-command", "yes")
+    original = Harness(*words)
+    client = original.connect()
+    client.ask("SET", "first", b"v" * 1000)
+    payload = client.ask("DUMP", "first")
+    for number in range(10_000):
+        client.ask("RESTORE", number, 0, payload)
+    client.ask("BGREWRITEAOF" if source == "AOF base" else "SAVE")
+    original.advance(2000)
+
+    restarted = RestartedServer(*words, "--memory-limit", str(LIMIT), files=original.files)
+    process = restarted.node.state.process
+    if source == "DEBUG RELOAD":
+        client = restarted.connect()
+        client.ask("FLUSHALL")
+        process.peak_bytes = process.unreclaimable_bytes()
+        client.ask("DEBUG", "RELOAD", "NOSAVE")
+    assert LIMIT // 2 < process.unreclaimable_bytes() <= process.peak_bytes < LIMIT
+    assert dataset(restarted) == dataset(original)
