@@ -9,6 +9,7 @@ import time
 import pytest
 
 from devcluster.deployment import CLIENT_PORT, TIMEOUT_S, Deployment, Platform
+from devcluster.realnode import Realnode
 from redoubt_operator.act.events import WRITTEN_EVERY_S
 from tests.e2e.conftest import RESOURCES
 
@@ -30,6 +31,12 @@ def resource_versions(deployment: Deployment) -> dict[str, str]:
     )
     own = deployment.resource()["metadata"]["resourceVersion"]
     return dict(line.split("=", 1) for line in versions.splitlines()) | {"resource": own}
+
+
+def is_accepting(address: tuple[str, int]) -> bool:
+    with socket.socket() as probe:
+        probe.settimeout(TIMEOUT_S)
+        return probe.connect_ex(address) == 0
 
 
 def test_three_shards_come_up_and_redis_cli_finds_nothing_wrong(shared: Deployment) -> None:
@@ -68,10 +75,16 @@ def test_services_answer_as_soon_as_the_cluster_is_ready_and_replicas_come_and_g
     deployment.wait_ready()
     namespace = f"namespaces/{deployment.namespace}"
     service = deployment.platform.read(f"/api/v1/{namespace}/services/{deployment.name}")
-    with socket.create_connection((service["spec"]["clusterIP"], CLIENT_PORT), timeout=60) as connection:
+    address = (service["spec"]["clusterIP"], CLIENT_PORT)
+    slices = f"/apis/discovery.k8s.io/v1/{namespace}/endpointslices?labelSelector=kubernetes.io/service-name"
+    if isinstance(deployment.platform, Realnode):
+        # Ready covers the EndpointSlices. The operator cannot see when kube-proxy has applied them.
+        found = deployment.platform.read(f"{slices}={deployment.name}")["items"]
+        assert any(endpoint["conditions"]["ready"] for one in found for endpoint in one["endpoints"])
+        deployment.wait_until(lambda: is_accepting(address), TIMEOUT_S, "the rules of kube-proxy")
+    with socket.create_connection(address, timeout=60) as connection:
         connection.sendall(b"PING\r\n")
         assert connection.recv(64).startswith(b"-NOAUTH"), "the first connection"
-    slices = f"/apis/discovery.k8s.io/v1/{namespace}/endpointslices?labelSelector=kubernetes.io/service-name"
     found = deployment.platform.read(f"{slices}={deployment.name}-members")["items"]
     named = {endpoint["targetRef"]["name"] for one in found for endpoint in one["endpoints"]}
     assert named == {pod["metadata"]["name"] for pod in deployment.pods()}
