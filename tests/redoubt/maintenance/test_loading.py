@@ -64,3 +64,14 @@ def test_compressed_data_that_expands_to_many_margins_per_chunk_loads_below_the_
         client.ask("DEBUG", "RELOAD", "NOSAVE")
     assert LIMIT // 2 < process.unreclaimable_bytes() <= process.peak_bytes < LIMIT
     assert dataset(restarted) == dataset(original)
+
+
+def test_a_file_that_exceeds_the_configured_limit_loads_whole_with_one_warning(caplog):
+    original = Harness("--rdbcompression", "no")
+    client = original.connect()
+    for number in range(400):
+        client.ask("SET", number, b"v" * 10_000)
+    client.ask("SAVE")
+    restarted = RestartedServer("--memory-limit", "2mb", files=original.files)
+    assert caplog.text.count("The data being loaded is near the memory limit") == 1
+    assert dataset(restarted) == dataset(original)
