@@ -17,13 +17,11 @@ from random import Random
 
 from bench.memory_limits import add_server_options
 from campaigns.memory.campaign import failure_report
-from campaigns.memory.client import Violation
 from campaigns.memory.drift import SteadyShard
-from campaigns.memory.limits import find_cgroup_parent
-from campaigns.memory.member import Settings
 from campaigns.memory.round import Round
 from campaigns.memory.trend import QUARTERS, trends
-from redoubt_operator.resource.spec import ClusterSpec, Persistence, PersistenceMode, Resources
+from testbed.pods.client import Violation
+from testbed.pods.profile import pod_profile
 from testbed.processes import Connection, redis_process
 from testbed.reference_servers import reference_program
 
@@ -37,12 +35,8 @@ def main() -> int:
     if options.minutes < QUARTERS:
         parser.error(f"--minutes must be at least {QUARTERS}, because the test takes one sample per minute")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # Remove the servers and their cgroups.
-    spec = ClusterSpec(
-        resources=Resources(limits={"memory": str(options.limit)}),
-        persistence=Persistence(mode=PersistenceMode.AOF),
-    )
-    settings = Settings(tuple(shlex.split(options.server)), spec, options.limit, find_cgroup_parent())
-    round = Round(settings, Random(options.seed))
+    profile = pod_profile("cluster", shlex.split(options.server), options.limit, persistence={"mode": "aof"})
+    round = Round(profile, Random(options.seed))
     with (
         redis_process(program=reference_program("redis-8.8")) as redis,
         closing(Connection(redis.port)) as peer,

@@ -20,9 +20,9 @@ from random import SystemRandom
 
 from bench.support.servers import ROOT
 from campaigns.memory.campaign import PHASES, POLICIES, Options, run_round
-from campaigns.memory.limits import find_cgroup_parent
 from redoubt_operator.resource.quantity import bytes_of
 from redoubt_operator.resource.spec import PersistenceMode
+from testbed.pods.limits import find_cgroup_parent
 
 
 def main() -> None:

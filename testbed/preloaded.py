@@ -24,8 +24,7 @@ from pathlib import Path
 from typing import Final
 
 from testbed import native_loader
-from testbed.ports import free_port
-from testbed.processes import WAIT_S_MAX, ServerProcess, environment, redis_process, server_command, until
+from testbed.processes import WAIT_S_MAX, ServerProcess, environment, redis_process, server_command
 
 # Each of these modules has a function `main` that returns the exit code.
 SERVER: Final = "redoubt.main"
@@ -112,20 +111,15 @@ def run(
 class PreloadedServer(ServerProcess):
     """A server that the fork server starts."""
 
-    def start(self) -> None:
+    def spawn(self) -> None:
         self.process = Program(SERVER, self.command, paths=[self.log_path] * 2)  # type: ignore[assignment]
-        until(lambda: self.process.poll() is not None or self.answers(), "the server to start")
-        assert self.process.poll() is None, self.log()
 
 
 @contextmanager
 def server_process(*words: str, port: int = 0) -> Iterator[ServerProcess]:
     """Run a server with these directives."""
-    server = PreloadedServer([], words, port or free_port())
-    try:
+    with PreloadedServer([], words, port) as server:
         yield server
-    finally:
-        server.clean()
 
 
 SERVERS: Final = {"redoubt": server_process, "redis": redis_process}

@@ -14,10 +14,10 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from redoubt.resp.decoder import NEED_MORE, ReplyDecoder
 from redoubt.resp.replies import encode_command
@@ -32,6 +32,7 @@ WAIT_MS_MAX = 60_000  # The timeout argument of a command such as WAIT or MIGRAT
 # Polling starts fast and slows down, so that a long wait costs little CPU.
 POLL_S_MIN = 0.005
 POLL_S_MAX = 0.2
+START_POLL_S = 0.01
 
 
 def as_bytes(word: bytes | str | int) -> bytes:
@@ -77,29 +78,51 @@ class Connection:
         self.socket.close()
 
 
-class ServerProcess:
-    """A real server process with its own directory."""
+class StartFailure(AssertionError):
+    """A server exited or timed out before it had loaded its data. The message is the server's log."""
 
-    def __init__(self, command: list[str], words: tuple[str, ...], port: int) -> None:
-        self.port = port
+
+class ServerProcess:
+    """A real server process with its own directory. Tests, benchmarks and campaigns share this class."""
+
+    start_timeout_s = PROCESS_TIMEOUT_S
+
+    def __init__(
+        self, command: Sequence[str], words: Sequence[str] = (), port: int = 0, starts: bool = True
+    ) -> None:
+        """`words` are directives, which override the defaults. Without `starts`, the caller calls `start`."""
+        self.port = port or free_port()
         self.directory = tempfile.mkdtemp(prefix="redoubt-test-")
-        self.command = [*command, "--port", str(port), "--save", "", "--dir", self.directory, *words]
+        self.command = [*command, "--port", str(self.port), "--save", "", "--dir", self.directory, *words]
         self.log_path = os.path.join(self.directory, "log")
         try:
-            self.start()
-        except AssertionError:  # The caller gets no object to clean up.
+            if starts:
+                self.start()
+        except BaseException:  # The caller gets no object to clean up.
             self.clean()
             raise
 
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.clean()
+
     def start(self) -> None:
         """Start or restart the process, and wait until it has loaded its data."""
-        with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(self.command, stdout=log, stderr=log, env=environment())
-        deadline = time.monotonic() + PROCESS_TIMEOUT_S
+        self.spawn()
+        deadline = time.monotonic() + self.start_timeout_s
         while not self.answers():
-            assert self.process.poll() is None, self.log()
-            assert time.monotonic() < deadline, self.log()
-            time.sleep(0.02)
+            if self.process.poll() is not None or time.monotonic() > deadline:
+                raise StartFailure(self.log())
+            time.sleep(START_POLL_S)
+
+    def spawn(self) -> None:
+        """Start the process without waiting."""
+        # The source tree would hide the modules of any other build.
+        variables = environment(has_sources=sys.executable in self.command)
+        with open(self.log_path, "ab") as log:
+            self.process = subprocess.Popen(self.command, stdout=log, stderr=log, env=variables)
 
     def answers(self) -> bool:
         """Return whether the server replies to PING with anything but LOADING."""
@@ -142,7 +165,8 @@ class ServerProcess:
             return next(int(line.split()[1]) for line in status if line.startswith("VmRSS"))
 
     def clean(self) -> None:
-        if self.process.poll() is None:
+        """Kill the process, and remove its directory."""
+        if hasattr(self, "process"):
             self.kill()
         shutil.rmtree(self.directory)
 
@@ -156,11 +180,8 @@ def anonymous_bytes(pid: int) -> int:
 def server_process(*words: str, port: int = 0, config: str = "") -> Iterator[ServerProcess]:
     """Run Redoubt with these directives. `config` is the path of a configuration file."""
     command = [*server_command(), *([config] if config else [])]
-    server = ServerProcess(command, words, port or free_port())
-    try:
+    with ServerProcess(command, words, port) as server:
         yield server
-    finally:
-        server.clean()
 
 
 @contextmanager
@@ -168,11 +189,8 @@ def redis_process(
     *words: str, port: int = 0, config: str = "", program: str = "redis-server"
 ) -> Iterator[ServerProcess]:
     """Run a reference server with these directives. `config` is the path of a configuration file."""
-    server = ServerProcess([program, *([config] if config else [])], words, port or free_port())
-    try:
+    with ServerProcess([program, *([config] if config else [])], words, port) as server:
         yield server
-    finally:
-        server.clean()
 
 
 SERVERS: dict[str, Callable[..., AbstractContextManager[ServerProcess]]] = {
@@ -201,12 +219,12 @@ def server_command() -> list[str]:
     return native_loader.command() if native_loader.active() else [sys.executable, "-m", "redoubt.main"]
 
 
-def environment() -> dict[str, str]:
+def environment(has_sources: bool = True) -> dict[str, str]:
     """Return the environment of a server process."""
     variables = {**os.environ, "PYTHONUNBUFFERED": "1"}
     # Without cached bytecode, every start compiles the same sources again and takes three times the CPU.
     variables.pop("PYTHONDONTWRITEBYTECODE", None)
-    if not os.environ.get("REDOUBT_SERVER"):
+    if has_sources and not os.environ.get("REDOUBT_SERVER"):
         paths = [ROOT / "server", ROOT] if native_loader.active() else [ROOT / "server"]
         variables["PYTHONPATH"] = os.pathsep.join(map(str, paths))
     return variables

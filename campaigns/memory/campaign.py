@@ -22,19 +22,17 @@ from random import Random
 from typing import Final
 
 from campaigns.memory.checks import check_contents, check_emptied, check_recovery
-from campaigns.memory.client import Violation
-from campaigns.memory.member import Member, Settings
 from campaigns.memory.phases import churn, clients, copies, growth
 from campaigns.memory.round import Round
 from redoubt_operator.resource.spec import (
     ClusterSpec,
-    EvictionPolicy,
-    Memory,
-    Persistence,
     PersistenceMode,
-    Resources,
 )
 from redoubt_operator.resource.topology import Topology
+from testbed.pods.client import Violation
+from testbed.pods.member import Member
+from testbed.pods.profile import PodProfile, sample_spec
+from testbed.processes import ROOT
 
 PHASES: Final[dict[str, Callable[[Round], None]]] = {
     phase.__name__.replace("_", "-"): phase
@@ -69,7 +67,7 @@ def run_round(options: Options, seed: int, say: Callable[[str], None], deadline:
     """Run one round, and return its failure report or an empty string. No phase starts after `deadline`."""
     random = Random(seed)
     spec, phases = _choose(options, random)
-    round = Round(Settings(options.command, spec, options.limit_bytes, options.cgroup_parent), random)
+    round = Round(PodProfile(options.command, spec, options.cgroup_parent), random)
     policy, mode = spec.memory.eviction_policy.value, spec.persistence_mode.value
     say(f"seed {seed}: {policy}, persistence {mode}, topology {spec.topology.value}")
     phase = "start"
@@ -102,11 +100,11 @@ def _choose(options: Options, random: Random) -> tuple[ClusterSpec, list[str]]:
     policy = options.policy or policy
     if policy != "allkeys-lru":
         phases = ["value-sizes" if phase == "cache" else phase for phase in phases]
-    spec = ClusterSpec(
-        topology=Topology.CLUSTER if "slot-migration" in phases else topology,
-        resources=Resources(limits={"memory": str(options.limit_bytes)}),
-        memory=Memory(eviction_policy=EvictionPolicy(policy)),
-        persistence=Persistence(mode=PersistenceMode(options.persistence or mode)),
+    spec = sample_spec(
+        "cluster" if "slot-migration" in phases or topology is Topology.CLUSTER else "replicated",
+        options.limit_bytes,
+        memory={"evictionPolicy": policy},
+        persistence={"mode": options.persistence or mode.value},
     )
     return spec, phases
 
@@ -115,7 +113,7 @@ def _run_phase(round: Round, phase: str) -> str:
     """Run a phase and the checks, and return a summary."""
     began, acknowledged = time.monotonic(), round.data.acknowledged
     for member in round.members:
-        member.limit.peak_bytes = 0
+        member.limit.reset_peak()
     PHASES[phase](round)
     fullness = round.shard.master.fullness()
     check_contents(round.data)
@@ -132,11 +130,13 @@ def failure_report(round: Round, where: str, error: Exception) -> str:
     time.sleep(EXIT_S)
     lines = [f"FAILED: {where}: {round.fault() or error}"]
     lines += [f"error: {error}"] if round.fault() else []
-    steps = [frame for frame in traceback.extract_tb(error.__traceback__) if "memory" in frame.filename]
+    steps = [
+        frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename.startswith(str(ROOT))
+    ]
     lines.append("during " + " > ".join(f"{frame.name}:{frame.lineno}" for frame in steps[2:]))
     for member in round.members:
         role = "master" if hasattr(round, "shard") and member is round.shard.master else "member"
-        peak = f"peak anonymous memory {member.limit.peak_bytes >> 20} MiB"
+        peak = f"peak unreclaimable memory {member.limit.peak_bytes >> 20} MiB"
         lines += [f"--- log of {member.name} ({role}, {peak})", *member.log().splitlines()[-LOG_LINES:]]
         lines.append(_memory_fields(member))
     return "\n".join(lines)

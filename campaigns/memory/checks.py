@@ -10,11 +10,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from campaigns.memory.client import Violation
 from campaigns.memory.dataset import Dataset, Series, variant_of
-from campaigns.memory.member import Member
-from campaigns.memory.shard import wait_until
 from redoubt.resp.replies import ErrorReply
+from testbed.pods.client import Violation
+from testbed.pods.member import Member
+from testbed.pods.shard import wait_until
 
 # A server must accept writes this soon after a tenth of its data was deleted.
 RECOVERY_S_MAX: Final = 60.0
@@ -68,7 +68,7 @@ def no_evictions(data: Dataset) -> Iterator[None]:
     """Check that the reads in the block evict no key."""
     master = data.shard.master
     counts = [master.counter("evicted_keys")]
-    while data.settings.evicts and counts[-QUIET_INTERVALS - 1 :] != counts[-1:] * (QUIET_INTERVALS + 1):
+    while data.profile.evicts and counts[-QUIET_INTERVALS - 1 :] != counts[-1:] * (QUIET_INTERVALS + 1):
         time.sleep(QUIET_S)
         counts.append(master.counter("evicted_keys"))
     yield
@@ -88,7 +88,7 @@ def _check_series(data: Dataset, series: Series) -> None:
         if kind.size_bytes > ALWAYS_READABLE_BYTES:
             on_master = _retry_if_refused(master, reads, on_master)
             on_replica = _retry_if_refused(replica, reads, on_replica)
-        _check_replies(master, series, batch, on_master, may_be_evicted=data.settings.evicts)
+        _check_replies(master, series, batch, on_master, may_be_evicted=data.profile.evicts)
         if on_replica != on_master:
             _check_replies(replica, series, batch, on_replica, may_be_evicted=False)
 

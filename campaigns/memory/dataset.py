@@ -12,11 +12,11 @@ from itertools import compress, islice
 from random import Random
 from typing import Final
 
-from campaigns.memory.client import Violation, decode, has_error
-from campaigns.memory.member import Member
-from campaigns.memory.shard import WAIT_S_MAX, Shard
 from campaigns.memory.values import MIXTURE, VARIANTS, Strings
 from redoubt.resp.replies import ErrorReply
+from testbed.pods.client import Violation, decode, has_error
+from testbed.pods.member import Member
+from testbed.pods.shard import WAIT_S_MAX, Shard
 
 # A pipeline is small against the smallest limit, and large enough to keep the client's CPU time low.
 BATCH_BYTES: Final = 256 * 1024
@@ -70,7 +70,7 @@ class Dataset:
     def __init__(self, shard: Shard, random: Random) -> None:
         self.shard = shard
         self.random = random
-        self.settings = shard.master.settings
+        self.profile = shard.master.profile
         self.series: list[Series] = []
         self.is_roomy = False
         # The shard that receives redirected writes during a slot migration.
@@ -98,10 +98,10 @@ class Dataset:
             one = self.random.choice(series)
             if not self.append(one, fullness):
                 break
-            if self.settings.evicts and fullness > FULL and master.counter("evicted_keys") > evicted:
+            if self.profile.evicts and fullness > FULL and master.counter("evicted_keys") > evicted:
                 break
             written_bytes += one.batch_entries * one.kind.size_bytes
-            if written_bytes > 4 * self.settings.maxmemory_bytes:
+            if written_bytes > 4 * self.profile.maxmemory_bytes:
                 raise Violation(f"the server keeps evicting keys at {fullness:.0%} of maxmemory")
         self.is_roomy = master.fullness() <= ROOMY
 
@@ -173,7 +173,7 @@ class Dataset:
     def check_refusal(self, master: Member, what: str, error: str, fullness: float) -> None:
         """Raise a violation unless a full server may answer a write with this error."""
         fullness = max(fullness, master.fullness())
-        if not error.startswith("OOM") or self.settings.evicts or self.is_roomy or fullness < FULL:
+        if not error.startswith("OOM") or self.profile.evicts or self.is_roomy or fullness < FULL:
             known = ", although its data fits" if self.is_roomy else ""
             raise Violation(f"{what} failed at {fullness:.0%} of maxmemory{known}: {error}")
 

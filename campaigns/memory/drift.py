@@ -14,14 +14,13 @@ from statistics import quantiles
 from typing import Final
 
 from campaigns.memory.checks import check_contents
-from campaigns.memory.client import Violation, encode, has_error
-from campaigns.memory.limits import anonymous_bytes
 from campaigns.memory.phases.clients import INDEX, SCHEMA
 from campaigns.memory.round import Round
-from campaigns.memory.shard import wait_until
 from campaigns.memory.trend import DESCRIPTORS, LATENCY_P50, LATENCY_P99, RSS, USED_MEMORY, Sample
 from campaigns.memory.values import DOCUMENT_PREFIX, MIXTURE
-from testbed.processes import Connection
+from testbed.pods.client import Violation, encode, has_error
+from testbed.pods.shard import wait_until
+from testbed.processes import Connection, anonymous_bytes
 
 LEVEL: Final = 0.9
 STEP_S: Final = 0.25

@@ -9,8 +9,9 @@ from random import Random
 from typing import Final
 
 from campaigns.memory.dataset import Dataset
-from campaigns.memory.member import Member, Settings
-from campaigns.memory.shard import Shard
+from testbed.pods.member import Member
+from testbed.pods.profile import PodProfile
+from testbed.pods.shard import Shard
 
 # The shares of maxmemory at which the phases run.
 LEVELS: Final = (0.8, 0.87, 0.94, 1.0, 1.0)
@@ -22,8 +23,8 @@ TURNOVER: Final = 0.15
 class Round:
     """One shard from its start to its removal. `members` has every server that exists, for the report."""
 
-    def __init__(self, settings: Settings, random: Random) -> None:
-        self.settings = settings
+    def __init__(self, profile: PodProfile, random: Random) -> None:
+        self.profile = profile
         self.random = random
         self.members: list[Member] = []
 
@@ -33,14 +34,15 @@ class Round:
         self.data = Dataset(self.shard, self.random)
 
     def start_member(self, name: str) -> Member:
-        member = Member(name, self.settings)
+        member = Member(name, self.profile)
         self.members.append(member)
         member.start()
+        member.limit.reset_peak()
         return member
 
     def remove_member(self, member: Member) -> None:
         self.members.remove(member)
-        member.remove()
+        member.clean()
 
     def fill(self, levels: tuple[float, ...] = LEVELS) -> None:
         """Bring the shard to one of the levels, with some new data of random kinds."""

@@ -12,7 +12,7 @@ from functools import cache
 from random import Random
 from typing import Final
 
-from campaigns.memory.client import encode
+from testbed.pods.client import encode
 
 VARIANTS: Final = 4093
 VALUE_BYTES_MAX: Final = 4 << 20

@@ -6,6 +6,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
+from dataclasses import replace
 from pathlib import Path
 from random import Random
 
@@ -14,14 +15,13 @@ import pytest
 from campaigns.memory import checks
 from campaigns.memory.campaign import Options, run_round
 from campaigns.memory.checks import check_contents
-from campaigns.memory.client import Violation, encode
 from campaigns.memory.drift import SteadyShard
-from campaigns.memory.limits import Cgroup, Limit, find_cgroup_parent
-from campaigns.memory.member import Settings
 from campaigns.memory.round import Round
 from campaigns.memory.trend import DESCRIPTORS, RSS, trends
 from campaigns.memory.values import MIXTURE, JsonDocuments, Strings
-from redoubt_operator.resource.spec import ClusterSpec, Resources
+from testbed.pods.client import Violation, encode
+from testbed.pods.limits import Cgroup, Limit, find_cgroup_parent
+from testbed.pods.profile import pod_profile
 from testbed.processes import server_command
 
 pytestmark = pytest.mark.process
@@ -30,8 +30,7 @@ LIMIT_BYTES = 256 << 20
 
 @pytest.fixture(scope="module")
 def running() -> Iterator[Round]:
-    spec = ClusterSpec(resources=Resources(limits={"memory": str(LIMIT_BYTES)}))
-    round = Round(Settings(tuple(server_command()), spec, LIMIT_BYTES, None), Random(1))
+    round = Round(replace(pod_profile(limit_bytes=LIMIT_BYTES), cgroup_parent=None), Random(1))
     try:
         round.begin()
         yield round

@@ -9,11 +9,11 @@ import time
 from typing import Final
 
 from campaigns.memory.checks import check_contents
-from campaigns.memory.client import Violation, has_error
 from campaigns.memory.dataset import Dataset, Series
 from campaigns.memory.round import LEVELS, Round
-from campaigns.memory.shard import Shard, serve_all_slots, wait_until
 from campaigns.memory.values import ExpiringStrings, Strings
+from testbed.pods.client import Violation, has_error
+from testbed.pods.shard import Shard, serve_all_slots, wait_until
 
 SMALL_BYTES: Final = (100, 300, 400)
 LARGE_BYTES: Final = (2000, 6000, 20_000)
@@ -106,7 +106,7 @@ def _changing_sizes(round: Round) -> list[int]:
 
 def _write_to_cache(data: Dataset, series: Series, turnover: float) -> None:
     """Add entries, and read every tenth older key again. Those keys survive on pages that empty otherwise."""
-    entries = int(turnover * data.settings.maxmemory_bytes / (series.kind.size_bytes + ENTRY_OVERHEAD_BYTES))
+    entries = int(turnover * data.profile.maxmemory_bytes / (series.kind.size_bytes + ENTRY_OVERHEAD_BYTES))
     for _ in range(0, entries, series.batch_entries):
         data.append(series)
         newest = len(series.versions)

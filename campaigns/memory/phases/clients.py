@@ -14,11 +14,8 @@ from contextlib import ExitStack, closing, suppress
 from typing import Final
 
 from campaigns.memory.checks import no_evictions
-from campaigns.memory.client import Client, Violation, encode
 from campaigns.memory.dataset import Series
-from campaigns.memory.member import Member
 from campaigns.memory.round import LEVELS, ROOMY_LEVELS, Round
-from campaigns.memory.shard import WAIT_S_MAX, wait_until
 from campaigns.memory.values import (
     DOCUMENT_PREFIX,
     POOL,
@@ -30,6 +27,9 @@ from campaigns.memory.values import (
 )
 from redoubt.resp.replies import ErrorReply
 from redoubt.search.pipeline.meter import RESULT_BYTES_MAX
+from testbed.pods.client import Client, Violation, encode
+from testbed.pods.member import Member
+from testbed.pods.shard import WAIT_S_MAX, wait_until
 
 MEGABYTE: Final = 1_000_000
 RANDOM_COUNT_MAX: Final = 1_000_000
@@ -51,7 +51,7 @@ QUERIES: Final = (
 
 def large_replies(round: Round) -> None:
     """Ask both members for replies of up to twice the limit, from several clients at once."""
-    data, limit_bytes = round.data, round.settings.limit_bytes
+    data, limit_bytes = round.data, round.profile.limit_bytes
     data.make_room(0.4)
     fields, members = data.new_series(HashFields, 200), data.new_series(SortedSetMembers, 100)
     data.fill(0.7, [fields, members])
@@ -82,7 +82,7 @@ def slow_clients(round: Round) -> None:
     data.make_room(0.7)
     key = _add_one(round, Strings, 100_000).kind.key(0)
     round.fill(ROOMY_LEVELS)
-    count = round.settings.limit_bytes // 100_000
+    count = round.profile.limit_bytes // 100_000
     with ExitStack() as clients:
 
         def stall(member: Member, commands: bytes) -> None:

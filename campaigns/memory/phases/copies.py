@@ -8,13 +8,13 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
-from campaigns.memory.client import Violation
 from campaigns.memory.dataset import RATES, Dataset
-from campaigns.memory.member import Member
 from campaigns.memory.round import ROOMY_LEVELS, Round
-from campaigns.memory.shard import SLOT_LAST, Shard, wait_until
 from redoubt.resp.replies import ErrorReply
 from redoubt_operator.resource.spec import PersistenceMode
+from testbed.pods.client import Violation
+from testbed.pods.member import Member
+from testbed.pods.shard import SLOT_LAST, Shard, wait_until
 
 SMALL_BACKLOG_BYTES: Final = 16 * 1024
 # These writes push a disconnected replica's offset out of the small backlog.
@@ -49,7 +49,7 @@ def stale_replica(round: Round) -> None:
     round.shard.wait_for_replica()
     syncs = master.counter("sync_full")
     backlog = master.client.must("CONFIG", "GET", "repl-backlog-size")[1]
-    replica.freeze(True)
+    replica.pause()
     master.client.must("CLIENT", "KILL", "TYPE", "replica")
     master.client.must("CONFIG", "SET", "repl-backlog-size", SMALL_BACKLOG_BYTES)
     round.fill()
@@ -57,7 +57,7 @@ def stale_replica(round: Round) -> None:
     data.make_room(0.97)
     data.overwrite_until(lambda: int(master.status()["repl-offset"]) > offset + MISSED_BYTES, "data changed")
     master.client.must("CONFIG", "SET", "repl-backlog-size", backlog)
-    replica.freeze(False)
+    replica.resume()
     data.overwrite_until(lambda: master.counter("sync_full") > syncs, "the replica asks for a full sync")
     _write_during_sync(round, syncs)
 
@@ -84,7 +84,7 @@ def restart(round: Round) -> None:
         if stop is Member.stop:
             shard.switch_over()
             shard.wait_for_replica()
-    if round.settings.spec.persistence_mode is not PersistenceMode.NONE:
+    if round.profile.spec.persistence_mode is not PersistenceMode.NONE:
         round.fill((1.0,))
         shard.restart()
 

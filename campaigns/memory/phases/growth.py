@@ -9,11 +9,11 @@ from contextlib import closing, suppress
 from typing import Final
 
 from campaigns.memory.checks import no_evictions
-from campaigns.memory.client import Word, encode
 from campaigns.memory.phases.clients import check_limit_error, read_at_once
 from campaigns.memory.round import LEVELS, ROOMY_LEVELS, Round
 from campaigns.memory.values import POOL, VARIANTS, Strings, Vectors
 from redoubt.resp.replies import ErrorReply
+from testbed.pods.client import Word, encode
 
 # A script has 200,000 SETs at a limit of 1Gi.
 LIMIT_BYTES_PER_SET: Final = (1 << 30) // 200_000
@@ -46,7 +46,7 @@ def scripts(round: Round) -> None:
     data.make_room(0.4)
     data.is_roomy = False
     series = data.new_series(Strings, round.random.choice((20, 100, 200)))
-    count = round.settings.limit_bytes // LIMIT_BYTES_PER_SET
+    count = round.profile.limit_bytes // LIMIT_BYTES_PER_SET
     pool = POOL[: VARIANTS + series.kind.size_bytes]
     # The job stops while another script still fits, because a script that fails is partly applied.
     growth = 0.0
@@ -57,7 +57,7 @@ def scripts(round: Round) -> None:
         series.versions[-count:] = b"\x01" * count
         data.acknowledged += count
         growth = max(growth, master.fullness() - before)
-    kilobytes = 2 * round.settings.limit_bytes // 1000
+    kilobytes = 2 * round.profile.limit_bytes // 1000
     with no_evictions(data):
         for member in round.shard.members:
             read_at_once(member, [encode("EVAL_RO", HOARDING_SCRIPT, 0, kilobytes)])
@@ -66,7 +66,7 @@ def scripts(round: Round) -> None:
 
 def large_writes(round: Round) -> None:
     """Send single commands that would each take a nearly full server beyond the limit."""
-    size_bytes = min(round.settings.limit_bytes * 3 // 5, STRING_BYTES_MAX)
+    size_bytes = min(round.profile.limit_bytes * 3 // 5, STRING_BYTES_MAX)
     strings = b"[%b]" % b",".join([b'"a"'] * 1000)
     writes: list[list[tuple[Word, ...]]] = [
         [("SETRANGE", SCRATCH, size_bytes, "x")],

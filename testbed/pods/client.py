@@ -23,7 +23,7 @@ HEAD_BYTES: Final = 1024
 
 
 class Violation(Exception):
-    """A server broke a guarantee that the campaign checks."""
+    """A server broke a guarantee that a campaign or a test checks."""
 
 
 def encode(*words: Word) -> bytes:
@@ -39,7 +39,7 @@ def decode(raw: bytes) -> list[Any]:
 
 
 def has_error(raw: bytes) -> bool:
-    """Return whether raw replies contain an error. The campaign's values contain no line breaks."""
+    """Return whether raw replies contain an error. The values must not contain line breaks."""
     return raw.startswith(b"-") or b"\r\n-" in raw
 
 

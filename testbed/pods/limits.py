@@ -9,16 +9,23 @@ from __future__ import annotations
 
 import os
 import re
+import signal
 import subprocess
 import tempfile
 import threading
 import time
+from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from typing import Final
 
 CGROUP_ROOTS: Final = (Path("/sys/fs/cgroup/memory"), Path("/sys/fs/cgroup"))
 SAMPLE_S: Final = 0.02
-PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
+# The fields of memory.stat that the kernel cannot reclaim without swap. Version 1 does not charge sockets.
+UNRECLAIMABLE_V1: Final = ("rss", "shmem")
+UNRECLAIMABLE_V2: Final = ("anon", "shmem", "sock", "kernel_stack", "pagetables", "slab_unreclaimable")
+# Writing this value to /proc/PID/clear_refs resets VmHWM. See proc(5).
+RESET_PEAK_RSS: Final = "5"
 
 
 class Cgroup:
@@ -43,6 +50,20 @@ class Cgroup:
         found = re.search(r"^oom_kill (\d+)", events, re.M)
         return int(found[1]) if found else 0
 
+    def unreclaimable_bytes(self) -> int:
+        fields = dict(line.split() for line in (self.path / "memory.stat").read_text().splitlines())
+        return sum(
+            int(fields.get(name, 0)) for name in (UNRECLAIMABLE_V2 if self.is_v2 else UNRECLAIMABLE_V1)
+        )
+
+    def kill_all(self) -> None:
+        """Kill the processes in this cgroup, and wait until they have exited."""
+        while pids := (self.path / "cgroup.procs").read_text().split():
+            for pid in pids:
+                with suppress(ProcessLookupError):
+                    os.kill(int(pid), signal.SIGKILL)
+            time.sleep(SAMPLE_S)
+
     def remove(self) -> None:
         self.path.rmdir()
 
@@ -50,6 +71,7 @@ class Cgroup:
         (self.path / name).write_text(str(value))
 
 
+@cache
 def find_cgroup_parent() -> Path | None:
     """Return a cgroup in which this user can limit a process, or None."""
     for root in CGROUP_ROOTS:
@@ -69,9 +91,32 @@ class Limit:
 
     def __init__(self, limit_bytes: int, cgroup_parent: Path | None) -> None:
         self.limit_bytes = limit_bytes
-        self.peak_bytes = 0
         self._cgroup = None if cgroup_parent is None else Cgroup(cgroup_parent, limit_bytes)
         self._is_exceeded = False
+        self._process: subprocess.Popen[bytes] | None = None
+        self._peak_bytes = 0
+        self._file_bytes_max = 0
+        self._sampler: threading.Thread | None = None
+        self._lock = threading.Lock()
+
+    @property
+    def peak_bytes(self) -> int:
+        """Return the peak of unreclaimable memory since `reset_peak`.
+
+        Samples of a cgroup include forked children. The kernel's peak RSS covers the time between samples.
+        """
+        self._sample()
+        return self._peak_bytes
+
+    def reset_peak(self) -> None:
+        """Begin a new measurement of the running process."""
+        assert self._process is not None
+        with self._lock, suppress(OSError):
+            self._peak_bytes = self._file_bytes_max = 0
+            if self._process.poll() is None:
+                Path(f"/proc/{self._process.pid}/clear_refs").write_text(RESET_PEAK_RSS)
+        if self._sampler is None:
+            self._start_sampler()
 
     @property
     def was_exceeded(self) -> bool:
@@ -87,30 +132,42 @@ class Limit:
         return words if self._cgroup is None else _inside(self._cgroup, words)
 
     def watch(self, process: subprocess.Popen[bytes]) -> None:
-        """Sample the anonymous memory of a process until the process exits."""
-        threading.Thread(target=self._sample, args=(process,), daemon=True).start()
+        """Follow a new process. In a cgroup, sampling costs no CPU time before the first `reset_peak`."""
+        self._process = process
+        if self._cgroup is None or self._sampler is not None:
+            self._start_sampler()
+
+    def kill_children(self) -> None:
+        """Kill the forked children of a server that has exited, as the end of a container does."""
+        if self._cgroup is not None:
+            self._cgroup.kill_all()
 
     def remove(self) -> None:
         if self._cgroup is not None:
             self._cgroup.remove()
 
-    def _sample(self, process: subprocess.Popen[bytes]) -> None:
+    def _start_sampler(self) -> None:
+        self._sampler = threading.Thread(target=self._sample_until_exit, args=(self._process,), daemon=True)
+        self._sampler.start()
+
+    def _sample_until_exit(self, process: subprocess.Popen[bytes]) -> None:
         while process.poll() is None:
-            used_bytes = anonymous_bytes(process.pid)
-            self.peak_bytes = max(self.peak_bytes, used_bytes)
-            if self._cgroup is None and used_bytes >= self.limit_bytes:
+            if self._sample() >= self.limit_bytes and self._cgroup is None:
                 self._is_exceeded = True
                 process.kill()
             time.sleep(SAMPLE_S)
 
-
-def anonymous_bytes(pid: int) -> int:
-    """Return the resident memory of a process that no file backs, or 0 if the process has exited."""
-    try:
-        _, resident, shared = Path(f"/proc/{pid}/statm").read_bytes().split()[:3]
-    except (OSError, ValueError):
+    def _sample(self) -> int:
+        """Update the peak. Return the unreclaimable memory, or 0 if the process has exited."""
+        with self._lock, suppress(OSError, KeyError):
+            if self._process is not None and self._process.returncode is None:
+                status = Path(f"/proc/{self._process.pid}/status").read_text()
+                sizes = {name: int(kib) << 10 for name, kib in re.findall(r"(\w+):\s+(\d+) kB", status)}
+                used_bytes = sizes["RssAnon"] if self._cgroup is None else self._cgroup.unreclaimable_bytes()
+                self._file_bytes_max = max(self._file_bytes_max, sizes["RssFile"])
+                self._peak_bytes = max(self._peak_bytes, used_bytes, sizes["VmHWM"] - self._file_bytes_max)
+                return used_bytes
         return 0
-    return (int(resident) - int(shared)) * PAGE_BYTES
 
 
 def _inside(group: Cgroup, words: list[str]) -> list[str]:
