@@ -22,7 +22,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from redoubt.data.keyspace.memory import used_memory
-from redoubt.resp.replies import CommandError, Encoded, FlatMap, MapReply, Pairs, SetReply, SimpleString
+from redoubt.hooks.memory import UNCHECKED_BYTES
+from redoubt.resp.long_reply import LongReply
+from redoubt.resp.replies import (
+    CommandError,
+    Encoded,
+    FlatMap,
+    MapReply,
+    Pairs,
+    Pieces,
+    SetReply,
+    SimpleString,
+)
 
 if TYPE_CHECKING:
     from redoubt.data.types.value import Structure
@@ -45,6 +56,29 @@ RECHECK_SHARE: Final = 8
 REPLY_BYTES_UNCHECKED: Final = 64 * 1024
 # Limits sampling with repetition from smaller values. Each sample blocks the server for up to 1 us.
 RANDOM_COUNT_MAX: Final = 1_000_000
+
+
+class CheckedReply(LongReply):
+    """A reply that raises CommandError if it grows too large. A write completes it before any change."""
+
+    def __init__(self, ctx: Session, may_repeat: bool = False) -> None:
+        """`may_repeat` means that the reply can contain the same data many times."""
+        super().__init__(ctx.resp)
+        self._ctx = ctx
+        self._may_repeat = may_repeat
+        self._checked_bytes = 0
+
+    def end_portion(self) -> None:
+        super().end_portion()
+        ctx = self._ctx
+        if ctx.is_master_link:  # Nobody reads the reply of a replicated command.
+            self.pieces = [b""]
+            return
+        if self._may_repeat:
+            _checked_limit(ctx, self.encoded_bytes)
+        if self.encoded_bytes - self._checked_bytes > UNCHECKED_BYTES and ctx.is_refusable():
+            self._checked_bytes = self.encoded_bytes
+            ctx.state.memory.require_for_command(2 * UNCHECKED_BYTES, "the reply")
 
 
 def check_reply_size(ctx: Session, size_bytes: int) -> int:
@@ -90,6 +124,8 @@ def size_of(reply: object) -> int:
         return _size_of_items(reply)
     if isinstance(reply, Encoded):
         return len(reply.wire)
+    if isinstance(reply, Pieces):
+        return reply.size_bytes
     if isinstance(reply, (SetReply, FlatMap, Pairs)):
         return _size_of_items(reply.items)
     if isinstance(reply, MapReply):

@@ -7,7 +7,8 @@ string itself, so that a value is not copied for each client that reads it.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from itertools import groupby
+from typing import Any, Final
 
 from redoubt.resp.bulks import shortest
 from redoubt.resp.reply_types import (
@@ -17,6 +18,7 @@ from redoubt.resp.reply_types import (
     FlatMap,
     MapReply,
     Pairs,
+    Pieces,
     Push,
     Pushes,
     Reply,
@@ -25,12 +27,26 @@ from redoubt.resp.reply_types import (
     encoded_rare_type,
 )
 
+# A string of this size costs less as a piece of its own than as a copy.
+SHARED_BYTES_MIN: Final = 1024
+
 
 def encode(reply: Reply, resp: int, out: list[bytes]) -> int:
     """Append the bytes of `reply` for protocol version `resp` (2 or 3) to `out`, and return their number."""
     start = len(out)
     _append(reply, resp, out)
     return sum(map(len, out[start:]))
+
+
+def encode_items(items: list[Any], resp: int, out: list[bytes]) -> int:
+    """Like `encode` for each item, in as little memory as possible. The caller then frees the items."""
+    parts: list[bytes] = []
+    for item in items:
+        _append(item, resp, parts)
+    for is_shared, run in groupby(parts, lambda part: len(part) >= SHARED_BYTES_MIN):
+        pieces = list(run)
+        out += pieces if is_shared else [b"".join(pieces)]
+    return sum(map(len, parts))
 
 
 def encoded(reply: Reply, resp: int = 2) -> bytes:
@@ -64,6 +80,8 @@ def _append(reply: object, resp: int, out: list[bytes]) -> None:
         out.append(b"$%d\r\n%b\r\n" % (len(text), text) if resp == 2 else b",%b\r\n" % text)
     elif isinstance(reply, (MapReply, FlatMap, Pairs, SetReply, Push)):
         _append_aggregate(reply, resp, out)
+    elif isinstance(reply, Pieces):
+        out += reply.pieces
     elif isinstance(reply, Pushes):
         for push in reply.pushes:
             _append(push, resp, out)

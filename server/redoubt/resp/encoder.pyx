@@ -26,6 +26,7 @@ from redoubt.resp import reply_types
 cdef extern from "Python.h":
     int Py_EnterRecursiveCall(const char *where)
     void Py_LeaveRecursiveCall()
+    Py_ssize_t Py_REFCNT(object instance)
 
 cdef enum:
     PIECE_BYTES_MAX = 16384
@@ -34,6 +35,10 @@ cdef enum:
     # A reply beyond LONG_REPLY_BYTES also shares smaller strings, which bounds its memory per item.
     LONG_REPLY_BYTES = 65536
     LONG_REPLY_SHARED_BYTES_MIN = 128
+    # A piece costs about 100 bytes, and saves nothing if only the reply refers to the string. `encode_items`
+    # therefore copies such a string up to this size. Its list and the loop over that list hold two references.
+    TEMPORARY_BYTES_MAX = 8000
+    TEMPORARY_REFERENCES = 2
 
 
 # Collects small output in `data`, and appends it to `out` as one piece.
@@ -42,6 +47,7 @@ cdef struct Writer:
     PyObject *out
     Py_ssize_t appended_bytes
     Py_ssize_t shared_bytes_min
+    Py_ssize_t temporary_bytes_max
     int resp
     char data[PIECE_BYTES_MAX]
 
@@ -51,6 +57,7 @@ cdef object Encoded = reply_types.Encoded
 cdef object FlatMap = reply_types.FlatMap
 cdef object MapReply = reply_types.MapReply
 cdef object Pairs = reply_types.Pairs
+cdef object Pieces = reply_types.Pieces
 cdef object Push = reply_types.Push
 cdef object Pushes = reply_types.Pushes
 cdef object SetReply = reply_types.SetReply
@@ -60,6 +67,15 @@ cdef object encoded_rare_type = reply_types.encoded_rare_type
 
 def encode(reply, int resp, list out not None):
     return _encode(reply, resp, out)
+
+
+def encode_items(list items not None, int resp, list out not None):
+    cdef Writer writer
+    _open(&writer, resp, out, TEMPORARY_BYTES_MAX)
+    for item in items:
+        _write(&writer, item)
+    _flush(&writer)
+    return writer.appended_bytes
 
 
 def encoded(reply, int resp=2):
@@ -90,13 +106,18 @@ cdef inline Py_ssize_t _header_bytes(Py_ssize_t number) noexcept:
     return size
 
 
-cdef inline Py_ssize_t _encode(object reply, int resp, list out) except -1:
-    cdef Writer writer
+cdef inline void _open(Writer *writer, int resp, list out, Py_ssize_t temporary_bytes_max) noexcept:
     writer.at = writer.data
     writer.out = <PyObject *>out
     writer.appended_bytes = 0
     writer.shared_bytes_min = SHARED_BYTES_MIN
+    writer.temporary_bytes_max = temporary_bytes_max
     writer.resp = resp
+
+
+cdef inline Py_ssize_t _encode(object reply, int resp, list out) except -1:
+    cdef Writer writer
+    _open(&writer, resp, out, 0)
     _write(&writer, reply)
     _flush(&writer)
     return writer.appended_bytes
@@ -107,7 +128,9 @@ cdef inline int _write(Writer *writer, object reply) except -1:
     if not PyBytes_Check(reply):
         return _write_other(writer, reply)
     length = PyBytes_GET_SIZE(reply)
-    if length < writer.shared_bytes_min:
+    if length < writer.shared_bytes_min or (
+        length <= writer.temporary_bytes_max and Py_REFCNT(reply) <= TEMPORARY_REFERENCES
+    ):
         _reserve(writer, length + BULK_FRAME_BYTES_MAX)
         writer.at = put_bulk(writer.at, PyBytes_AS_STRING(reply), length)
         return 0
@@ -167,6 +190,11 @@ cdef int _write_instance(Writer *writer, object reply) except -1:
         return _write_items(writer, c"~" if kind is SetReply else c">", 1, reply.items)
     if kind is MapReply:
         return _write_map(writer, reply.pairs)
+    if kind is Pieces:
+        _flush(writer)
+        for piece in reply.pieces:
+            _append(writer, <bytes?>piece)
+        return 0
     if kind is Pushes:
         for push in reply.pushes:
             _write(writer, push)

@@ -9,11 +9,11 @@ from __future__ import annotations
 from typing import Any
 
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
-from redoubt.resp.replies import Double, Encoded, FlatMap, MapReply, Pairs, Reply, SetReply
+from redoubt.resp.replies import Double, Encoded, FlatMap, MapReply, Pairs, Pieces, Reply, SetReply, encoded
 
 
 def expanded(reply: Any, resp: int) -> Reply:
-    """Return an equivalent reply without FlatMap, Pairs, Encoded, floats and tuples."""
+    """Return an equivalent reply without FlatMap, Pairs, Encoded, Pieces, floats and tuples."""
     if isinstance(reply, (list, tuple)):
         return [expanded(item, resp) for item in reply]
     if isinstance(reply, float):
@@ -27,9 +27,9 @@ def expanded(reply: Any, resp: int) -> Reply:
         if isinstance(reply, FlatMap):
             return expanded(MapReply(pairs), resp)
         return expanded(reply.items if resp == 2 else pairs, resp)
-    if isinstance(reply, Encoded):
+    if isinstance(reply, (Encoded, Pieces)):
         decoder = ReplyDecoder()
-        decoder.feed(reply.wire)
+        decoder.feed(encoded(reply))
         decoded = decoder.next()
         assert not isinstance(decoded, NeedMore)
         return decoded

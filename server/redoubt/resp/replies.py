@@ -4,7 +4,7 @@ A handler returns a `Reply`, which is encoded only just before it is written to 
 tests therefore work with values. `redoubt.resp.reply_types` defines the types, and `redoubt.resp.encoder`
 encodes any of them. This module exports both, and adds shortcuts for bulk strings and integers.
 
-`encode` appends pieces to a list, which the runtime joins once per flush. `redoubt.resp.decoder` does the
+`encode` appends pieces to a list, which the runtime writes once per flush. `redoubt.resp.decoder` does the
 reverse.
 """
 
@@ -33,6 +33,7 @@ from redoubt.resp.reply_types import (
     NoReply,
     NullArray,
     Pairs,
+    Pieces,
     ProtocolError,
     Push,
     Pushes,
@@ -64,6 +65,7 @@ __all__ = [
     "NoReply",
     "NullArray",
     "Pairs",
+    "Pieces",
     "ProtocolError",
     "Push",
     "Pushes",

@@ -127,6 +127,20 @@ class Encoded:
         return f"Encoded({self.wire!r})"
 
 
+class Pieces:
+    """Like `Encoded`, for a long reply. Each piece is freed when it has been sent.
+
+    A piece may end anywhere in the content of a bulk string, and otherwise only after a line ending.
+    """
+
+    def __init__(self, pieces: list[bytes], size_bytes: int) -> None:
+        self.pieces = pieces
+        self.size_bytes = size_bytes
+
+    def __repr__(self) -> str:
+        return f"Pieces({self.size_bytes} bytes)"
+
+
 class SetReply:
     """An ordered set. RESP2 clients receive an array."""
 
@@ -268,6 +282,7 @@ Reply: TypeAlias = (
     | FlatMap
     | Pairs
     | Encoded
+    | Pieces
     | SetReply
     | Push
     | Pushes
