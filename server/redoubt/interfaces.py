@@ -68,6 +68,10 @@ class Link:
         # Bytes in the runtime's buffer plus unsent bytes in the kernel's (SIOCOUTQNSD). Sampled after each
         # partial write, after each write to a replica, and at every tick.
         self.unsent_bytes = 0
+        # The latest of those samples at which the peer had received more output.
+        self.sent_ms = 0
+        # The rest of the piece that was being sent at the latest sample.
+        self.sending_bytes = 0
         # Totals for CLIENT LIST. The owner counts the input, and the runtime counts the output.
         self.net_input_bytes = 0
         self.net_output_bytes = 0

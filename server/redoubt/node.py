@@ -18,7 +18,6 @@ from redoubt.clients import audit, authentication, blocking, pauses, tracking, u
 from redoubt.clients.key_waits import KeyWaitListener
 from redoubt.clients.keyspace_events import KeyspaceEvents
 from redoubt.clients.limits import ClientLimits
-from redoubt.clients.shedding import evict_unless_fitting
 from redoubt.clients.tracking import TrackingListener, TrackingTable
 from redoubt.clients.users import load_configured_users
 from redoubt.clients.watches import WatchListener
@@ -218,11 +217,6 @@ class Node(LifecycleHook):
         if isinstance(link, Session):
             self.clients.check_output(link, now_ms)
             self.governor.note(link.unsent_bytes)
-
-    def before_copy(self, link: Link) -> None:
-        """Drop output whose copy would cross the hard limit. The driver calls this near the limit."""
-        if isinstance(link, Session):
-            evict_unless_fitting(link)
 
     def drained(self, link: Link, now_ms: int) -> None:
         self.state.now_ms = now_ms

@@ -63,7 +63,7 @@ HOT: Final = (
     "replication/unit", "scripting/api", "scripting/engine", "scripting/lua_state", "scripting/run",
     "scripting/scripts", "runtime/clock", "runtime/busy/blocking_request", "runtime/net/tls_stream",
     "runtime/loop", "runtime/reactor", "runtime/files/effects", "runtime/net/acceptor", "runtime/net/poller",
-    "runtime/net/stream", "runtime/net/transport",
+    "runtime/net/stream", "runtime/net/transport", "runtime/net/output_queue",
     "commands/arguments", "commands/lookup", "commands/reply_size", "commands/timeouts",
     "commands/arrays/array", "commands/arrays/array_reading", "commands/connections/pubsub",
     "commands/connections/transaction", "commands/hashes/hash", "commands/hashes/hash_reading",

@@ -5,6 +5,9 @@
 visiting the clients. The sum counts against maxmemory, or against the memory budget if there is a hard limit.
 Replication links are excluded, so that a lagging replica cannot cause key evictions on its master.
 
+Under a hard limit, maxmemory-clients does not apply to replies that a client is reading. Such replies often
+refer to stored values, which Redis 8.8 does not count either, and the memory budget has admitted the others.
+
 Replication links and CLIENT NO-EVICT clients are never evicted. Source: the Redis documentation of client
 eviction.
 """
@@ -14,13 +17,17 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients import pubsub, watches
 from redoubt.clients.client_info import client_line
+from redoubt.resp.requests import RequestParser
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState, Session
 
 # A client with less pending input than this is measured only by the rounds.
 INPUT_BYTES_NOTED: Final = 16 * 1024
+# Longer than a TCP retransmission or a client's pause for garbage collection.
+STALLED_MS: Final = 1000
 
 log = logging.getLogger("redoubt")
 
@@ -35,13 +42,15 @@ class ClientMemory:
         """Update the client's share of `state.client_bytes`."""
         if session.is_closed:
             return
-        is_counted = not session.is_replica and not session.is_master_link
-        size = 0
-        if is_counted:
-            size = session.occupied_bytes()
-            self.state.buffer_peaks.note(session.input_bytes(), session.unsent_bytes)
-        self.state.client_bytes += size - session.counted_bytes
-        session.counted_bytes = size
+        if session.is_replica or session.is_master_link:
+            set_share(session, 0, 0)
+            return
+        size = session.occupied_bytes()
+        self.state.buffer_peaks.note(session.input_bytes(), session.unsent_bytes)
+        if self.state.memory.limit_bytes:
+            set_share(session, size, size - _tolerated_bytes(session))
+        else:
+            set_share(session, size, size)
 
     def received(self, session: Session) -> None:
         """Measure a client after input if its input buffer is large or its last measurement was."""
@@ -54,32 +63,73 @@ class ClientMemory:
     def evict(self) -> None:
         """Close the largest clients until the total is within the limit."""
         limit = self.state.config.clients_limit_bytes()
-        if not limit or self.state.client_bytes <= limit:
+        if not limit or self.state.limited_client_bytes <= limit:
             return
         candidates = [session for session in self.state.sessions.values() if may_be_evicted(session)]
-        candidates.sort(key=_counted_bytes, reverse=True)
+        candidates.sort(key=_limited_bytes, reverse=True)
         for session in candidates:
-            if self.state.client_bytes <= limit:
+            if self.state.limited_client_bytes <= limit:
                 return
             evict(session)
 
 
+def set_share(session: Session, size_bytes: int, limited_bytes: int) -> None:
+    """Record the memory of a client, and the part that maxmemory-clients applies to."""
+    state = session.state
+    state.client_bytes += size_bytes - session.counted_bytes
+    state.limited_client_bytes += limited_bytes - session.limited_bytes
+    session.counted_bytes = size_bytes
+    session.limited_bytes = limited_bytes
+
+
 def evict(session: Session) -> None:
-    """Close a client to free its memory, and drop its unwritten output before anything copies it."""
+    """Close a client and free its memory at once, because a running command may be waiting for it."""
     state = session.state
     log.info("Evicting client: %s", client_line(session).decode("latin-1"))
-    state.client_bytes -= session.counted_bytes
-    session.counted_bytes = 0
+    set_share(session, 0, 0)
     state.statistics.evicted_clients += 1
-    session.out.clear()
     state.close(session)
+    state.process.drop_connection(session)
+    session.out.clear()
+    session.unsent_bytes = 0
+    session.parser = RequestParser()
+    session.held_input = None
+    session.postponed = None
+    session.transaction = None
+    watches.unwatch_all(session)
+    pubsub.unsubscribe_all(state.pubsub, session)
 
 
 def may_be_evicted(session: Session) -> bool:
-    """Return whether a client may be closed to free memory."""
-    is_plain = not session.is_replica and not session.is_master_link
-    return is_plain and not session.is_eviction_exempt and not session.is_closed
+    """Return whether a client may be closed to free memory. After QUIT, a client can still hold output."""
+    if session.is_replica or session.is_master_link or session.is_eviction_exempt:
+        return False
+    is_running = session is session.state.current or session is session.state.busy_caller
+    return not is_running and (not session.is_closed or session.unsent_bytes > 0)
 
 
-def _counted_bytes(session: Session) -> int:
-    return session.counted_bytes
+def is_stalled(session: Session) -> bool:
+    """Return whether a client has stopped in the middle of reading its output or of sending a request."""
+    since_ms = session.state.now_ms - STALLED_MS
+    if session.unsent_bytes:
+        return session.sent_ms < since_ms
+    is_awaited = session.parser.arguments_missing > 0 and not session.is_paused
+    return is_awaited and session.active_ms < since_ms
+
+
+def is_listener(session: Session) -> bool:
+    """Return whether a client's output is other clients' traffic instead of its own replies."""
+    return session.subscriptions is not None or session.is_monitor
+
+
+def _tolerated_bytes(session: Session) -> int:
+    """Return the output that is exempt from maxmemory-clients. A stalled client may keep one value."""
+    if is_listener(session):
+        return 0
+    if is_stalled(session):
+        return min(session.unsent_bytes, session.sending_bytes)
+    return session.unsent_bytes + sum([len(piece) for piece in session.out])
+
+
+def _limited_bytes(session: Session) -> int:
+    return session.limited_bytes

@@ -46,7 +46,6 @@ def _append_within_budget(ctx: Session, reply: Reply) -> int:
         memory.guard_state = UNGUARDED
         if size > UNCHECKED_BYTES:
             memory.require_for_command(size, "the reply")
-            memory.expect_output(size)
         return size
     except MemoryError:
         memory.guard_state = UNGUARDED

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients.memory import evict, may_be_evicted
+from redoubt.clients.memory import evict, is_listener, is_stalled, may_be_evicted
+from redoubt.command_table.declare import READONLY
 from redoubt.state.clients import CHANNEL, PATTERN, SHARD_CHANNEL
 
 if TYPE_CHECKING:
@@ -21,14 +22,21 @@ DELAYED_BYTES_MAX: Final = 2 * 1024 * 1024
 # A watched key or a channel has entries in two tables. A pattern is also compiled.
 NAME_BYTES: Final = 512
 PATTERN_BYTES: Final = 2048
+# Clients of a higher rank are closed first.
+RANK_STALLED: Final = 2
+RANK_ACTIVE: Final = 1
+RANK_RECEIVING_RESULT: Final = 0  # The reply to a write, such as a pop, can be the only copy of its data.
 
 
 def shed_clients(state: ServerState, wanted_bytes: int, spares_waiting: bool, spared_id: int = 0) -> int:
-    """Close the largest clients until they have freed `wanted_bytes`. Return what they held."""
+    """Close clients, by rank and then by size, until they have freed `wanted_bytes`. Return what they held.
+
+    The memory is free on return. A command may call this, because the running client is never closed.
+    """
     if wanted_bytes <= 0:
         return 0
     freed_bytes = 0
-    for size, session_id in sorted(_large_clients(state, spares_waiting, spared_id), reverse=True):
+    for _, size, session_id in sorted(_large_clients(state, spares_waiting, spared_id), reverse=True):
         if freed_bytes >= wanted_bytes:
             break
         freed_bytes += size
@@ -38,12 +46,12 @@ def shed_clients(state: ServerState, wanted_bytes: int, spares_waiting: bool, sp
 
 def sheddable_bytes(state: ServerState, spares_waiting: bool, spared_id: int = 0) -> int:
     """Return the most that `shed_clients` could free."""
-    return sum([size for size, _ in _large_clients(state, spares_waiting, spared_id)])
+    return sum([size for _, size, _ in _large_clients(state, spares_waiting, spared_id)])
 
 
-def _large_clients(state: ServerState, spares_waiting: bool, spared_id: int) -> list[tuple[int, int]]:
-    """Return the size and the ID of each client that is worth closing."""
-    clients: list[tuple[int, int]] = []
+def _large_clients(state: ServerState, spares_waiting: bool, spared_id: int) -> list[tuple[int, int, int]]:
+    """Return the rank, the size and the ID of each client that is worth closing."""
+    clients: list[tuple[int, int, int]] = []
     spares_delayed = sum([_delayed_bytes(session) for session in state.sessions.values()]) < DELAYED_BYTES_MAX
     for session in state.sessions.values():
         size = session.occupied_bytes() + _registered_bytes(session)
@@ -51,20 +59,8 @@ def _large_clients(state: ServerState, spares_waiting: bool, spared_id: int) -> 
             size -= _delayed_bytes(session)
         is_spared = session.session_id == spared_id or (spares_waiting and is_waiting_to_write(session))
         if size > LARGE_CLIENT_BYTES and may_be_evicted(session) and not is_spared:
-            clients.append((size, session.session_id))
+            clients.append((_rank(session), size, session.session_id))
     return clients
-
-
-def evict_unless_fitting(session: Session) -> None:
-    """Close a client instead of writing its large output, if the copy would cross the hard limit.
-
-    One iteration can have output for thousands of subscribers. Closing the largest clients afterwards would
-    be too late, because a connection frees its buffer only in the next iteration.
-    """
-    size = session.occupied_bytes() - _delayed_bytes(session)
-    is_large = size > LARGE_CLIENT_BYTES and may_be_evicted(session)
-    if is_large and not session.state.memory.fits_copy(sum([len(piece) for piece in session.out])):
-        evict(session)
 
 
 def is_waiting_to_write(session: Session) -> bool:
@@ -74,10 +70,20 @@ def is_waiting_to_write(session: Session) -> bool:
     return session.transaction is None or session.transaction.size_bytes <= LARGE_CLIENT_BYTES
 
 
+def _rank(session: Session) -> int:
+    if is_stalled(session):
+        return RANK_STALLED
+    row = session.row
+    may_have_written = row is not None and not row.flags & READONLY
+    has_output = session.unsent_bytes > 0 or len(session.out) > 0
+    return (
+        RANK_RECEIVING_RESULT if has_output and may_have_written and not is_listener(session) else RANK_ACTIVE
+    )
+
+
 def _delayed_bytes(session: Session) -> int:
-    """Return the input that waits only for the client's next turn, or for the rest of this turn."""
-    is_delayed = session.is_interrupted or session is session.state.current
-    return session.input_bytes() if is_delayed and not session.parser.big_missing else 0
+    """Return the input that waits only for the client's next turn."""
+    return session.input_bytes() if session.is_interrupted and not session.parser.big_missing else 0
 
 
 def _registered_bytes(session: Session) -> int:

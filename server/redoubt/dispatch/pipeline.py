@@ -24,6 +24,7 @@ from redoubt.clients import (
     user_limits,
     watches,
 )
+from redoubt.clients.memory import set_share
 from redoubt.clients.replies import append_reply, count_error, passes_reply_mode, send_reply
 from redoubt.clients.transaction import reject_command
 from redoubt.data.keyspace.pipeline_prefetch import prefetch_pipeline
@@ -134,8 +135,7 @@ class ClientConnections(LinkOwner):
         state = self.state
         state.sessions.pop(link.session_id, None)
         state.replica_sessions.pop(link.session_id, None)
-        state.client_bytes -= link.counted_bytes
-        link.counted_bytes = 0
+        set_share(link, 0, 0)
         user_limits.leave(link)
         blocking.remove_session(link)
         watches.unwatch_all(link)

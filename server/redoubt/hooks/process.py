@@ -78,6 +78,9 @@ class ProcessHook:
         """Run one time slice of `release_memory`. Return whether more slices are needed."""
         return False
 
+    def drop_connection(self, link: Link) -> None:
+        """Free the buffers of a closed link now. This is safe in the middle of a command."""
+
     def monotonic_ms(self) -> int:
         """Read a monotonic clock, which also advances while a script runs."""
         return 0

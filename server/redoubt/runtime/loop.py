@@ -238,8 +238,6 @@ class Runtime(Reactor):
                     handle = link.handle
                     if isinstance(handle, Stream):
                         handle.flush()
-        if state.memory.unwritten_bytes:
-            state.memory.output_written()
         if self.network.paused:
             self.network.resume_reading()
         return is_held

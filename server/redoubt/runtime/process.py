@@ -16,6 +16,7 @@ from redoubt.hooks.process import ProcessHook
 from redoubt.interfaces import Link
 from redoubt.runtime.busy.blocking_request import send_blocking_request
 from redoubt.runtime.files import disk
+from redoubt.runtime.net.stream import Stream
 from redoubt.runtime.system.free_pages import FreePages
 from redoubt.runtime.system.real_memory import RealMemory
 
@@ -85,6 +86,10 @@ class RunningProcess(ProcessHook):
 
     def release_memory_slice(self) -> bool:
         return self._free_pages.give_some()
+
+    def drop_connection(self, link: Link) -> None:
+        if isinstance(link.handle, Stream):
+            link.handle.abort()
 
     def serve_others(self, caller: Link) -> None:
         if self.busy is not None:

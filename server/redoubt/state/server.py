@@ -98,9 +98,11 @@ class ServerState:
         self.reserved_ids: set[int] = set()  # the sessions beyond maxclients (see redoubt.clients.reserve)
         self.session_id_next = 1
         self.current: Session | None = None  # the client whose input is being executed
+        self.busy_caller: Link | None = None  # the client whose long script is serving other clients
         # Sessions whose postponed command and buffered input run at the end of this iteration.
         self.resumable: list[Session] = []
         self.client_bytes = 0  # the last measured memory of all clients except replication links
+        self.limited_client_bytes = 0  # the part that maxmemory-clients applies to
         self.buffer_peaks = BufferPeaks()
         self.users = Users(config)
         self.accounts = Accounts()
@@ -245,7 +247,7 @@ class Session(Link):
         self.name = b""
         self.library_name = self.library_version = b""  # CLIENT SETINFO
         self.is_eviction_exempt = False  # CLIENT NO-EVICT
-        self.counted_bytes = 0  # this client's share of state.client_bytes
+        self.counted_bytes = self.limited_bytes = 0  # see redoubt.clients.memory.set_share
         self.subscriptions: Subscriptions | None = None
         self.pushes: list[bytes] = []  # push messages that wait for the running command's reply
         self.tracking: TrackingMode | None = None

@@ -2,8 +2,14 @@
 
 from __future__ import annotations
 
+import tracemalloc
+
+import pytest
+
+from redoubt.clients.memory import STALLED_MS
+from redoubt.clients.shedding import shed_clients
 from redoubt.reports.memory_report import MemoryReport
-from redoubt.resp.replies import ErrorReply
+from redoubt.resp.replies import ErrorReply, encode_command
 from tests.redoubt.harness import Client, Harness
 
 MEGABYTE = 1 << 20
@@ -128,3 +134,57 @@ def test_the_sum_follows_clients_that_come_read_and_go() -> None:
     assert harness.node.state.client_bytes == sum(
         session.counted_bytes for session in harness.node.state.sessions.values()
     )
+
+
+def test_under_a_hard_limit_replies_count_only_once_their_reader_has_stalled() -> None:
+    harness = harness_with_value("--maxmemory-clients", "2mb", "--memory-limit", "1gb")
+    client = piling(harness, 0)
+    for _ in range(4):
+        client.link.sent_ms = harness.now_ms
+        client.send(b"GET large\r\n")
+        harness.advance(STALLED_MS // 2)
+    assert not client.is_closed and harness.node.state.client_bytes > 4 * MEGABYTE
+    harness.advance(STALLED_MS)
+    assert client.is_closed
+
+
+def test_stalled_clients_are_shed_first_and_the_receiver_of_a_pop_last() -> None:
+    harness = harness_with_value()
+    clients = _, reading, popping = [piling(harness, size) for size in (1, 2, 3)]
+    popping.send(b"GETDEL large\r\n")
+    reading.link.sent_ms = popping.link.sent_ms = harness.now_ms
+    for count in (1, 2, 3):
+        shed_clients(harness.node.state, 1, spares_waiting=False)
+        assert [client for client in clients if client.link.is_closed] == clients[:count]
+
+
+@pytest.mark.parametrize("role", ["current", "busy_caller"])
+def test_the_running_client_is_never_shed(role: str) -> None:
+    harness = harness_with_value()
+    setattr(harness.node.state, role, piling(harness, 3).session)
+    assert shed_clients(harness.node.state, MEGABYTE, spares_waiting=False) == 0
+
+
+@pytest.mark.parametrize("holder", ["request", "transaction", "postponed", "watches", "subscriptions"])
+def test_a_shed_client_frees_its_memory_before_the_iteration_ends(holder: str) -> None:
+    harness = Harness()
+    names = [b"%04d" % number * 2500 for number in range(100)]
+    write = encode_command([b"RPUSH", *names])
+    request = {
+        "request": write[:-10],
+        "transaction": b"MULTI\r\n" + write,
+        "postponed": b"CLIENT PAUSE 1000 WRITE\r\n" + write,
+        "watches": encode_command([b"WATCH", *names]),
+        "subscriptions": encode_command([b"SUBSCRIBE", *names]),
+    }[holder]
+    client = piling(harness, 0)
+    tracemalloc.start()
+    try:
+        client.send(request)
+        held_bytes = tracemalloc.get_traced_memory()[0]
+        shed_clients(harness.node.state, 1, spares_waiting=False)
+        assert held_bytes - tracemalloc.get_traced_memory()[0] > 900_000
+    finally:
+        tracemalloc.stop()
+    harness.advance(2000)
+    assert client.is_closed and harness.connect().ask("DBSIZE") == 0

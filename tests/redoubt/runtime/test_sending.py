@@ -85,4 +85,5 @@ def test_pieces_are_either_sent_or_kept(sizes: list[int], repeats: int) -> None:
         size = sum(map(len, first))
         assert bool(taken) == ((0 < size <= 16384 and first == original) or size >= 2048 * len(first) > 2048)
         assert len(received) == taken
-        assert received + b"".join(pieces[:12]) == b"".join(original[: len(original) - len(pieces) + 12])
+        assert received == b"".join(first)[:taken]
+        assert pieces == ([] if taken == size and first == original else original)

@@ -43,6 +43,7 @@ class BusyService:
         state = self.runtime.node.state
         current = state.current
         now_ms = state.now_ms
+        state.busy_caller = caller
         poll = select.poll()
         acceptors = {one.descriptor: one for one in self.runtime.listeners.for_clients()}
         for descriptor in acceptors:
@@ -57,6 +58,7 @@ class BusyService:
                 self.read(descriptor)
         self.runtime.network.handshakes.do_steps(HANDSHAKE_STEPS_MAX)
         self.flush(caller)
+        state.busy_caller = None
         state.current = current
         state.now_ms = now_ms
         if self.runtime.exit_code >= 0:

@@ -34,7 +34,7 @@ from redoubt.runtime.system.logfile import VERBOSE
 from redoubt.runtime.tls.context import error_reason
 from redoubt.runtime.tls.credentials import Credentials
 from redoubt.runtime.tls.handshakes import Handshakes
-from redoubt.runtime.tls.session import HANDSHAKE_BYTE, TlsSession
+from redoubt.runtime.tls.session import HANDSHAKE_BYTE, TlsBuffers, TlsSession
 from redoubt.state.server import ServerState
 
 log = logging.getLogger("redoubt")
@@ -70,6 +70,7 @@ class HealthPort:
         self.state = state
         self.credentials = credentials
         self.handshakes = handshakes
+        self.tls_buffers = TlsBuffers()
         self.loop = loop
         self.clock_ms = clock_ms
         self.connections: set[HealthConnection] = set()
@@ -86,7 +87,7 @@ class HealthPort:
         if self.state.config.metrics_tls == "no" or data[:1] != HANDSHAKE_BYTE:
             return None
         assert self.credentials is not None and self.credentials.for_metrics is not None
-        return TlsSession(self.credentials.for_metrics, True)
+        return TlsSession(self.credentials.for_metrics, self.tls_buffers, True)
 
 
 class HealthConnection(Receiver):
@@ -98,7 +99,7 @@ class HealthConnection(Receiver):
         # None on a plain connection, and before the first byte.
         self.session: TlsSession | None = None
         self.has_received = False
-        self.is_established = False  # the TLS handshake has completed
+        self.ciphertext = b""  # received, but not yet processed
         self.is_waiting = False  # for the next handshake step
         self.http = h11.Connection(h11.SERVER, max_incomplete_event_size=REQUEST_BYTES_MAX)
         self.request: h11.Request | None = None
@@ -128,8 +129,8 @@ class HealthConnection(Receiver):
         if self.session is None:
             self.take(data)
             return
-        self.session.incoming.write(data)
-        if self.is_established or self.port.is_busy:
+        self.ciphertext += data
+        if self.session.is_established or self.port.is_busy:
             self.process_tls()
         elif not self.is_waiting:
             assert self.port.handshakes is not None and self.transport is not None
@@ -165,14 +166,9 @@ class HealthConnection(Receiver):
 
     def decrypt(self, session: TlsSession) -> bytes:
         """Advance the handshake, and return any plaintext that is available."""
-        plaintext = b""
+        ciphertext, self.ciphertext = self.ciphertext, b""
         try:
-            if not self.is_established:
-                session.tls.do_handshake()
-                self.is_established = True
-            plaintext = session.decrypt()
-        except ssl.SSLWantReadError:
-            pass
+            plaintext = session.receive(ciphertext)
         except ssl.SSLError as error:
             log.log(VERBOSE, "Error accepting a connection to the metrics port: %s", error_reason(error))
             self.close()
@@ -326,9 +322,7 @@ class HealthConnection(Receiver):
         if self.transport is None:
             return
         if self.session is not None:
-            if data:
-                self.session.tls.write(data)
-            data = self.session.outgoing.read()
+            data = self.session.take_records() + (self.session.encrypt(data) if data else b"")
         if data:
             self.transport.write(data)
 

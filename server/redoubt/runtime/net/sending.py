@@ -25,9 +25,10 @@ def send(descriptor: int, data: bytes) -> int:
 
 
 def send_pieces(descriptor: int, pieces: list[bytes]) -> int:
-    """Send short output or several large pieces. Remove the sent bytes from the list and return their number.
+    """Send short output or several large pieces, and return how many bytes the socket accepted.
 
-    Return 0 for other output and after any error. The caller passes the rest to `send`.
+    The list is emptied if the socket accepted everything, and is otherwise unchanged. Return 0 for other
+    output and after any error.
     """
     first = pieces[:PIECES_MAX]
     size = sum(map(len, first))
@@ -35,16 +36,11 @@ def send_pieces(descriptor: int, pieces: list[bytes]) -> int:
     if not is_short and (len(first) == 1 or size < PIECE_BYTES_MIN * len(first)):
         return 0
     try:
-        left = taken = os.writev(descriptor, first)
+        taken = os.writev(descriptor, first)
     except OSError:
         return 0
-    count = 0
-    while count < len(first) and len(first[count]) <= left:
-        left -= len(first[count])
-        count += 1
-    del pieces[:count]
-    if left:
-        pieces[0] = pieces[0][left:]
+    if taken == size and len(first) == len(pieces):
+        pieces.clear()
     return taken
 
 

@@ -45,7 +45,7 @@ def send_pieces(int descriptor, list pieces not None):
     cdef char *end = gathered
     cdef msghdr message
     cdef Py_ssize_t count = min(len(pieces), <Py_ssize_t>VECTORS_MAX)
-    cdef Py_ssize_t index, taken, left
+    cdef Py_ssize_t index, taken
     cdef Py_ssize_t size = 0
     for index in range(count):
         piece = pieces[index]
@@ -58,26 +58,18 @@ def send_pieces(int descriptor, list pieces not None):
         for index in range(count):
             memcpy(end, vectors[index].iov_base, vectors[index].iov_len)
             end += vectors[index].iov_len
-        left = taken = send_to_socket(descriptor, gathered, size, 0)
+        taken = send_to_socket(descriptor, gathered, size, 0)
     elif count == 1 or size < PIECE_BYTES_MIN * count:
         return 0
     else:
         memset(&message, 0, sizeof(message))
         message.msg_iov = vectors
         message.msg_iovlen = count
-        left = taken = sendmsg(descriptor, &message, 0)
+        taken = sendmsg(descriptor, &message, 0)
     if taken < 0:
         return 0
     if taken == size and count == len(pieces):
         clear_pieces(pieces)
-        return taken
-    index = 0
-    while index < count and <Py_ssize_t>vectors[index].iov_len <= left:
-        left -= vectors[index].iov_len
-        index += 1
-    del pieces[:index]
-    if left:
-        pieces[0] = pieces[0][left:]
     return taken
 
 

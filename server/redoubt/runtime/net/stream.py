@@ -1,7 +1,7 @@
 """A connected socket: passes input to the node and writes the node's output.
 
 Output is written once per event-loop iteration, directly to the descriptor, in one system call. Only the
-bytes that the kernel does not accept go through the transport. While the transport holds bytes, later output
+bytes that the kernel does not accept go through the transport, which holds them by reference. Later output
 queues behind them. Reading stops while `link.is_paused` is set.
 
 This code runs for every batch of commands. `redoubt.runtime.net.tls_stream` adds TLS in a subclass.
@@ -20,6 +20,7 @@ from redoubt.command_table.gates import GATE_HUNG_UP
 from redoubt.interfaces import LANE_CLIENT, LANE_REPLICA, Link
 from redoubt.resp.bulks import take_joined
 from redoubt.runtime.net.hangups import Hangups
+from redoubt.runtime.net.output_queue import OutputQueue, total_bytes
 from redoubt.runtime.net.poller import Poller
 from redoubt.runtime.net.priority import PriorityLinks
 from redoubt.runtime.net.sending import queued_bytes, send, send_pieces
@@ -27,6 +28,7 @@ from redoubt.runtime.net.transport import Receiver, Transport
 from redoubt.runtime.reactor import Reactor
 from redoubt.runtime.tls.credentials import Credentials
 from redoubt.runtime.tls.handshakes import Handshakes
+from redoubt.runtime.tls.session import TlsBuffers
 from redoubt.state.server import Session
 
 # The Linux ioctl for bytes in the send queue that were never sent. Sent but unacknowledged bytes do not
@@ -37,6 +39,8 @@ DELAYS_MAX: Final = 2
 # A transport reads again at once after it has filled its buffer, up to 8 MB in one iteration. A client
 # waits for the next iteration after this much input.
 ITERATION_INPUT_BYTES_MAX: Final = 1024 * 1024
+# Short pieces up to this total are joined for the duration of one system call.
+JOINED_BYTES_MAX: Final = 512 * 1024
 # Bound once, because each batch of replies makes one call.
 _write: Final[Callable[[int, bytes], int]] = send
 _send_pieces: Final = send_pieces
@@ -57,6 +61,7 @@ class Network:
         self.hangups = Hangups(reactor.loop)
         self.credentials = Credentials(reactor.config, reactor.loop)
         self.handshakes = Handshakes(reactor.config, reactor.loop)
+        self.tls_buffers = TlsBuffers()
 
     def resume_reading(self) -> None:
         """Resume the streams whose links are no longer paused, and watch those that a rate limit delays."""
@@ -105,8 +110,10 @@ class Stream(Receiver):
         self.is_sampled = False  # the stream is in `Network.sampled`
         # On the link to the master: for how many more iterations output may wait behind unread input.
         self.delays_left = DELAYS_MAX
-        # The transport holds bytes that the kernel has not accepted.
+        # Some output waits for the kernel to accept it.
         self.is_backed_up = False
+        # The output that had left this machine at the latest sample.
+        self.sent_bytes = 0
         self.is_reading = True
         # Writes fail, but the peer's remaining input must still be read.
         self.is_write_failed = False
@@ -261,20 +268,13 @@ class Stream(Receiver):
         elif out and not self.is_ended:
             if self.is_to_master and self.reads_first(link):
                 return
-            memory = self.reactor.node.state.memory
-            if memory.is_overfull or memory.unwritten_bytes:
-                self.reactor.node.before_copy(link)
             try:
-                if not self.is_backed_up and not link.is_encrypted:
-                    self.write_pieces(link)
-                data = _take_joined(out) if out else b""
+                self.write(link)
             except MemoryError:
                 self.reactor.fault(f"sending replies to {link.peer} (out of memory)")
                 out.clear()
                 self.abort()
                 return
-            if len(data) > 0:
-                self.write(link, data)
         if link.closes_after_flush and not link.is_closed:
             link.is_closed = True
             self.finish()
@@ -299,51 +299,50 @@ class Stream(Receiver):
         """Close after the output is sent."""
         self.transport.close()
 
-    def write_pieces(self, link: Link) -> None:
-        """Write `link.out` without joining it, if that is cheaper and the socket accepts any bytes."""
+    def write(self, link: Link) -> None:
+        """Empty `link.out` into the socket, and pass any remainder to the transport."""
         out = link.out
-        taken = _send_pieces(self.descriptor, out)
-        if not taken:
-            return
-        statistics = self.reactor.statistics
-        size = taken + sum([len(piece) for piece in out]) if out else taken
-        statistics.net_output_bytes += size
-        link.net_output_bytes += size
-        statistics.writes_processed += 1
+        taken = 0 if self.is_backed_up else _send_pieces(self.descriptor, out)
+        size = total_bytes(out) if out else taken
+        self.count_output(link, size)
         if out:
-            self.transport.writelines(out)
+            if not taken and not self.is_backed_up:
+                taken = self.send_now(_take_joined(out.copy()) if size <= JOINED_BYTES_MAX else out[0])
+            if 0 <= taken < size:
+                self.transport.writelines(out, taken)
             out.clear()
+        if taken < size:
             self.note_backlog(link)
         elif link.lane == LANE_REPLICA:
-            self.sample()
+            self.sample()  # min-replicas-to-write needs the result in this iteration
 
-    def write(self, link: Link, data: bytes) -> None:
-        """Write to the socket, and pass any remainder to the transport."""
-        size = len(data)
+    def send_now(self, data: bytes) -> int:
+        """Write to the socket. Return how many bytes it accepted, or -1 if the peer is gone."""
+        try:
+            return _write(self.descriptor, data)
+        except BlockingIOError:
+            return 0
+        except OSError:
+            self.give_up_writing()
+            return -1
+
+    def count_output(self, link: Link, size: int) -> None:
         statistics = self.reactor.statistics
         statistics.net_output_bytes += size
         link.net_output_bytes += size
         statistics.writes_processed += 1
-        if not self.is_backed_up:
-            try:
-                taken = _write(self.descriptor, data)
-            except BlockingIOError:
-                taken = 0
-            except OSError:
-                self.give_up_writing()
-                return
-            if taken == size:
-                if link.lane == LANE_REPLICA:
-                    self.sample()  # min-replicas-to-write needs the result in this iteration
-                return
-            self.transport.write(memoryview(data)[taken:])
-        else:
-            self.transport.write(data)
-        self.note_backlog(link)
+
+    def buffered_bytes(self) -> int:
+        """Return the output that waits in this process."""
+        return self.transport.get_write_buffer_size()
+
+    def waiting_pieces(self) -> OutputQueue | None:
+        """Return the queue that holds the unsent pieces of `link.out`."""
+        return self.transport.unsent
 
     def note_backlog(self, link: Link) -> None:
-        """Report the output that went to the transport to the node, which enforces the output limits."""
-        self.is_backed_up = self.transport.get_write_buffer_size() > 0
+        """Report the buffered output to the node, which enforces the output limits."""
+        self.is_backed_up = self.buffered_bytes() > 0
         if self.is_backed_up or link.lane == LANE_REPLICA:
             self.sample()
         else:
@@ -369,16 +368,21 @@ class Stream(Receiver):
         )
 
     def sample(self) -> None:
-        """Update `link.unsent_bytes` from the transport's buffer and the socket's send queue."""
+        """Update `link.unsent_bytes` from the buffered output and the socket's send queue."""
         link = self.link
         if link is None or self.descriptor < 0:
             return
         if not self.is_sampled:
             self.is_sampled = True
             self.network.sampled[self.descriptor] = self
-        link.unsent_bytes = self.transport.get_write_buffer_size()
+        link.unsent_bytes = self.buffered_bytes()
         if not self.transport.is_local:  # A Unix socket delivers immediately, and has no such ioctl.
             link.unsent_bytes += queued_bytes(self.descriptor, SIOCOUTQNSD)
+        waiting = self.waiting_pieces()
+        link.sending_bytes = 0 if waiting is None else waiting.first_piece_bytes()
+        if link.net_output_bytes - link.unsent_bytes > self.sent_bytes:
+            link.sent_ms = self.reactor.now_ms
+        self.sent_bytes = link.net_output_bytes - link.unsent_bytes
 
     def pause_reading(self) -> None:
         if self.is_reading and not self.transport.is_closing():

@@ -2,6 +2,7 @@
 
 OpenSSL never sees the socket (`redoubt.runtime.tls.session`). Writes, pauses, limits and unsent-byte counts
 therefore work as on a plaintext stream. All input is decrypted immediately, which one socket read bounds.
+Output waits as plaintext, by reference, and is encrypted only as fast as the socket accepts it.
 
 As in Redis, an incoming connection has a link and counts as a client before its handshake. No output is
 written until the handshake completes, which may take up to `HANDSHAKE_S_MAX`. An outgoing link is open after
@@ -14,24 +15,34 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 import ssl
 from typing import Any, Final
 
-from redoubt.interfaces import LISTEN_CLIENT, LISTEN_EXTERNAL, LISTEN_SENTINEL, Link
+from redoubt.interfaces import (
+    LANE_CLIENT,
+    LANE_REPLICA,
+    LISTEN_CLIENT,
+    LISTEN_EXTERNAL,
+    LISTEN_SENTINEL,
+    Link,
+)
+from redoubt.resp.bulks import take_joined
+from redoubt.runtime.net.output_queue import OutputQueue, total_bytes
 from redoubt.runtime.net.stream import Network, Stream, report_dial_failure
 from redoubt.runtime.net.transport import Transport
 from redoubt.runtime.system.logfile import VERBOSE
 from redoubt.runtime.tls.context import error_reason
-from redoubt.runtime.tls.session import BUFFERED_BYTES_MAX, TlsSession
+from redoubt.runtime.tls.session import TlsSession
 
 log = logging.getLogger("redoubt")
 
 # Generous for any TLS client. Without a limit, a plaintext client that waits for a greeting would stay
 # forever.
 HANDSHAKE_S_MAX: Final = 60.0
-# Bytes encrypted at a time, so that a huge reply is not in memory three times.
-ENCRYPT_BYTES_MAX: Final = 1024 * 1024
+# Bytes encrypted at a time, and so the most ciphertext that waits for a full socket.
+ENCRYPT_BYTES_MAX: Final = 64 * 1024
+# A client's further output waits for the next iteration, because encrypting this much takes milliseconds.
+ITERATION_OUTPUT_BYTES_MAX: Final = 4 * 1024 * 1024
 # Listeners whose connections may authenticate by certificate, and whose handshakes are rate-limited.
 FOR_CLIENTS: Final = (LISTEN_CLIENT, LISTEN_SENTINEL, LISTEN_EXTERNAL)
 
@@ -50,13 +61,14 @@ class TlsStream(Stream):
     ) -> None:
         super().__init__(network, link, kind)
         self.handshake_s_max = handshake_s_max
-        self.session = TlsSession(context, link is None, server_name)
+        self.session = TlsSession(context, network.tls_buffers, link is None, server_name)
         self.tls = self.session.tls
-        self.outgoing = self.session.outgoing
+        self.plaintext: OutputQueue | None = None  # the output behind the transport's ciphertext
         self.is_established = False  # the handshake has completed
         # Whether a handshake step is queued in `Handshakes.waiting`, and whether an earlier step has run.
         self.is_waiting = False
         self.has_begun = False
+        self.handshake_input = b""  # for the queued step
         self.timeout: asyncio.TimerHandle | None = None
 
     # Called by the transport.
@@ -80,7 +92,7 @@ class TlsStream(Stream):
         if self.is_established or self.kind not in FOR_CLIENTS:
             self.process(data)
             return
-        self.session.incoming.write(data)
+        self.handshake_input += data
         if not self.is_waiting:
             self.is_waiting = True
             self.transport.pause_reading()
@@ -90,9 +102,10 @@ class TlsStream(Stream):
         """Run the queued handshake step."""
         self.is_waiting = False
         self.has_begun = True
+        data, self.handshake_input = self.handshake_input, b""
         if self.link is not None and not self.transport.is_closing():
             self.transport.resume_reading()
-            self.process(b"")
+            self.process(data)
 
     def process(self, data: bytes) -> None:
         """Decrypt input and pass it to the node."""
@@ -109,6 +122,7 @@ class TlsStream(Stream):
     def connection_lost(self, error: Exception | None) -> None:
         """Notify the node. An outgoing link without a completed handshake counts as a failed attempt."""
         self.cancel_timeout()
+        self.plaintext = None
         link = self.link
         has_failed = self.kind < 0 and not self.is_established
         if has_failed:
@@ -117,25 +131,26 @@ class TlsStream(Stream):
         if has_failed and link is not None:
             report_dial_failure(self.reactor, link, False)
 
+    def resume_writing(self) -> None:
+        """Encrypt more output. Notify the node when none is left."""
+        link = self.link
+        if link is not None and self.plaintext is not None:
+            self.send_plaintext(link, self.plaintext)
+            if self.is_ended:
+                self.finish()
+        if not self.buffered_bytes():
+            super().resume_writing()
+
     # Handshake.
 
     def on_dialed(self, link: Link, now_ms: int) -> None:
         """Start the handshake of an outgoing link."""
-        try:
-            self.advance_handshake(link)
-        except ssl.SSLError as error:
-            self.refuse(link, error)
+        self.take(b"")
 
-    def advance_handshake(self, link: Link) -> None:
-        """Advance the handshake as far as the input allows. Raise SSLError if it fails."""
-        try:
-            self.tls.do_handshake()
-        except ssl.SSLWantReadError:
-            self.send_outgoing()
-            return
+    def on_established(self, link: Link) -> None:
+        """Report the completed handshake to the node."""
         self.is_established = True
         self.cancel_timeout()
-        self.send_outgoing()
         if self.kind < 0:
             self.reactor.node.opened(link, self.reactor.begin_iteration())
             return
@@ -160,7 +175,8 @@ class TlsStream(Stream):
                 link.peer,
                 link.local,
             )
-        self.send_outgoing()
+        self.plaintext = None
+        self.send_protocol_records()
         link.is_closed = self.kind >= 0 or self.is_established
         self.is_ended = True
         self.transport.close()
@@ -182,20 +198,14 @@ class TlsStream(Stream):
         link = self.link
         if link is None or link.is_closed or self.is_ended:
             return b""
-        if len(data) > BUFFERED_BYTES_MAX:
-            starts = range(0, len(data), BUFFERED_BYTES_MAX)
-            return b"".join([self.take(data[start : start + BUFFERED_BYTES_MAX]) for start in starts])
-        self.session.incoming.write(data)
-        plaintext = b""
         try:
-            if not self.is_established:
-                self.advance_handshake(link)
-            if self.is_established:
-                plaintext = self.session.decrypt()
+            plaintext = self.session.receive(data)
         except ssl.SSLError as error:
             self.refuse(link, error)
-        if self.outgoing.pending:
-            self.send_outgoing()  # a response of the TLS protocol itself
+            return b""
+        self.send_protocol_records()
+        if self.session.is_established and not self.is_established:
+            self.on_established(link)
         return plaintext
 
     def flush(self) -> None:
@@ -203,54 +213,70 @@ class TlsStream(Stream):
         if self.is_established:
             super().flush()
 
-    def write(self, link: Link, data: bytes) -> None:
-        """Encrypt and write, in chunks of at most `ENCRYPT_BYTES_MAX`."""
-        size = len(data)
-        if size <= ENCRYPT_BYTES_MAX:
-            self.write_encrypted(link, data)
-            return
-        view = memoryview(data)
-        for start in range(0, size, ENCRYPT_BYTES_MAX):
-            self.write_encrypted(link, view[start : start + ENCRYPT_BYTES_MAX])
-            if self.is_write_failed or self.is_ended or link.is_closed:
-                return
+    def write(self, link: Link) -> None:
+        out = link.out
+        size = total_bytes(out)
+        self.count_output(link, size)
+        if size <= ENCRYPT_BYTES_MAX and not self.is_backed_up:
+            self.send_encrypted(take_joined(out))
+        else:
+            plaintext = self.plaintext or OutputQueue()
+            self.plaintext = plaintext
+            plaintext.extend(out)
+            out.clear()
+            self.send_plaintext(link, plaintext)
+        if self.buffered_bytes():
+            self.note_backlog(link)
+        elif link.lane == LANE_REPLICA:
+            self.sample()
 
-    def write_encrypted(self, link: Link, piece: bytes | memoryview) -> None:
+    def send_plaintext(self, link: Link, plaintext: OutputQueue) -> None:
+        """Encrypt and send the queued output until the socket is full."""
+        transport = self.transport
+        yield_at_bytes = plaintext.size_bytes - ITERATION_OUTPUT_BYTES_MAX if link.lane == LANE_CLIENT else 0
+        while plaintext.size_bytes and not self.is_write_failed and not transport.is_closing():
+            if transport.unsent is not None or plaintext.size_bytes <= yield_at_bytes:
+                transport.resume_writing_later()
+                return
+            self.send_encrypted(plaintext.take(ENCRYPT_BYTES_MAX))
+        self.plaintext = None
+
+    def send_encrypted(self, data: bytes) -> None:
         try:
-            records = self.session.encrypt(piece)
+            self.send_records(self.session.encrypt(data))
         except ssl.SSLError:
             self.give_up_writing()  # the peer has ended the session with an error
-            return
-        super().write(link, records)
-        # Count plaintext bytes, not TLS records.
-        overhead = len(records) - len(piece)
-        self.reactor.statistics.net_output_bytes -= overhead
-        link.net_output_bytes -= overhead
 
-    def send_outgoing(self) -> None:
+    def send_protocol_records(self) -> None:
         """Send OpenSSL's own records: handshake messages, session tickets and alerts."""
-        data = self.outgoing.read()
-        if not data or self.is_ended or self.descriptor < 0:
-            return
-        taken = 0
-        if not self.is_backed_up:
-            try:
-                taken = os.write(self.descriptor, data)
-            except BlockingIOError:
-                pass
-            except OSError:
-                return  # the peer is gone, which the event loop will notice
-        if taken < len(data):
-            self.transport.write(data[taken:])
-            self.is_backed_up = self.transport.get_write_buffer_size() > 0
-            if self.is_backed_up:
+        records = self.session.take_records()
+        if len(records) > 0 and not self.transport.is_closing():
+            self.send_records(records)
+            if self.buffered_bytes():
+                self.is_backed_up = True
                 self.sample()
 
+    def send_records(self, records: bytes) -> None:
+        taken = self.send_now(records) if self.transport.unsent is None else 0
+        if 0 <= taken < len(records):
+            self.transport.writelines([records], taken)
+
+    def buffered_bytes(self) -> int:
+        return super().buffered_bytes() + (0 if self.plaintext is None else self.plaintext.size_bytes)
+
+    def waiting_pieces(self) -> OutputQueue | None:
+        return self.plaintext
+
     def finish(self) -> None:
-        """Send close_notify, and close after the output is sent."""
-        self.session.shut_down()
-        self.send_outgoing()
-        self.transport.close()
+        """Send close_notify after all output, and close. `resume_writing` calls again if output waits."""
+        if self.plaintext is None:
+            self.session.shut_down()
+            self.send_protocol_records()
+            self.transport.close()
+
+    def abort(self) -> None:
+        self.plaintext = None
+        super().abort()
 
 
 def certificate_names(tls: ssl.SSLObject, field: str) -> list[bytes]:

@@ -7,17 +7,15 @@ explains why the server does not use those.
 from __future__ import annotations
 
 import os
-from collections import deque
-from collections.abc import Callable, Sequence
-from itertools import islice
+from collections.abc import Callable
 from typing import Final
 
 from mypy_extensions import mypyc_attr
 
+from redoubt.runtime.net.output_queue import OutputQueue
 from redoubt.runtime.net.poller import Poller, Watched
 from redoubt.runtime.net.readiness import READABLE, WRITABLE
 from redoubt.runtime.net.receiving import READ_BYTES, receive
-from redoubt.runtime.net.sending import PIECES_MAX
 
 # The limit on full reads, and on full writes, of one socket in one iteration. A replica that read less often
 # than its master's clients together would fall behind.
@@ -63,8 +61,7 @@ class Transport(Watched):
         self.closes_when_sent = False
         self.is_ended = False
         self.error: OSError | None = None
-        self.unsent: deque[bytes | memoryview] | None = None  # An empty deque would take 600 bytes.
-        self.unsent_bytes = 0
+        self.unsent: OutputQueue | None = None  # An empty queue would take 700 bytes.
 
     def start(self, make: Callable[[], Receiver]) -> None:
         """Create the receiver, and start reading."""
@@ -78,23 +75,33 @@ class Transport(Watched):
 
     # Called by the receiver.
 
-    def write(self, data: bytes | memoryview) -> None:
+    def write(self, data: bytes) -> None:
         self.writelines([data])
 
-    def writelines(self, pieces: Sequence[bytes | memoryview]) -> None:
-        """Send the pieces after all earlier output, without copying them."""
+    def writelines(self, pieces: list[bytes], sent_bytes: int = 0) -> None:
+        """Send the pieces after all earlier output, without copying them.
+
+        If there is no earlier output, the caller may have written the first `sent_bytes` itself.
+        """
         if self.is_closing():
             return
-        for piece in pieces:
-            self.unsent_bytes += len(piece)
         if self.unsent is None:
-            self.unsent = deque(pieces)
-            self._send(self.unsent)
+            unsent = OutputQueue()
+            unsent.extend(pieces)
+            unsent.discard(sent_bytes)
+            self.unsent = unsent
+            self._send(unsent)
         else:
             self.unsent.extend(pieces)
 
+    def resume_writing_later(self) -> None:
+        """Call the receiver's `resume_writing` in a later iteration, even if no output is buffered."""
+        if self.unsent is None and not self.is_closing():
+            self.unsent = OutputQueue()
+            self._follow()
+
     def get_write_buffer_size(self) -> int:
-        return self.unsent_bytes
+        return 0 if self.unsent is None else self.unsent.size_bytes
 
     def pause_reading(self) -> None:
         self.is_reading = False
@@ -120,7 +127,6 @@ class Transport(Watched):
         if not self.is_ended:
             self.is_ended = True
             self.unsent = None
-            self.unsent_bytes = 0
             self.poller.ended.append(self)
             self.pause_reading()
 
@@ -132,10 +138,10 @@ class Transport(Watched):
             self._read()
         if flags & WRITABLE and self.unsent is not None:
             self._send(self.unsent)
-            if not self.unsent_bytes and not self.is_ended:
+            if not self.get_write_buffer_size() and not self.is_ended:
                 self.receiver.resume_writing()
                 if self.closes_when_sent:
-                    self.abort()
+                    self.close()
 
     def on_fault(self) -> None:
         self.abort()
@@ -170,24 +176,21 @@ class Transport(Watched):
             if len(data) < READ_BYTES:
                 return
 
-    def _send(self, unsent: deque[bytes | memoryview]) -> None:
+    def _send(self, unsent: OutputQueue) -> None:
         for _ in range(CALLS_MAX):
             try:
-                taken = os.writev(self.descriptor, list(islice(unsent, PIECES_MAX)))
+                taken = os.writev(self.descriptor, unsent.first_pieces())
             except BlockingIOError:
                 break
             except OSError as error:
                 self._fail(error)
                 return
-            self.unsent_bytes -= taken
-            if not self.unsent_bytes:
+            unsent.discard(taken)
+            if not unsent.size_bytes:
                 self.unsent = None
                 break
-            while len(unsent[0]) <= taken:
-                taken -= len(unsent.popleft())
-            if taken:
-                unsent[0] = memoryview(unsent[0])[taken:]
-                break
+            if not isinstance(unsent.pieces[0], bytes):
+                break  # The socket accepted only part of a piece, so it is full.
         self._follow()
 
     def _follow(self) -> None:

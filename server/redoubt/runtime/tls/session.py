@@ -15,37 +15,84 @@ HANDSHAKE_BYTE: Final = b"\x16"
 # short record, so the buffer is sized to the pending ciphertext, which is longer than its plaintext.
 READ_BYTES_MIN: Final = 256
 READ_BYTES_MAX: Final = 16 * 1024
-# A memory buffer of OpenSSL never shrinks. Larger data passes through in pieces, so that an idle connection
-# does not keep the size of its largest request and reply.
-BUFFERED_BYTES_MAX: Final = 32 * 1024
+
+
+class TlsBuffers:
+    """The ciphertext buffers that the sessions of one thread share.
+
+    A memory buffer of OpenSSL never shrinks, so a connection with its own buffers would keep the size of its
+    largest exchange. Every method of `TlsSession` leaves both buffers empty, even if it fails. OpenSSL keeps
+    an incomplete record in a buffer of the session, and frees that buffer when the record is complete.
+    """
+
+    def __init__(self) -> None:
+        self.incoming = ssl.MemoryBIO()
+        self.outgoing = ssl.MemoryBIO()
 
 
 class TlsSession:
     """The TLS state of one connection."""
 
-    def __init__(self, context: ssl.SSLContext, is_server: bool, server_name: str = "") -> None:
-        self.incoming = ssl.MemoryBIO()
-        self.outgoing = ssl.MemoryBIO()
-        self.tls = context.wrap_bio(self.incoming, self.outgoing, is_server, server_name or None)
-        # The peer has sent close_notify.
-        self.is_peer_closed = False
+    def __init__(
+        self, context: ssl.SSLContext, buffers: TlsBuffers, is_server: bool, server_name: str = ""
+    ) -> None:
+        self._incoming = buffers.incoming
+        self._outgoing = buffers.outgoing
+        self.tls = context.wrap_bio(buffers.incoming, buffers.outgoing, is_server, server_name or None)
+        self.is_established = False  # the handshake has completed
+        self.is_peer_closed = False  # the peer has sent close_notify
+        # Handshake messages, session tickets and alerts that the owner has yet to send.
+        self._records = b""
 
-    def encrypt(self, plaintext: bytes | memoryview) -> bytes:
+    def receive(self, ciphertext: bytes) -> bytes:
+        """Advance the handshake and return the plaintext, or raise SSLError. Call `take_records` next."""
+        try:
+            self._incoming.write(ciphertext)
+            if not self.is_established:
+                self.tls.do_handshake()
+                self.is_established = True
+            return self._decrypt()
+        except ssl.SSLWantReadError:
+            return b""
+        finally:
+            self._empty_buffers()
+
+    def encrypt(self, plaintext: bytes) -> bytes:
         """Return the records for this plaintext, or raise SSLError."""
-        if len(plaintext) <= BUFFERED_BYTES_MAX:
+        try:
             self.tls.write(plaintext)
-            return self.outgoing.read()
-        view = memoryview(plaintext)
-        starts = range(0, len(view), BUFFERED_BYTES_MAX)
-        return b"".join([self.encrypt(view[start : start + BUFFERED_BYTES_MAX]) for start in starts])
+            return self._outgoing.read()
+        except (ssl.SSLError, MemoryError):
+            self._empty_buffers()
+            raise
 
-    def decrypt(self) -> bytes:
+    def shut_down(self) -> None:
+        """Queue close_notify for `take_records`, without waiting for the peer's response."""
+        try:
+            self.tls.unwrap()
+        except ssl.SSLError:
+            pass
+        finally:
+            self._empty_buffers()
+
+    def take_records(self) -> bytes:
+        """Return the output of the TLS protocol itself, which must be sent before any later record."""
+        records, self._records = self._records, b""
+        return records
+
+    def _empty_buffers(self) -> None:
+        while self._incoming.pending:  # input after close_notify or after an error
+            self._incoming.read(READ_BYTES_MAX)
+        while self._outgoing.pending:
+            self._records += self._outgoing.read(READ_BYTES_MAX)
+
+    def _decrypt(self) -> bytes:
         """Decrypt all available input, or raise SSLError.
 
         No later event would announce plaintext that is left inside OpenSSL.
         """
         tls = self.tls
-        incoming = self.incoming
+        incoming = self._incoming
         pieces: list[bytes] = []
         while True:
             try:
@@ -60,10 +107,3 @@ class TlsSession:
             if not incoming.pending and (len(piece) < room or not tls.pending()):
                 break
         return pieces[0] if len(pieces) == 1 else b"".join(pieces)
-
-    def shut_down(self) -> None:
-        """Queue close_notify, without waiting for the peer's response."""
-        try:
-            self.tls.unwrap()
-        except ssl.SSLError:
-            pass
