@@ -7,6 +7,8 @@ phases and their data. After each phase, the campaign checks these guarantees:
 - No write failed while the data fitted in maxmemory, and no read evicted a key.
 - Both members have every acknowledged write. With an eviction policy, both members lack the same keys.
 - The master accepts writes after some data is deleted.
+
+Every round begins with the parity check (`parity/`), which compares Redoubt with Redis on shards of its own.
 """
 
 from __future__ import annotations
@@ -22,6 +24,7 @@ from random import Random
 from typing import Final
 
 from campaigns.memory.checks import check_contents, check_emptied, check_recovery
+from campaigns.memory.parity.check import parity
 from campaigns.memory.phases import churn, clients, copies, growth
 from campaigns.memory.round import Round
 from redoubt_operator.resource.spec import (
@@ -42,6 +45,7 @@ PHASES: Final[dict[str, Callable[[Round], None]]] = {
         *(clients.large_replies, clients.slow_clients, clients.queries, clients.second_index),
         *(copies.snapshot, copies.aof_rewrite, copies.new_replica, copies.stale_replica),
         *(copies.slow_replica, copies.restart, copies.slot_migration),
+        parity,
     )
 }
 PHASES_PER_ROUND: Final = 6
@@ -94,7 +98,8 @@ def _choose(options: Options, random: Random) -> tuple[ClusterSpec, list[str]]:
     policy = random.choice(POLICIES)
     mode = random.choice(list(PersistenceMode))
     topology = random.choice(list(Topology))
-    phases = list(options.phases) or random.sample(list(PHASES), PHASES_PER_ROUND)
+    others = [phase for phase in PHASES if phase != "parity"]
+    phases = list(options.phases) or ["parity", *random.sample(others, PHASES_PER_ROUND)]
     if "cache" in options.phases:
         policy = "allkeys-lru"
     policy = options.policy or policy

@@ -104,12 +104,13 @@ class Shard:
             and status["syncing"] == "0"
         )
 
-    def wait_for_replica(self) -> None:
+    def wait_for_replica(self, timeout_s: float = WAIT_S_MAX) -> None:
         """Wait until the replica has applied every write so far."""
         offset = _offset(self.master)
         wait_until(
             lambda: self.is_replica_linked() and _offset(self.replica) >= offset,
             "the replica has caught up",
+            timeout_s,
         )
 
     def replace_replica(self) -> None:

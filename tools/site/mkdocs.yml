@@ -132,6 +132,7 @@ nav:
       - troubleshooting/alerts.md
   - Development:
       - development/testing.md
+      - development/memory-parity.md
       - development/devcluster.md
       - development/realnode.md
       - development/performance.md
