@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gc
 import tracemalloc
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from redoubt.hooks.process import ProcessHook
@@ -48,6 +48,16 @@ def budget_of(
         gc.enable()
         client.session.state.client_bytes -= readers_bytes
     assert client.ask("CONFIG", "SET", "memory-limit", "0") == OK
+
+
+def peak_of(action: Callable[..., object], *arguments: object) -> int:
+    """Return the most memory that a call has allocated at any one time."""
+    tracemalloc.start()
+    try:
+        action(*arguments)
+        return tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
 
 
 def names_the_limit(reply: object) -> bool:

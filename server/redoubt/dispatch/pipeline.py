@@ -29,6 +29,7 @@ from redoubt.clients.replies import append_reply, count_error, passes_reply_mode
 from redoubt.clients.transaction import reject_command
 from redoubt.data.keyspace.pipeline_prefetch import prefetch_pipeline
 from redoubt.dispatch.fair_queue import HEAVY_US, WRITTEN_BYTES_PER_US, FairQueue, is_in_transaction
+from redoubt.dispatch.request_memory import limit_request
 from redoubt.interfaces import Link, LinkOwner
 from redoubt.resp.bulks import take_joined
 from redoubt.resp.replies import (
@@ -75,8 +76,6 @@ BULK_PIECES: Final = 3
 UNSENT_BYTES_PAUSE: Final = 64 * 1024 * 1024
 # `redoubt.clients.held_input` handles a client with more input than this.
 BLOCKED_INPUT_BYTES_MAX: Final = 1024 * 1024
-# Beside the received pieces, a request becomes arguments or a value, and part of the replication stream.
-REQUEST_COPIES: Final = 2
 HEAVY_BYTES: Final = HEAVY_US * WRITTEN_BYTES_PER_US
 NO_CALL: Final[list[bytes]] = []
 _take_joined: Final = take_joined  # Bound once, to avoid a global lookup per call.
@@ -333,23 +332,6 @@ def interrupt(ctx: Session) -> None:
 def may_yield(ctx: Session, count: int) -> bool:
     """Return whether to interrupt a batch that has used its time or its allowance with `count` commands."""
     return count >= TURN_COMMANDS_MAX or (ctx.parser.pending_bytes() > 0 and not is_in_transaction(ctx))
-
-
-def limit_request(ctx: Session) -> None:
-    """Drop a large, incomplete request that would cross the hard memory limit."""
-    parser = ctx.parser
-    if parser.arguments_missing and not ctx.is_closed:
-        size = parser.gathered_bytes + parser.big_missing
-        if parser.is_dropping or not _fits_request(ctx, parser.big_missing + REQUEST_COPIES * size):
-            parser.drop_request()
-
-
-def _fits_request(ctx: Session, size_bytes: int) -> bool:
-    """Return whether a request fits, or may fit once other clients have been disconnected for it."""
-    memory = ctx.state.memory
-    if memory.fits_growth(size_bytes):
-        return True
-    return not memory.is_overfull and memory.shed_for(size_bytes - memory.growth_room(), ctx.session_id)
 
 
 def note_large(ctx: Session, argv: list[bytes], reply: Reply, size: int) -> None:

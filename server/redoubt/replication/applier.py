@@ -22,6 +22,7 @@ from redoubt.persist.replay.markers import (
     site_field,
 )
 from redoubt.persist.replay.transaction import OpenTransaction
+from redoubt.resp.recording import Recording
 from redoubt.resp.replies import ErrorReply, ProtocolError
 from redoubt.state.server import Session
 
@@ -51,12 +52,12 @@ class Applier:
         self.stopped_at: list[bytes] | None = None
         # Why the stream cannot be applied any further. Empty while it can.
         self.failure = ""
-        # The master sent GETACK. The caller clears the flag.
+        # The master sent GETACK, or a large write that it keeps until the ACK. The caller clears the flag.
         self.owes_acknowledgement = False
         # Received bytes that do not yet form a complete command or transaction.
-        self._unapplied: list[bytes] = []
         self.unapplied_bytes = 0
         self._applied_bytes = 0
+        session.parser.recording = Recording()
         self._transaction: OpenTransaction | None = None
         self._databases = Databases(len(self.state.keyspaces), database)
         session.now_ms = 0  # the local clock expires nothing while the stream is applied
@@ -67,7 +68,6 @@ class Applier:
 
     def feed(self, data: bytes) -> None:
         """Buffer the next bytes of the stream."""
-        self._unapplied.append(data)
         self.unapplied_bytes += len(data)
         if self.unapplied_bytes > LARGE_UNIT_BYTES:
             self.replica.displace_backlog(self.unapplied_bytes)
@@ -109,19 +109,11 @@ class Applier:
         size = end - self._applied_bytes
         if not size:
             return []
-        taken, rest_bytes = self._unapplied, self.unapplied_bytes - size
-        self._applied_bytes, self.unapplied_bytes = end, rest_bytes
-        rest: list[bytes] = []
-        while rest_bytes:
-            chunk = taken.pop()
-            if len(chunk) > rest_bytes:
-                taken.append(chunk[:-rest_bytes])
-                chunk = chunk[-rest_bytes:]
-            rest.append(chunk)
-            rest_bytes -= len(chunk)
-        rest.reverse()
-        self._unapplied = rest
-        return taken
+        self._applied_bytes = end
+        self.unapplied_bytes -= size
+        if size > LARGE_UNIT_BYTES:
+            self.owes_acknowledgement = True
+        return self.session.parser.recorded().take(end)
 
     def _run(self, argv: list[bytes]) -> None:
         if argv[0] in SPECIAL and self._run_special(argv):
@@ -175,7 +167,7 @@ class Applier:
             self._run(transaction.unknown)
         else:
             bulk_bytes_max = self.state.config.proto_max_bulk_len
-            for command in transaction.commands(self._unapplied, self._applied_bytes, bulk_bytes_max):
+            for command in transaction.commands(self.session.parser.recorded(), bulk_bytes_max):
                 if not self.failure:
                     self.state.memory.before_replay(request_bytes(command))
                     self._run(command)

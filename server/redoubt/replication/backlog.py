@@ -23,6 +23,8 @@ OWN_BLOCK_BYTES: Final = 4096
 BLOCKS_MIN: Final = 16
 # Freeing this many blocks takes 0.1 ms. Later calls free the rest.
 BLOCKS_FREED_AT_ONCE: Final = 32
+# Only a large argument, which is one block, keeps a trimmed backlog this far above its size.
+EXCESS_BYTES_MAX: Final = 1024 * 1024
 
 
 class Backlog:
@@ -68,7 +70,7 @@ class Backlog:
     def trim(self) -> bool:
         """Drop a batch of the blocks that are no longer needed. Return whether more can be dropped."""
         needed = self.size_bytes_max
-        if self._blocks and not self._tail and len(self._blocks[-1]) > needed:
+        if self._blocks and len(self._blocks[-1]) > needed:
             needed += len(self._blocks[-1])  # one large write must not displace everything before it
         needed = max(needed, self.retained_bytes)
         dropped = 0
@@ -80,6 +82,13 @@ class Backlog:
         """Drop blocks now until at most `size_bytes` are left, or only the retained bytes."""
         while self.size_bytes > size_bytes and self._drop_first(self.retained_bytes):
             pass
+
+    def drop_excess(self, needed_bytes: int) -> None:
+        """Drop a batch of blocks if the backlog is far above its size, but keep the newest `needed_bytes`."""
+        for _ in range(BLOCKS_FREED_AT_ONCE):
+            is_excessive = self.size_bytes > self.size_bytes_max + EXCESS_BYTES_MAX
+            if not is_excessive or not self._drop_first(max(needed_bytes, self.retained_bytes)):
+                return
 
     def has(self, offset: int) -> bool:
         """Return whether the stream from `offset` on is available."""

@@ -84,6 +84,22 @@ class BufferBudget(MemoryHolder):
         backlog.size_bytes_max = size_bytes_max
         self.retain()
         self.is_trimming = backlog.trim()
+        self.release_large_writes()
+
+    def release_large_writes(self) -> None:
+        """Under a hard limit, drop an acknowledged write that reaches beyond the size of the backlog.
+
+        The backlog would otherwise keep a large value in memory after its key has changed.
+        """
+        backlog = self.stream.backlog
+        if backlog is None or not self.state.memory.limit_bytes:
+            return
+        acknowledged = backlog.offset
+        for peer in self.peers:
+            if peer.is_counted() and not peer.uses_sync:
+                acknowledged = min(acknowledged, peer.ack_offset)
+        self.retain()
+        backlog.drop_excess(backlog.offset - acknowledged)
 
     def is_waited_for(self, peer: Peer) -> bool:
         """Return whether the writers slow down for this replica, so that no output limit applies to it."""

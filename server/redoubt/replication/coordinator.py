@@ -119,7 +119,7 @@ class Replication(ReplicationHook):
             self.older_replicas.settle(is_complete=True)
         if self.stream.pending:
             self._pass_on()
-            self.master.budget.throttle.check(is_iteration_over=True)
+        self.master.budget.throttle.check(is_iteration_over=True)
 
     def _pass_on(self) -> None:
         """Pass the pending writes to the backlog, the replicas and the AOF."""

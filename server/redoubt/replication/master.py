@@ -215,6 +215,7 @@ class Master:
                 peer.ack_ms = self.state.now_ms
                 if peer.state == SENDING and peer.sync is None:
                     self._put_online(peer)
+        self.budget.release_large_writes()
         self.answer_waiters()
 
     def acknowledged_count(self, offset: int) -> int:

@@ -49,6 +49,7 @@ class Replica:
             if self.stream.backlog is not None:
                 self.master.feed(data)
             self.state.log.append(data)
+        self.master.budget.release_large_writes()
 
     def displace_backlog(self, size_bytes: int) -> None:
         """Free the part of the backlog that a large transaction will push out, before it needs the memory."""

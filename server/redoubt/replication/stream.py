@@ -34,9 +34,10 @@ from redoubt.persist.replay.origin import ORIGIN_FIELD
 from redoubt.persist.replay.renames import RENAMES_FIELD, encode_renames
 from redoubt.replication.backlog import Backlog
 from redoubt.replication.timestamps import Timestamps
-from redoubt.replication.unit import CHUNK_BYTES, Unit, encoded, select
+from redoubt.replication.unit import CHUNK_BYTES, Unit, encoded, encoded_pieces, select
 from redoubt.replication.upstream_position import Position, missing_bytes, position_at
 from redoubt.resp.bulks import take_joined
+from redoubt.resp.large_arguments import LARGE_ARGUMENT_BYTES, is_large_command
 from redoubt.resp.replies import encode_command
 
 if TYPE_CHECKING:
@@ -91,7 +92,10 @@ class ReplicationStream:
             self.stamp()
         if database != self._selected:
             self._select(database)
-        self.append(encoded(argv))
+        if is_large_command(argv):
+            self._append_pieces(encoded_pieces(argv))
+        else:
+            self.append(encoded(argv))
 
     def begin_unit(self) -> None:
         """Collect writes until `end_unit`, which appends them as one transaction. Units can be nested."""
@@ -118,8 +122,7 @@ class ReplicationStream:
         self.database = self._selected = unit.database
         if unit.count > 1:
             self.append(encoded(MULTI))
-        for piece in unit.pieces:
-            self.append(piece)
+        self._append_pieces(unit.pieces)
         if unit.count > 1:
             self.append(EXEC)
 
@@ -136,11 +139,29 @@ class ReplicationStream:
 
     def append(self, data: bytes) -> None:
         size = len(data)
-        if self._pending_bytes + size > CHUNK_BYTES and self.pending and self.on_full is not None:
-            self.on_full()
+        if self._pending_bytes + size > CHUNK_BYTES:
+            self._pass_on()
         self.pending.append(data)
         self._pending_bytes += size
         self.replication.offset += size
+
+    def _append_pieces(self, pieces: list[bytes]) -> None:
+        """Append whole commands that are split at any positions. A large piece is not joined to others."""
+        offset = self.replication.offset
+        for piece in pieces:
+            if len(piece) < LARGE_ARGUMENT_BYTES:
+                self.append(piece)
+            else:
+                self._pass_on()
+                self.append(piece)
+                self._pass_on()
+        # The end of a command must not wait, because the AOF may put an annotation before a later chunk.
+        if self._pending_bytes < self.replication.offset - offset:
+            self._pass_on()
+
+    def _pass_on(self) -> None:
+        if self.pending and self.on_full is not None:
+            self.on_full()
 
     def take_pending(self) -> bytes:
         """Remove the pending bytes, and return them as one chunk."""
@@ -196,8 +217,7 @@ class ReplicationStream:
             self._select(database)
         size = sum([len(chunk) for chunk in run])
         self.put_site_field(UPSTREAM_FIELD, end.marker(size, self.replication.offset))
-        for chunk in run:
-            self.append(chunk)
+        self._append_pieces(run)
         if run:
             self.database = self._selected = end.database
 

@@ -1,9 +1,9 @@
 """An incremental parser for client requests: arrays of bulk strings, and inline commands.
 
 `feed` takes bytes from the socket, and `next` returns one command at a time. The parser indexes into one
-buffer and copies only the arguments. Parsing resumes where the input ended, and the pieces of a large bulk
-string are joined once, so no input takes quadratic time. `redoubt.resp.batch` reads ordinary commands in
-batches.
+buffer and copies only the arguments. Parsing resumes where the input ended, and a large bulk string is
+received into its final object, so no input takes quadratic time. `redoubt.resp.batch` reads ordinary commands
+in batches.
 
 A protocol violation raises ProtocolError. Every length has a limit, and unauthenticated clients have stricter
 limits. The limits and error texts are those of Redis 7.2.
@@ -17,6 +17,8 @@ from mypy_extensions import i64
 
 from redoubt.resp.batch import read_batch
 from redoubt.resp.inline import split_words
+from redoubt.resp.large_arguments import LARGE_ARGUMENT_BYTES, ArgumentBuffer
+from redoubt.resp.recording import Recording
 from redoubt.resp.replies import ProtocolError
 
 INLINE_BYTES_MAX: Final = 64 * 1024  # Redis: PROTO_INLINE_MAX_SIZE. Also limits header lines.
@@ -24,8 +26,6 @@ ARGUMENTS_MAX: Final = (1 << 31) - 1  # Redis: INT_MAX
 BULK_BYTES_MAX_DEFAULT: Final = 512 * 1024 * 1024  # Redis: proto-max-bulk-len
 UNAUTHENTICATED_ARGUMENTS_MAX: Final = 10  # Redis: hard-coded since CVE-2021-32675
 UNAUTHENTICATED_BULK_BYTES_MAX: Final = 16384
-# Incomplete bulk strings of at least this size are collected in pieces. Redis: PROTO_MBULK_BIG_ARG.
-BIG_BULK_BYTES: Final = 32 * 1024
 # A length with more digits exceeds every limit.
 LENGTH_DIGITS_MAX: Final = 19
 UNLIMITED: Final = 1 << 60
@@ -63,10 +63,13 @@ class RequestParser:
         self.arguments_missing = 0
         # Length of the bulk string whose body is awaited, or -1.
         self.bulk_length = -1
-        # The pieces of a large bulk string, without its CRLF. `big_missing` counts the outstanding bytes,
-        # including the CRLF.
-        self.big_parts: list[bytes | memoryview] = []
+        # The large bulk string that is arriving, unless it is dropped, and its outstanding bytes.
+        self.big: ArgumentBuffer | None = None
         self.big_missing = 0
+        # The total length of the command's large bulk strings so far.
+        self.large_bytes = 0
+        # Set this before the first input to keep the input, and read it through `recorded`.
+        self.recording: Recording | None = None
         # Bytes received since the last complete command, for client-query-buffer-limit.
         self.gathered_bytes = 0
         # `next` returns None once inline commands and empty requests have used up this many bytes. They are
@@ -80,6 +83,8 @@ class RequestParser:
         if self.big_missing > 0:
             self.collect_big(data, 0)
             return
+        if self.recording is not None:
+            self.recorded()
         if self.position == len(self.buffer):
             self.trimmed_bytes += self.position
             self.buffer = data
@@ -89,12 +94,10 @@ class RequestParser:
         self.position = 0
 
     def collect_big(self, data: bytes, start: int) -> None:
-        """Collect a large bulk string from `data[start:]` without copying. Keep the rest as the input."""
+        """Collect a large bulk string from `data[start:]`. Keep the rest as the input."""
         taken = min(len(data) - start, self.big_missing)
-        body_end = start + min(taken, self.big_missing - 2)
-        if body_end > start and not self.is_dropping:
-            is_whole = start == 0 and body_end == len(data)
-            self.big_parts.append(data if is_whole else memoryview(data)[start:body_end])
+        if taken and self.big is not None:
+            self.big.add(data if taken == len(data) else memoryview(data)[start : start + taken])
         self.big_missing -= taken
         if start + taken < len(data):
             self.buffer = data
@@ -108,9 +111,17 @@ class RequestParser:
         """Discard what has arrived of an incomplete request. `next` raises DroppedRequest at its end."""
         self.is_dropping = True
         self.argv = []
-        self.gathered_bytes = 0
-        if self.big_missing > 0 or self.big_parts:
-            self.big_parts = [b""]
+        self.gathered_bytes = self.large_bytes = 0
+        self.big = None
+
+    def recorded(self) -> Recording:
+        """Bring the recording up to date and return it. It lacks an unfinished large bulk string."""
+        recording, buffer = self.recording, self.buffer
+        assert recording is not None
+        first = recording.end - self.trimmed_bytes
+        if self.big is None and first < self.position:
+            recording.add(buffer if self.position - first == len(buffer) else buffer[first : self.position])
+        return recording
 
     def pending_bytes(self) -> int:
         """Return an upper bound for the bytes received but not yet returned as commands."""
@@ -128,6 +139,11 @@ class RequestParser:
             return 0
         self.ahead_count = _read_batch(self.buffer, self.position, self.ahead, self.ahead_sizes)
         self.ahead_at = 0
+        # Only the slow path records a large argument by reference. A large command ends its batch.
+        last = self.ahead_count - 1
+        if self.recording is not None and last >= 0 and self.ahead_sizes[last] >= LARGE_ARGUMENT_BYTES:
+            self.ahead[last] = TAKEN
+            self.ahead_count = last
         return self.ahead_count
 
     def next(self) -> list[bytes] | None:
@@ -171,7 +187,7 @@ class RequestParser:
                 return None
             argv = self.argv
             self.argv = []
-            self.gathered_bytes = 0
+            self.gathered_bytes = self.large_bytes = 0
             if self.is_dropping:
                 self.is_dropping = False
                 raise DroppedRequest
@@ -233,7 +249,8 @@ class RequestParser:
                     cursor += 1
                 # If the header is complete and well-formed, `cursor` is at its carriage return.
                 body: i64 = cursor + 2
-                if length < BIG_BULK_BYTES and body + length + 2 <= end and buffer[cursor] == CARRIAGE_RETURN:
+                is_small = length < LARGE_ARGUMENT_BYTES
+                if is_small and body + length + 2 <= end and buffer[cursor] == CARRIAGE_RETURN:
                     if length > UNAUTHENTICATED_BULK_BYTES_MAX and self.is_unauthenticated:
                         raise ProtocolError(b"unauthenticated bulk length")
                     if cursor == position + 1:
@@ -270,10 +287,15 @@ class RequestParser:
             raise ProtocolError(b"unauthenticated bulk length")
         self.position = line_end + 2
         self.bulk_length = length
-        if length >= BIG_BULK_BYTES and len(self.buffer) - self.position < length + 2:
-            self.big_missing = length + 2
-            self.big_parts = [b""] if self.is_dropping else []
+        if length >= LARGE_ARGUMENT_BYTES:
+            if self.recording is not None:
+                self.recorded()
+            self.large_bytes += length
+            self.big_missing = length
+            self.big = None if self.is_dropping else ArgumentBuffer(length)
             self.collect_big(self.buffer, self.position)
+            if self.big_missing:  # An earlier command in the same read has reset the count.
+                self.gathered_bytes = max(self.gathered_bytes, self.large_bytes - self.big_missing)
         return True
 
     def finish_bulk(self) -> bool:
@@ -281,15 +303,19 @@ class RequestParser:
         if self.big_missing > 0:
             return False
         length = self.bulk_length
-        if self.big_parts:
-            self.argv.append(b"".join(self.big_parts))
-            self.big_parts = []
-        else:
-            start = self.position
-            if len(self.buffer) - start < length + 2:
-                return False
+        if length >= LARGE_ARGUMENT_BYTES:
+            length = 0  # Only the line ending is left.
+        start = self.position
+        if len(self.buffer) - start < length + 2:
+            return False
+        if self.big is None:
             self.argv.append(self.buffer[start : start + length])
-            self.position = start + length + 2
+        else:
+            self.argv.append(self.big.finish())
+            self.big = None
+            if self.recording is not None:
+                self.recording.add(self.argv[-1])
+        self.position = start + length + 2
         self.bulk_length = -1
         self.arguments_missing -= 1
         return True

@@ -351,7 +351,7 @@ def test_a_write_of_known_size_is_refused_before_it_changes_anything(words):
     assert not isinstance(client.ask(*words), ErrorReply)
 
 
-@pytest.mark.parametrize("words", [[b"SET", b"big", bytes(9 << 20)], [b"RPUSH", b"big", *[VALUE] * 900]])
+@pytest.mark.parametrize("words", [[b"SET", b"big", bytes(LIMIT)], [b"RPUSH", b"big", *[VALUE] * 900]])
 def test_an_oversized_request_is_dropped_as_it_arrives_and_breaks_its_transaction(words):
     _, _, client = server()
     stream = encode_command([b"MULTI"]) + encode_command(words) + b"EXEC\r\nPING\r\n"

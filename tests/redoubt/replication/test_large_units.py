@@ -1,7 +1,5 @@
 """A script or transaction with very many writes is in memory only once, on the master and the replica."""
 
-import tracemalloc
-
 import pytest
 
 from redoubt.persist.replay.transaction import KEPT_BYTES
@@ -9,18 +7,10 @@ from redoubt.resp.replies import encode_command
 from tests.redoubt.harness import Harness
 from tests.redoubt.replication.limited import MIB, SlowLink, limit_memory
 from tests.redoubt.replication.network import dataset, pair, replication_of
+from tests.redoubt.traced_memory import peak_of
 
 # The keys repeat, so that the dataset stays small.
 SCRIPT = "for i = 1, ARGV[1] do redis.call('SET', 'key:' .. i % 50, string.rep('x', ARGV[2]) .. i) end"
-
-
-def peak_of(action):
-    tracemalloc.start()
-    try:
-        action()
-        return tracemalloc.get_traced_memory()[1]
-    finally:
-        tracemalloc.stop()
 
 
 def test_a_unit_is_in_memory_once_on_each_side():

@@ -9,8 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from redoubt.resp import batch
+from redoubt.resp.large_arguments import LARGE_ARGUMENT_BYTES
 from redoubt.resp.replies import ProtocolError, encode_command
-from redoubt.resp.requests import BIG_BULK_BYTES, INLINE_BYTES_MAX, RequestParser
+from redoubt.resp.requests import INLINE_BYTES_MAX, RequestParser
 
 arguments = st.lists(st.binary(max_size=40), min_size=1, max_size=12)
 needs_fast_path = pytest.mark.skipif(
@@ -130,9 +131,9 @@ def test_who_logs_out_within_a_pipeline_has_the_limits_of_a_stranger_for_the_res
     assert raised.value.text == b"unauthenticated multibulk length"
 
 
-@given(st.lists(st.integers(min_value=0, max_value=3 * BIG_BULK_BYTES), max_size=30), st.booleans())
+@given(st.lists(st.integers(min_value=0, max_value=3 * LARGE_ARGUMENT_BYTES), max_size=30), st.booleans())
 def test_big_bulks_arrive_in_any_pieces(places: list[int], has_neighbours: bool) -> None:
-    big = bytes(range(256)) * (BIG_BULK_BYTES // 128)
+    big = bytes(range(256)) * (LARGE_ARGUMENT_BYTES // 128)
     commands = [[b"SET", b"key", big]]
     if has_neighbours:
         commands = [[b"PING"], *commands, [b"GET", b"key"], *commands]

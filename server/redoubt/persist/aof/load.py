@@ -47,6 +47,8 @@ from redoubt.persist.replay.markers import (
 )
 from redoubt.persist.replay.origin import origin_in
 from redoubt.persist.replay.transaction import OpenTransaction
+from redoubt.resp.large_arguments import LARGE_ARGUMENT_BYTES
+from redoubt.resp.recording import Recording
 from redoubt.resp.replies import ErrorReply, ProtocolError
 from redoubt.resp.requests import ASTERISK, RequestParser
 from redoubt.state.server import Session
@@ -375,10 +377,7 @@ class CommandFile:
         self.session.is_unpropagated = True
         self.session.semantics_version = load.origin()
         self._transaction: OpenTransaction | None = None
-        # The input from the read with the open transaction's MULTI on, and the position of that read.
-        self._chunks: list[bytes] = []
-        self._chunks_at = 0
-        self._is_transaction_new = False  # The MULTI was in the latest read.
+        self.parser.recording = Recording()
         self._databases = Databases(len(state.keyspaces), 0)
 
     def is_whole(self) -> bool:
@@ -387,14 +386,9 @@ class CommandFile:
 
     def take(self, data: bytes) -> None:
         """Run the complete commands in the input. Raise CorruptFile on invalid data."""
-        if self._transaction is None or self._is_transaction_new:
-            kept = self._chunks[-1:] if self._transaction is not None else []
-            self._chunks = kept
-            self._chunks_at = self.read_bytes - self.start - sum([len(chunk) for chunk in kept])
-            self._is_transaction_new = False
+        self._drop_replayed_input()
         self.load.state.memory.before_replay(len(data))
         self.load.files.peak.measure()
-        self._chunks.append(data)
         self.read_bytes += len(data)
         parser = self.parser
         parser.feed(data)
@@ -417,10 +411,16 @@ class CommandFile:
                     self._run(argv)
                 self.consumed_bytes = consumed
                 if self._transaction is None:
-                    self.valid_bytes = self.start + consumed
+                    unit_bytes = self.start + consumed - self.valid_bytes
+                    self.valid_bytes += unit_bytes
+                    if unit_bytes >= LARGE_ARGUMENT_BYTES:  # The next command may free a large argument.
+                        self._drop_replayed_input()
         except ProtocolError as error:
             found = error.text.decode("latin-1")
             raise CorruptFile(self.path, self.start + consumed, "a command", found) from None
+
+    def _drop_replayed_input(self) -> None:
+        self.parser.recorded().take(self.valid_bytes - self.start)
 
     def _expect_command(self) -> None:
         """Accept only RESP arrays and annotations, not inline commands."""
@@ -465,11 +465,10 @@ class CommandFile:
             self.load.take_ping(argv)
         elif name == b"MULTI":
             self._transaction = OpenTransaction(self.parser.consumed_bytes())
-            self._is_transaction_new = True
         elif name == b"EXEC" and self._transaction is not None:
             transaction, self._transaction = self._transaction, None
             bulk_bytes_max = self.load.state.config.proto_max_bulk_len
-            for command in transaction.commands(self._chunks, self._chunks_at, bulk_bytes_max):
+            for command in transaction.commands(self.parser.recorded(), bulk_bytes_max):
                 self.load.state.memory.before_replay(request_bytes(command))
                 self._run(command)
         return True

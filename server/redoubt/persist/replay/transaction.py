@@ -12,6 +12,7 @@ from typing import Final
 
 from redoubt.persist.replay.errors import is_unknown
 from redoubt.persist.replay.markers import SPECIAL, catalog_records
+from redoubt.resp.recording import Recording
 from redoubt.resp.requests import RequestParser
 
 # The commands within this much input are kept. Nearly all transactions are shorter.
@@ -39,18 +40,20 @@ class OpenTransaction:
             self._kept.append(argv)
             self._kept_end = position
 
-    def commands(self, chunks: list[bytes], position: int, bulk_bytes_max: int) -> Iterator[list[bytes]]:
-        """Yield all commands. `chunks` is the input from `position` on, and contains the transaction."""
+    def commands(self, recording: Recording, bulk_bytes_max: int) -> Iterator[list[bytes]]:
+        """Yield all commands. The recording must contain the transaction."""
         yield from self._kept
         if self._end == self._kept_end:
             return
         parser = RequestParser(bulk_bytes_max)
-        for chunk in chunks:
+        position = recording.start
+        for chunk in recording.pieces:
             first, past = max(0, self._kept_end - position), self._end - position
             position += len(chunk)
             if first >= len(chunk) or past <= 0:
                 continue
-            parser.feed(chunk[first:past])
+            # Compiled code copies even a whole slice, and the chunk can be a large argument.
+            parser.feed(chunk if first == 0 and past >= len(chunk) else chunk[first:past])
             while (argv := parser.next()) is not None:
                 if _is_queued(argv):
                     yield argv

@@ -141,7 +141,7 @@ class AppendedFile:
         for data in chunks:
             written = 0
             while written < len(data):
-                written += os.write(self.descriptor, data[written:] if written else data)
+                written += os.write(self.descriptor, memoryview(data)[written:] if written else data)
             size += written
         self.size = size
 

@@ -1,0 +1,59 @@
+"""Drops a large request while it arrives, if the request would cross the hard memory limit.
+
+The part that has arrived is already in real memory. A request also needs the rest of its current argument,
+and the copies that the command and the replication stream make. `redoubt.dispatch.pipeline` calls
+`limit_request` after each read of a large request.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from redoubt.command_table.declare import TABLE
+from redoubt.data.storage.compression import LENGTH_MAX, NEVER_BYTES
+from redoubt.resp.large_arguments import JOINED_BYTES_MAX
+
+if TYPE_CHECKING:
+    from redoubt.state.server import Session
+
+# These commands keep a long argument itself, or ask the budget before they copy it.
+NOT_COPYING: Final = frozenset((
+    "append", "arset", "echo", "getset", "hmset", "hset", "hsetex", "hsetnx", "mset", "msetex", "msetnx",
+    "psetex", "restore", "restore-asking", "sadd", "set", "setex", "setnx", "setrange", "zadd",
+))  # fmt: skip
+# A bucket holds a copy of a shorter string, and refers to a longer string.
+PACKED_BYTES_MAX: Final = 256
+
+
+def limit_request(ctx: Session) -> None:
+    """Drop an incomplete request unless it fits."""
+    parser = ctx.parser
+    if not parser.arguments_missing or ctx.is_closed:
+        return
+    if parser.is_dropping or not _fits(ctx, _needed_bytes(ctx)):
+        parser.drop_request()
+    elif parser.big is not None:
+        parser.big.allocate_if_due()  # before another client can take the memory
+
+
+def _needed_bytes(ctx: Session) -> int:
+    """Return the memory that the request has yet to take, up to the end of its current argument."""
+    parser = ctx.parser
+    size, count = parser.gathered_bytes + parser.big_missing, len(parser.argv) + 1
+    stored = size
+    row = TABLE.get(parser.argv[0]) if parser.argv else None
+    if row is not None and row.name in NOT_COPYING:
+        is_compressing = ctx.db.compression.bytes_min != NEVER_BYTES
+        stored = min(size, count * (LENGTH_MAX if is_compressing else PACKED_BYTES_MAX))
+    encoded = max(size - parser.large_bytes, 0)
+    # An allocated argument becomes real memory as its pages are written, so each read needs room too.
+    arriving = max(JOINED_BYTES_MAX, 0 if parser.big is None else parser.big.unallocated_bytes())
+    return arriving + stored + encoded
+
+
+def _fits(ctx: Session, size_bytes: int) -> bool:
+    """Return whether a request fits, or may fit once other clients have been disconnected for it."""
+    memory = ctx.state.memory
+    if memory.fits_growth(size_bytes):
+        return True
+    return not memory.is_overfull and memory.shed_for(size_bytes - memory.growth_room(), ctx.session_id)
