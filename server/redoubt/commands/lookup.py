@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.keyspace_events import EVENT_MISS
 from redoubt.commands.arguments import integer_between
+from redoubt.data.keyspace.lazy_free import LONG_STRING_BYTES
+from redoubt.data.keyspace.long_strings import make_growable
 from redoubt.data.types.string import uncompressed
 from redoubt.data.types.value import Structure, Text, Value
 from redoubt.resp.replies import CommandError
@@ -70,6 +72,15 @@ def writable_text(ctx: Session, key: bytes) -> Text | None:
     if isinstance(value, Structure):
         raise CommandError(WRONG_TYPE)
     return None if value is None else uncompressed(value)
+
+
+def editable_text(ctx: Session, key: bytes) -> Text | None:
+    """Like `writable_text`, for a command that changes a part of the string."""
+    value = writable_text(ctx, key)
+    if not isinstance(value, bytes) or len(value) < LONG_STRING_BYTES:
+        return value
+    value = None  # The string can move only without this reference.
+    return make_growable(ctx.db, key)
 
 
 def database_number(word: bytes, invalid: bytes = b"") -> int:

@@ -98,7 +98,7 @@ class ProcessHook:
         """Handle the end of a script that called `serve_others` or `send_heartbeat`."""
 
     def send_blocking_request(
-        self, host: str, port: int, request: bytes, count: int, timeout_ms: int
+        self, host: str, port: int, request: list[bytes], count: int, timeout_ms: int
     ) -> tuple[list[Reply], str]:
         """Send a request to another server and block the event loop until it replies.
 

@@ -104,7 +104,7 @@ class RunningProcess(ProcessHook):
             self.busy.finish()
 
     def send_blocking_request(
-        self, host: str, port: int, request: bytes, count: int, timeout_ms: int
+        self, host: str, port: int, request: list[bytes], count: int, timeout_ms: int
     ) -> tuple[list[Reply], str]:
         context = None
         if self.busy is not None and dials_tls(self.busy.runtime.config):

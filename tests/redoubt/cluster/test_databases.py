@@ -60,7 +60,7 @@ def test_an_atomic_migration_under_writes_arrives_exactly(flush: str) -> None:
         for _ in range(3 if step < 60 else 0):
             write_randomly(client, random)
         stream.advance(1, 100)
-        for word, batches in (("KEYS", stream.take_keys()), ("STREAM", stream.take_changes())):
+        for word, batches in (("KEYS", stream.take_keys()), ("STREAM", map(b"".join, stream.take_changes()))):
             for batch in batches:
                 source.say(word, NAME, batch)
         step += 1
@@ -112,7 +112,7 @@ def test_a_command_across_slots_reaches_the_target_only_for_the_migrating_slots(
         assert not isinstance(client.ask(*line.split()), ErrorReply), line
     while not stream.is_snapshot_done:
         stream.advance(100, 10_000)
-    for word, batches in (("KEYS", stream.take_keys()), ("STREAM", stream.take_changes())):
+    for word, batches in (("KEYS", stream.take_keys()), ("STREAM", map(b"".join, stream.take_changes()))):
         for batch in batches:
             source.say(word, NAME, batch)
     switch(stage, source)

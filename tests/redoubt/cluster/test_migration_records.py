@@ -152,7 +152,7 @@ def test_a_stream_holds_its_slots_and_no_others() -> None:
     stream.advance(10_000, 1 << 20)
     found = {key: value for batch in stream.take_keys() for key, value, _, _ in EntryReader().read(batch)}
     assert found == dict.fromkeys(mine, b"v")  # the values when the stream began
-    assert [argv for batch in stream.take_changes() for argv in read_commands(batch)] == [
+    assert [argv for batch in stream.take_changes() for argv in read_commands(b"".join(batch))] == [
         [b"SET", mine[0], b"new"]
     ]
     assert stream.is_snapshot_done

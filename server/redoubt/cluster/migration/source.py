@@ -33,6 +33,7 @@ from redoubt.cluster.routing import HELD, HELD_WRITES
 from redoubt.command_table.gates import GATE_LOADING, GATE_PAUSED
 from redoubt.interfaces import LANE_BUS, Dial, Link, LinkOwner
 from redoubt.resp.decoder import NeedMore
+from redoubt.resp.large_arguments import command_around
 from redoubt.resp.replies import ErrorReply, ProtocolError, Reply, encode_command
 
 log = logging.getLogger("redoubt")
@@ -345,14 +346,18 @@ class Export(LinkOwner):
             self.job.enter(job_state.REPLICATING, now_ms)
 
     def _send_batches(self, stream: SlotStream) -> None:
-        name = self.job.name.encode()
         for batch in stream.take_keys():
-            self.sent_bytes += len(batch)
-            self._send(b"KEYS", name, batch)
-        for batch in stream.take_changes():
-            self.sent_bytes += len(batch)
-            self._send(b"STREAM", name, batch)
+            self._send_batch(b"KEYS", [batch])
+        for pieces in stream.take_changes():
+            self._send_batch(b"STREAM", pieces)
         self._measure()
+
+    def _send_batch(self, kind: bytes, pieces: list[bytes]) -> None:
+        self.sent_bytes += sum([len(piece) for piece in pieces])
+        if self._link is not None:
+            self._sent_ms = self.state.now_ms
+            for piece in command_around([b"CLUSTER", b"SYNCSLOTS", kind, self.job.name.encode()], pieces, []):
+                self.state.send(self._link, piece)
 
     def _measure(self) -> None:
         pending = 0 if self.stream is None else self.stream.pending_bytes

@@ -42,6 +42,7 @@ from redoubt.persist.rdb.payload import dump
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
 from redoubt.persist.rdb.writer import NO_DATABASE, RdbWriter
 from redoubt.persist.snapshot.entry_queue import EntryQueue
+from redoubt.resp.large_arguments import command_pieces, is_large_command
 from redoubt.resp.replies import encode_command
 from redoubt.resp.requests import RequestParser
 
@@ -156,7 +157,7 @@ class SlotStream(ChangeListener):
         self.changes_bytes = 0
         # What `advance` has added to `extra_bytes` in total. Writers have added the rest.
         self.walked_bytes = 0
-        self._change_batches: list[bytes] = []
+        self._change_batches: list[list[bytes]] = []
         self._changes: list[bytes] = []
         self._batch_bytes = 0
 
@@ -216,7 +217,12 @@ class SlotStream(ChangeListener):
         if len(self.keyspaces) > 1:
             self._switch_to(database)
             self._used.add(named_database(row, argv, database))
-        self._append(encode_command(argv))
+        if is_large_command(argv):
+            self._close_changes()
+            self._change_batches.append(command_pieces(argv))
+            self.changes_bytes += sum([len(piece) for piece in self._change_batches[-1]])
+        else:
+            self._append(encode_command(argv))
 
     def _flushed(self, database: int, is_everything: bool) -> None:
         """End the snapshot, whose remaining keys must not follow the flush, and forward the flush."""
@@ -249,7 +255,7 @@ class SlotStream(ChangeListener):
 
     def _close_changes(self) -> None:
         if self._changes:
-            self._change_batches.append(b"".join(self._changes))
+            self._change_batches.append([b"".join(self._changes)])
             self._changes = []
             self._batch_bytes = 0
 
@@ -306,8 +312,8 @@ class SlotStream(ChangeListener):
         """Remove and return the key batches."""
         return self.keys.take()
 
-    def take_changes(self) -> list[bytes]:
-        """Remove and return the change batches. Send them after the key batches taken before."""
+    def take_changes(self) -> list[list[bytes]]:
+        """Remove and return the change batches in pieces. Send them after the key batches taken before."""
         if not self.keys.queue.is_empty():
             return []
         self._close_changes()

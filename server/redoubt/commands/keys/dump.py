@@ -45,6 +45,8 @@ from redoubt.persist.rdb.payload import (
     BadPayload,
     UntrustedPayload,
     dump,
+    dump_in_pieces,
+    is_large,
     read_value,
     source_of,
     stated_version,
@@ -53,7 +55,8 @@ from redoubt.persist.rdb.payload import (
 from redoubt.persist.rdb.replicated_restore import restore_commands
 from redoubt.persist.value_types.module_type import ModuleType
 from redoubt.persist.value_types.registry import type_of
-from redoubt.resp.replies import OK, CommandError, ErrorReply, Reply
+from redoubt.resp.large_arguments import bulk_pieces
+from redoubt.resp.replies import OK, CommandError, ErrorReply, Pieces, Reply
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
@@ -83,7 +86,12 @@ INVALID_FREQUENCY: Final = b"ERR Invalid FREQ value, must be >= 0 and <= 255"
 def dump_(ctx: Session, argv: list[bytes]) -> Reply:
     value = read(ctx, argv[1])
     config = ctx.state.config
-    return None if value is None else dump(value, config.rdbcompression, FORMATS[config.rdb_format])
+    if value is None:
+        return None
+    if ctx.is_script_session or not is_large(value):  # Lua needs one string.
+        return dump(value, config.rdbcompression, FORMATS[config.rdb_format])
+    pieces = bulk_pieces(dump_in_pieces(value, config.rdbcompression, FORMATS[config.rdb_format]))
+    return Pieces(pieces, sum([len(piece) for piece in pieces]))
 
 
 class RestoreOptions:
@@ -153,9 +161,17 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
         ctx.begin_writing()
         ctx.require_growth(MODULE_GROWTH * len(payload))
     value, disputed_forms = _value_of(ctx, key, payload)
-    ctx.begin_writing()
     if due_ms and not options.is_absolute:
         due_ms = min(due_ms + ctx.origin_ms(), INTEGER_MAX)
+    commands: list[list[bytes]] = []
+    if ctx.state.replication.is_feeding:  # A converted payload must fit in memory too.
+        words = options.words(due_ms > 0)
+        is_portable = stated_version(payload) <= VERSION_WRITTEN and not disputed_forms
+        if is_portable or isinstance(value, SparseArray):
+            commands = [[b"RESTORE", key, b"%d" % due_ms, payload, *words]]
+        else:
+            commands = restore_commands(key, value, due_ms, words)
+    ctx.begin_writing()
     if due_ms and due_ms <= ctx.now_ms and not ctx.is_master_link:
         if options.is_replacing and ctx.db.delete(key):
             ctx.notify(EVENT_GENERIC, b"del", key)
@@ -172,13 +188,8 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
     ctx.db.set_until(key, value, due_ms)
     index_field_expiry(ctx.db, key, value)
     apply_access_hints(ctx.db, key, options.idle_s, options.frequency)
-    if ctx.state.replication.is_feeding:
-        words = options.words(due_ms > 0)
-        is_portable = stated_version(payload) <= VERSION_WRITTEN and not disputed_forms
-        if is_portable or isinstance(value, SparseArray):
-            ctx.rewrite([b"RESTORE", key, b"%d" % due_ms, payload, *words])
-        else:
-            ctx.rewrite(*restore_commands(key, value, due_ms, words))
+    if commands:
+        ctx.rewrite(*commands)
     ctx.notify(EVENT_GENERIC, b"restore", key)
     if replaced is not None:
         ctx.state.events.notify_replaced(ctx.database, key, replaced, value)

@@ -25,16 +25,19 @@ from redoubt.clients.blocking import ROLE_CHANGED
 from redoubt.clients.keyspace_events import EVENT_GENERIC
 from redoubt.command_table.gates import GATE_PAUSED
 from redoubt.hooks.cluster import TransfersHook
+from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.hooks.process import CONNECTING, READING, WRITING
 from redoubt.interfaces import LANE_CLIENT, Dial, Link
 from redoubt.persist.codec.formats import FORMATS
-from redoubt.persist.rdb.payload import dump
+from redoubt.persist.rdb.payload import dump, dump_in_pieces, is_large
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
-from redoubt.resp.replies import OK, ErrorReply, ProtocolError, Reply, encode_command
+from redoubt.resp.large_arguments import command_around
+from redoubt.resp.replies import OK, CommandError, ErrorReply, ProtocolError, Reply, encode_command
 from redoubt.state.server import Session, Waiter
 
 if TYPE_CHECKING:
     from redoubt.data.keyspace.database import Keyspace
+    from redoubt.data.types.value import Value
     from redoubt.state.server import ServerState
 
 # Redis: MIGRATE_SOCKET_CACHE_ITEMS and MIGRATE_SOCKET_CACHE_TTL.
@@ -103,6 +106,7 @@ class Transfer(Waiter):
         self.is_selecting = False  # the keys wait for the reply to SELECT
         self.sent: list[bytes] = []  # keys whose RESTORE has been sent, in order
         self.answered = 0  # RESTORE replies received
+        self.memory_error: CommandError | None = None
         self.error: ErrorReply | None = None  # the first error from the target
         self.is_refused = False  # AUTH or SELECT failed, so keep the keys whatever RESTORE returns
         self.unsent_bytes = 0  # as of the last tick
@@ -148,7 +152,7 @@ class Transfers(TransfersHook):
         self._write_setup(transfer, link)
         if self._must_confirm_database(transfer, link):
             replies, failure = self.state.process.send_blocking_request(
-                target.host, target.port, b"".join(link.out), transfer.setup_replies, transfer.timeout_ms
+                target.host, target.port, link.out, transfer.setup_replies, transfer.timeout_ms
             )
             for reply in replies:
                 if isinstance(reply, ErrorReply):
@@ -156,11 +160,13 @@ class Transfers(TransfersHook):
             if failure:
                 return FAILURES[failure]
         self._write_keys(transfer, link)
+        if transfer.memory_error is not None:
+            raise transfer.memory_error
         if not transfer.sent:
             return OK
         count = transfer.setup_replies + len(transfer.sent)
         replies, failure = self.state.process.send_blocking_request(
-            target.host, target.port, b"".join(link.out), count, transfer.timeout_ms
+            target.host, target.port, link.out, count, transfer.timeout_ms
         )
         for reply in replies:
             self._handle_reply(transfer, reply)
@@ -210,6 +216,7 @@ class Transfers(TransfersHook):
         """Buffer AUTH and SELECT if needed."""
         target = transfer.target
         transfer.sent = []
+        transfer.memory_error = None
         transfer.setup_replies = 0
         if target.credentials:
             link.out.append(encode_command([b"AUTH", *target.credentials]))
@@ -219,26 +226,42 @@ class Transfers(TransfersHook):
             transfer.setup_replies += 1
 
     def _write_keys(self, transfer: Transfer, link: TargetLink) -> None:
-        """Buffer a RESTORE for each key that still exists."""
+        """Buffer a RESTORE for each key that still exists, or for no key if they do not fit in memory."""
         now_ms = self.state.now_ms
         config = self.state.config
         name = b"RESTORE-ASKING" if config.is_cluster_mode else b"RESTORE"
+        pieces: list[bytes] = []
+        unchecked_bytes = 0
         for key in transfer.keys:
             value = transfer.keyspace.get(key)
             due_ms = transfer.keyspace.expire_at(key)
             if value is None or 0 < due_ms < now_ms:
                 continue
             ttl_ms = max(1, due_ms - now_ms) if due_ms else 0
-            words = [
-                name,
-                key,
-                b"%d" % ttl_ms,
-                dump(value, config.rdbcompression, FORMATS[config.rdb_format]),
-            ]
-            if transfer.is_replacing:
-                words.append(b"REPLACE")
-            link.out.append(encode_command(words))
+            try:
+                payload = self._payload_of(value)
+                unchecked_bytes += len(payload[0])
+                if unchecked_bytes > UNCHECKED_BYTES:
+                    self._require(unchecked_bytes)
+                    unchecked_bytes = 0
+            except CommandError as error:
+                transfer.memory_error = error.with_traceback(None)  # The traceback holds the pieces.
+                transfer.sent = []
+                return
+            options = [b"REPLACE"] if transfer.is_replacing else []
+            pieces += command_around([name, key, b"%d" % ttl_ms], payload, options)
             transfer.sent.append(key)
+        link.out.extend(pieces)
+
+    def _payload_of(self, value: Value) -> list[bytes]:
+        """Return a payload in pieces, or raise CommandError if a large value does not fit in memory."""
+        config = self.state.config
+        if is_large(value):
+            return dump_in_pieces(value, config.rdbcompression, FORMATS[config.rdb_format], self._require)
+        return [dump(value, config.rdbcompression, FORMATS[config.rdb_format])]
+
+    def _require(self, size_bytes: int) -> None:
+        self.state.memory.require_for_command(size_bytes, "the command")
 
     # LinkOwner.
 
@@ -331,7 +354,10 @@ class Transfers(TransfersHook):
         self.cached.append(link)
         if len(self.cached) > CACHED_LINKS_MAX:
             self._close_cached(self.cached[0])
-        self._complete(transfer, OK if error is None else refused_by_target(error))
+        if transfer.memory_error is not None:
+            self._complete(transfer, ErrorReply(transfer.memory_error.text))
+        else:
+            self._complete(transfer, OK if error is None else refused_by_target(error))
 
     def _fail(self, transfer: Transfer, outcome: ErrorReply) -> None:
         link = transfer.link

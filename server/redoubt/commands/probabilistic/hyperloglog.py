@@ -29,10 +29,10 @@ from redoubt.command_table.declare import (
 )
 from redoubt.commands.arguments import is_keyword
 from redoubt.commands.lookup import read_text, writable_text
-from redoubt.commands.strings.bitmap import buffer_of
 from redoubt.data.algorithms import hyperloglog as hll
 from redoubt.data.native.probabilistic import hll_ops
-from redoubt.data.types.value import GrowableText, Text, text_bytes
+from redoubt.data.types.string import buffer_of
+from redoubt.data.types.value import GrowableText, Text
 from redoubt.resp.replies import OK, CommandError, ErrorReply, Reply, SimpleString
 
 if TYPE_CHECKING:
@@ -66,12 +66,9 @@ def _checked_form(text: bytes | bytearray) -> int:
 
 def _editable(value: Text | None) -> GrowableText:
     """Return the value if it can change in place. Otherwise return a new string, which is not stored yet."""
-    if isinstance(value, GrowableText):
-        editable = value
-    else:
-        editable = GrowableText(hll.EMPTY if value is None else text_bytes(value))
-    _checked_form(editable.buffer)
-    return editable
+    text = hll.EMPTY if value is None else buffer_of(value)
+    _checked_form(text)
+    return value if isinstance(value, GrowableText) else GrowableText(text)
 
 
 def _begin_edit(ctx: Session, key: bytes, value: Text | None, editable: GrowableText) -> int:

@@ -28,11 +28,11 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.commands.arguments import Arguments
-from redoubt.commands.lookup import read_text, writable_text
-from redoubt.commands.strings.bitmap import bit_offset, buffer_of, read_field, write_field
+from redoubt.commands.lookup import editable_text, read_text
+from redoubt.commands.strings.bitmap import bit_offset, read_field, write_field
 from redoubt.commands.strings.string_range import overwrite
 from redoubt.data.encodings.integers import short_natural
-from redoubt.data.types.string import text_length
+from redoubt.data.types.string import buffer_of, text_length
 from redoubt.resp.replies import CommandError, Reply
 
 if TYPE_CHECKING:
@@ -150,7 +150,7 @@ def bitfield(ctx: Session, argv: list[bytes]) -> Reply:
     if length == 0:
         return _read(ctx, argv[1], operations)
     key = argv[1]
-    value = writable_text(ctx, key)
+    value = editable_text(ctx, key)
     is_grown = value is None or text_length(value) < length
     if value is None or is_grown:
         value = overwrite(ctx, key, b"" if value is None else value, length - 1, b"\0")

@@ -28,12 +28,12 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.commands.arguments import SYNTAX_ERROR, integer, is_keyword, upper
-from redoubt.commands.lookup import read_text, writable_text
+from redoubt.commands.lookup import editable_text, read_text
 from redoubt.commands.strings.string_range import overwrite
 from redoubt.data.encodings.integers import INTEGER_MAX, parse_integer
 from redoubt.data.native.strings import bit_ops
-from redoubt.data.types.string import text_slice
-from redoubt.data.types.value import GrowableText, Text, text_bytes
+from redoubt.data.types.string import buffer_of, text_slice
+from redoubt.data.types.value import GrowableText, Text
 from redoubt.resp.replies import CommandError, Reply
 
 if TYPE_CHECKING:
@@ -48,13 +48,6 @@ _find: Final = bit_ops.find
 _combine: Final = bit_ops.combine
 _set_field: Final = bit_ops.set_field
 read_field: Final = bit_ops.field
-
-
-def buffer_of(value: Text | None) -> bytes | bytearray:
-    """Return the bytes of a string for reading, without copying them. A missing key is empty."""
-    if isinstance(value, GrowableText):
-        return value.buffer
-    return b"" if value is None else text_bytes(value)
 
 
 def write_field(ctx: Session, key: bytes, value: Text, offset: int, width: int, number: int) -> Text:
@@ -100,7 +93,7 @@ def setbit(ctx: Session, argv: list[bytes]) -> Reply:
     bit = integer(argv[3], _BAD_BIT)
     if bit not in (0, 1):
         raise CommandError(_BAD_BIT)
-    found = writable_text(ctx, key)
+    found = editable_text(ctx, key)
     buffer = buffer_of(found)
     old = read_field(buffer, offset, 1, False)
     if bit == old and offset >> 3 < len(buffer):

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Final
 from redoubt.command_table.declare import ACCESS, FAST, READONLY, RO, STRING, command
 from redoubt.commands.lookup import read_text
 from redoubt.commands.strings.string_options import IFDEQ, IFEQ, IFNE
-from redoubt.data.types.string import text_length
-from redoubt.data.types.value import Text, text_bytes
+from redoubt.data.types.string import buffer_of
+from redoubt.data.types.value import Text
 from redoubt.resp.replies import CommandError, Reply
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ def digest(ctx: Session, argv: list[bytes]) -> Reply:
 def comparison_holds(value: Text, comparison: int, word: bytes) -> bool:
     """Return whether a value satisfies the IFEQ, IFNE, IFDEQ or IFDNE option with this argument."""
     if comparison & (IFEQ | IFNE):
-        is_equal = text_length(value) == len(word) and text_bytes(value) == word
+        is_equal = buffer_of(value) == word
     elif len(word) == DIGEST_LENGTH:
         is_equal = _digest_of(value) == word.lower()
     else:
@@ -53,5 +53,5 @@ def comparison_holds(value: Text, comparison: int, word: bytes) -> bool:
 def _digest_of(value: Text) -> bytes:
     import xxhash  # Most servers never need the library.
 
-    text: str = xxhash.xxh3_64_hexdigest(text_bytes(value))
+    text: str = xxhash.xxh3_64_hexdigest(buffer_of(value))
     return text.encode()

@@ -25,7 +25,7 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.commands.arguments import integer
-from redoubt.commands.lookup import read_text, writable_text
+from redoubt.commands.lookup import editable_text, read_text
 from redoubt.data.types.string import text_length, text_slice
 from redoubt.data.types.value import EMBSTR_LENGTH_MAX, GrowableText, Text, text_bytes
 from redoubt.resp.replies import CommandError, ErrorReply, Reply
@@ -49,7 +49,7 @@ REBUILT_BYTES_MAX: Final = 2048
 )
 def append(ctx: Session, argv: list[bytes]) -> Reply:
     key, tail = argv[1], argv[2]
-    value = writable_text(ctx, key)
+    value = editable_text(ctx, key)
     if value is None:
         ctx.db.set(key, tail)
         ctx.notify(EVENT_STRING, b"append", key)
@@ -82,7 +82,7 @@ def setrange(ctx: Session, argv: list[bytes]) -> Reply:
     offset = integer(argv[2])
     if offset < 0:
         return ErrorReply(b"ERR offset is out of range")
-    value = writable_text(ctx, key)
+    value = editable_text(ctx, key)
     if not patch:
         return 0 if value is None else text_length(value)
     _require_length(ctx, offset, len(patch))

@@ -21,7 +21,16 @@ from redoubt.data.native.memory.page_release import drop_pages
 from redoubt.data.storage.compression import CompressedText
 from redoubt.data.storage.hash_table import Bucket, Table
 from redoubt.data.types.expiry_index import ExpiryIndex
-from redoubt.data.types.value import GrowableText, SnapshotView, Structure, Value, open_views_of, size_of
+from redoubt.data.types.value import (
+    GrowableText,
+    SnapshotView,
+    Structure,
+    TextView,
+    Value,
+    open_views_of,
+    size_of,
+    snapshot_view_of,
+)
 
 # Redis: LAZYFREE_THRESHOLD. Smaller values are freed immediately.
 ELEMENTS_FREED_AT_ONCE: Final = 64
@@ -51,6 +60,8 @@ class LazyFreeQueue:
         # Long strings, and the bytes already released from the last string.
         self.strings: list[bytes | bytearray] = []
         self.dropped_bytes = 0
+        # The open views of long strings that were immutable when the view began.
+        self._string_views: list[TextView] = []
         self.pending_objects = 0
         # Since startup or CONFIG RESETSTAT.
         self.released_objects = 0
@@ -82,9 +93,26 @@ class LazyFreeQueue:
         if len(self.strings) > waiting:
             self._free_strings(waiting)
 
+    def open_view(self, value: Value) -> SnapshotView:
+        """Return a snapshot view, which `close_view` must close."""
+        if isinstance(value, bytes) and len(value) >= LONG_STRING_BYTES:
+            self._string_views.append(TextView(value))
+            return self._string_views[-1]
+        return snapshot_view_of(value)
+
+    def detach_string(self, string: bytes) -> list[TextView]:
+        """Drop all references to a long string that a key holds. Return the views to attach again."""
+        self.strings = [other for other in self.strings if other is not string]
+        views = [view for view in self._string_views if view.value is string]
+        for view in views:
+            view.attach(b"")
+        return views
+
     def close_view(self, view: SnapshotView) -> None:
         """Close a snapshot view, and free the values that existed only for the view."""
         view.close()
+        if isinstance(view, TextView) and view in self._string_views:
+            self._string_views.remove(view)
         for value in view.owned_values():
             self.free_in_batch(value, is_lazy=True)
 

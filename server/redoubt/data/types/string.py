@@ -26,6 +26,13 @@ def uncompressed(value: StoredText) -> Text:
     return value.content() if isinstance(value, CompressedText) else value
 
 
+def buffer_of(value: Text | None) -> bytes | bytearray:
+    """Return the bytes of a string for reading, without copying them. A missing key is empty."""
+    if isinstance(value, GrowableText):
+        return value.buffer
+    return b"" if value is None else text_bytes(value)
+
+
 def text_length(value: StoredText) -> int:
     """Return the length of the string without building it, except for integers."""
     if isinstance(value, bytes):
@@ -39,7 +46,8 @@ def text_slice(value: Text, first: int, past: int) -> bytes:
     """Return the bytes in the range [first, past), without copying the rest."""
     if isinstance(value, GrowableText):
         return value.slice(first, past)
-    return text_bytes(value)[first:past]
+    text = text_bytes(value)
+    return text if first == 0 and past >= len(text) else text[first:past]
 
 
 def text_integer(value: Text) -> int | None:

@@ -187,7 +187,7 @@ class SnapshotView:
 class GrowableText:
     """A string that is changed in place. The keyspace owns the buffer, and readers receive copies."""
 
-    def __init__(self, content: bytes) -> None:
+    def __init__(self, content: bytes | bytearray) -> None:
         self.buffer = bytearray(content)
         self.views: list[TextView] | None = None
 
@@ -227,15 +227,20 @@ class GrowableText:
 
 
 class TextView(SnapshotView):
-    """A live view of a long `GrowableText`, which saves each page before its first change."""
+    """A view of a long string. For a `GrowableText`, it saves each page before its first change."""
 
-    def __init__(self, text: GrowableText) -> None:
+    def __init__(self, text: bytes | GrowableText) -> None:
         super().__init__(text)
-        self.is_live = True
-        self.length = len(text.buffer)
-        self._text = text
+        self.length = len(text.buffer) if isinstance(text, GrowableText) else len(text)
         self._pages: dict[int, bytes] = {}
-        text.views = [*(text.views or []), self]
+        self.attach(text)
+
+    def attach(self, text: bytes | GrowableText) -> None:
+        """Read from this object. The content of bytes can move into a `GrowableText`."""
+        self.value = text
+        if isinstance(text, GrowableText):
+            self.is_live = True
+            text.views = [*(text.views or []), self]
 
     def before_change(self, first: int, past: int) -> None:
         """Save the pages of the range [first, past), which is about to change."""
@@ -248,11 +253,18 @@ class TextView(SnapshotView):
         """Return the bytes in the range [first, past). Both bounds must be page-aligned."""
         past = min(past, self.length)
         if not self._pages:
-            return self._text.slice(first, past)
+            return self._current(first, past)
         return b"".join([self._pages.get(at) or self._page(at) for at in range(first, past, PAGE_BYTES)])
 
     def _page(self, at: int) -> bytes:
-        return self._text.slice(at, min(at + PAGE_BYTES, self.length))
+        return self._current(at, min(at + PAGE_BYTES, self.length))
+
+    def _current(self, first: int, past: int) -> bytes:
+        text = self.value
+        if isinstance(text, GrowableText):
+            return text.slice(first, past)
+        assert isinstance(text, bytes)
+        return text[first:past]
 
 
 # Commands work with `Text`. The keyspace and hashes hold `StoredText`.
@@ -286,7 +298,7 @@ def copy_of(value: Value) -> Value:
     """Return a value that changes independently of this one."""
     if isinstance(value, Structure):
         return value.copy()
-    return GrowableText(value.content()) if isinstance(value, GrowableText) else value
+    return GrowableText(value.buffer) if isinstance(value, GrowableText) else value
 
 
 def type_name(value: Value) -> bytes:

@@ -151,6 +151,9 @@ class RdbSource:
         """Return the current offset in the stream."""
         return self._origin + self._at
 
+    def unread_bytes(self) -> int:
+        return len(self._buffer) - self._at + self._pieces_size
+
     def is_exhausted(self) -> bool:
         """Return whether all input has been read."""
         return self._at == len(self._buffer) and not self._pieces_size and self._loader is None

@@ -5,7 +5,9 @@ byte compressed with LZF. A writer passes each string to `Steps.text`, and runs 
 method returns True.
 
 A long string is compressed in blocks. LZF has no header and only backward references, so any reader accepts
-the concatenated blocks as one compressed string.
+the concatenated blocks as one compressed string. Their total size precedes them, so they wait in memory. A
+string whose blocks exceed `Steps.packed_bytes_max` is written uncompressed. Compressing twice would not help,
+because LZF does not clear its hash table, and so the size can differ between two runs.
 """
 
 from __future__ import annotations
@@ -43,6 +45,10 @@ class Steps:
         self.has_short_back_lengths = False
         # Whether the output has a listpack that a reader with short back lengths would misread.
         self.wrote_long_back_length = False
+        # The memory for the compressed form of one string, or 0 for no limit.
+        self.packed_bytes_max = 0
+        # Whether a long, uncompressed string is appended itself, instead of in slices.
+        self.shares_strings = False
         self._work = 0
         self._long = b""
 
@@ -66,10 +72,10 @@ class Steps:
         self._work = 0
         yield
         if text:
-            yield from self.long_text(slicer_of(text), len(text))
+            yield from self.long_text(slicer_of(text), len(text), text if self.shares_strings else None)
 
-    def long_text(self, slicer: Slicer, length: int) -> Iterator[None]:
-        """Append a string, compressed if compression is enabled and saves space."""
+    def long_text(self, slicer: Slicer, length: int, whole: bytes | None = None) -> Iterator[None]:
+        """Append a string, compressed if compression is enabled and saves space, or else `whole` if given."""
         blocks: list[bytes] = []
         packed_bytes = 0
         if self.is_compressed:
@@ -79,10 +85,17 @@ class Steps:
                     break
                 blocks.append(lzf.compress(block, _LZF_ROOM))
                 packed_bytes += len(blocks[-1])
+                if 0 < self.packed_bytes_max < packed_bytes:
+                    packed_bytes = 0
+                    break
                 yield
         if not 0 < packed_bytes < length - 4:
+            blocks.clear()
             write_length(length, self.out)
-            yield from self.copied(slicer, length)
+            if whole is None:
+                yield from self.copied(slicer, length)
+            else:
+                self.out.append(whole)
             return
         write_compressed_head(packed_bytes, length, self.out)
         blocks.reverse()

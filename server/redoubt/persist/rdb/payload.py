@@ -11,11 +11,12 @@ Source: Redis `src/cluster.c` (createDumpPayload, verifyDumpPayload).
 from __future__ import annotations
 
 import struct
+from collections.abc import Callable
 from typing import Final
 
 from redoubt.data.storage.limits import Limits
 from redoubt.data.types.stream import Stream
-from redoubt.data.types.value import Value, snapshot_view_of
+from redoubt.data.types.value import Value, size_of, snapshot_view_of
 from redoubt.persist.codec.checksum import crc64
 from redoubt.persist.codec.constants import (
     TYPE_MODULE,
@@ -28,15 +29,20 @@ from redoubt.persist.codec.constants import (
 )
 from redoubt.persist.codec.formats import NEWEST, TYPE_VERSIONS, RdbFormat
 from redoubt.persist.codec.source import RdbSource, Underrun
-from redoubt.persist.codec.steps import Steps
+from redoubt.persist.codec.steps import COPIED_BYTES, Steps
 from redoubt.persist.rdb import foreign
 from redoubt.persist.value_types.interface import ValueReader
 from redoubt.persist.value_types.module_type import ModuleValueReader
 from redoubt.persist.value_types.registry import READERS, find_module_type, type_of
+from redoubt.resp.bulks import take_joined
 
 VERSION_BYTES: Final = 2
 CHECKSUM_BYTES: Final = 8
 FOOTER_BYTES: Final = VERSION_BYTES + CHECKSUM_BYTES
+# The payload of a larger value is built in pieces.
+WHOLE_BYTES_MAX: Final = 1024 * 1024
+# A string of this size, such as a chunk of a list, costs less as a piece of its own than as a copy.
+SHARED_BYTES_MIN: Final = 1024
 # `bytes([number])` and `int.to_bytes` take several times as long as these.
 _BYTES: Final = [bytes([number]) for number in range(256)]
 _pack_checksum: Final = struct.Struct("<Q").pack
@@ -58,26 +64,63 @@ def dump(value: Value, is_compressed: bool = True, rdb_format: RdbFormat = NEWES
     """Return the payload of a value."""
     value_type = type_of(value)
     version = value_type.rdb_version(value)
-    if version > rdb_format.version_max or (rdb_format.has_short_back_lengths and isinstance(value, Stream)):
-        return _converted(value, is_compressed, rdb_format)
+    has_other_form = rdb_format.has_short_back_lengths and isinstance(value, Stream)
+    if version > rdb_format.version_max or has_other_form or is_large(value):
+        return b"".join(dump_in_pieces(value, is_compressed, rdb_format))
     type_byte = value_type.type_byte(value)
     out = [_BYTES[type_byte]]
     value_type.write(value, is_compressed, out)
     return sealed(b"".join(out), version)
 
 
-def _converted(value: Value, is_compressed: bool, rdb_format: RdbFormat) -> bytes:
+def is_large(value: Value) -> bool:
+    """Return whether to use `dump_in_pieces`."""
+    return size_of(value) > WHOLE_BYTES_MAX
+
+
+def dump_in_pieces(
+    value: Value, is_compressed: bool, rdb_format: RdbFormat, require: Callable[[int], None] | None = None
+) -> list[bytes]:
+    """Return the payload of a value in pieces, which include its long, uncompressed strings themselves.
+
+    `require` receives the most memory that each step takes, and may raise an exception.
+    """
     value_type = type_of(value)
+    pieces: list[bytes] = []
     steps = Steps(is_compressed, [])
+    steps.shares_strings = True
     view = snapshot_view_of(value)
     try:
         type_byte = value_type.adapt(view, rdb_format, steps)
-        steps.out.append(bytes([type_byte]))
+        steps.out.append(_BYTES[type_byte])
         for _ in value_type.write_in_steps(view, steps):
-            pass
+            _move_output(steps.out, pieces)
+            if require is not None:
+                require(2 * COPIED_BYTES)
     finally:
         view.close()
-    return sealed(b"".join(steps.out), TYPE_VERSIONS.get(type_byte, VERSION_WRITTEN))
+    steps.out.append(TYPE_VERSIONS.get(type_byte, VERSION_WRITTEN).to_bytes(VERSION_BYTES, "little"))
+    _move_output(steps.out, pieces)
+    checksum = 0
+    for piece in pieces:
+        checksum = crc64(piece, checksum)
+    pieces.append(_pack_checksum(checksum))
+    return pieces
+
+
+def _move_output(out: list[bytes], pieces: list[bytes]) -> None:
+    """Move the output of a step to `pieces`, and join its short strings."""
+    short: list[bytes] = []
+    for data in out:
+        if len(data) < SHARED_BYTES_MIN:
+            short.append(data)
+            continue
+        if short:
+            pieces.append(take_joined(short))
+        pieces.append(data)
+    if short:
+        pieces.append(take_joined(short))
+    out.clear()
 
 
 def sealed(body: bytes, version: int = VERSION_WRITTEN) -> bytes:
@@ -90,7 +133,8 @@ def with_checksum(payload: bytes) -> bytes:
     """Fill in a checksum of 0, which Redis 8.8 sends in an atomic slot migration."""
     if len(payload) < FOOTER_BYTES or not payload.endswith(_pack_checksum(0)):
         return payload
-    return sealed(payload[:-FOOTER_BYTES], stated_version(payload))
+    body = memoryview(payload)[:-CHECKSUM_BYTES]
+    return b"".join([body, _pack_checksum(crc64(body))])
 
 
 def version_of(payload: bytes) -> int:
@@ -119,7 +163,7 @@ def source_of(payload: bytes, limits: Limits | None = None, is_deep: bool = True
     source = RdbSource("payload", limits=limits)
     source.version = version_of(payload)
     source.checks_packs = is_deep
-    source.feed(payload[:-FOOTER_BYTES])
+    source.feed(payload)  # Removing the footer would copy the payload.
     source.gather()
     return source
 
@@ -127,11 +171,14 @@ def source_of(payload: bytes, limits: Limits | None = None, is_deep: bool = True
 def read_value(source: RdbSource) -> Value:
     """Read the value of a payload, or raise BadPayload."""
     try:
-        return _reader_of(source).read(source)
+        value = _reader_of(source).read(source)
     except UnsupportedValue as error:
         raise BadPayload(error.found) from None
     except (Underrun, CorruptFile, IndexError):
         raise BadPayload from None
+    if source.unread_bytes() < FOOTER_BYTES:
+        raise BadPayload
+    return value
 
 
 def _reader_of(source: RdbSource) -> ValueReader:

@@ -94,6 +94,7 @@ class RdbWriter:
         self._warning_count = 0
         self.is_compressed = is_compressed
         self.is_checksummed = is_checksummed
+        self.packed_bytes_max = 0  # see `Steps`
         # The total that `take` has returned.
         self.taken_bytes = 0
         self._crc = 0
@@ -166,6 +167,7 @@ class RdbWriter:
         value_type = type_of(view.value)
         self._meet(value_type.view_type_byte(view))
         steps = Steps(self.is_compressed, self._out)
+        steps.packed_bytes_max = self.packed_bytes_max
         type_byte = value_type.adapt(view, self.rdb_format, steps)
         self._head(entry.key, type_byte, entry.expires_ms, entry.idle_s, entry.frequency)
         work = value_type.write_in_steps(view, steps)

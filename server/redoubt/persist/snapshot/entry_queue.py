@@ -25,7 +25,7 @@ from redoubt.data.keyspace.database import ACCESS_UNTRACKED, LARGE_BYTES, Keyspa
 from redoubt.data.keyspace.lazy_free import LazyFreeQueue
 from redoubt.data.keyspace.snapshot_cursor import Item
 from redoubt.data.storage.hash_table import Bucket
-from redoubt.data.types.value import SnapshotView, Structure, Value, size_of, snapshot_view_of
+from redoubt.data.types.value import SnapshotView, Structure, Value, size_of
 from redoubt.persist.codec.steps import COPIED_PER_WORK, ELEMENT_WORK, STEP_WORK
 from redoubt.persist.rdb.writer import Entry, RdbWriter
 
@@ -108,7 +108,7 @@ class EntryQueue:
     def _freeze(self, entry: Entry, value: Value, work: int, keyspace: Keyspace, is_held: bool) -> None:
         self._keep_written()
         keyspace.note_slow_change()
-        view = snapshot_view_of(value)
+        view = keyspace.discarded.open_view(value)
         view.on_held = self._count_held
         view.is_portable = self.is_portable
         waiting = WaitingEntry(entry, view, work, keyspace.discarded)

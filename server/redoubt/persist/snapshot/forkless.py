@@ -100,6 +100,8 @@ def begin_snapshot(
     if has_data and state.limits.may_have_arrays():
         rdb_format = rdb_format.with_arrays()
     writer = RdbWriter(config.rdbcompression, config.rdbchecksum, rdb_format, is_export)
+    if state.memory.limit_bytes:
+        writer.packed_bytes_max = deferred_bytes_max(state)
     keyspaces = state.keyspaces if has_data else []
     functions = state.scripting.library_codes() if has_functions else []
     is_receiving = state.replication.is_syncing or (

@@ -21,6 +21,8 @@ from redoubt.resp.replies import ProtocolError, Reply
 # The longest wait between two heartbeats.
 SLICE_S: Final = 0.1
 READ_BYTES: Final = 256 * 1024
+# The pieces of a shorter request are sent in one call.
+JOINED_BYTES_MAX: Final = 1024 * 1024
 
 
 class RequestTimeout(Exception):
@@ -30,7 +32,7 @@ class RequestTimeout(Exception):
 def send_blocking_request(
     host: str,
     port: int,
-    request: bytes,
+    request: list[bytes],
     count: int,
     timeout_ms: int,
     send_heartbeat: Callable[[], None],
@@ -46,12 +48,9 @@ def send_blocking_request(
         with connect(host, port, timeout_ms, context) as link:
             link.setblocking(False)
             stage = WRITING
-            unsent = memoryview(request)
-            while unsent:
-                try:
-                    unsent = unsent[link.send(unsent) :]
-                except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
-                    wait_for(link, select.POLLOUT, timeout_ms, send_heartbeat)
+            is_short = sum([len(piece) for piece in request]) <= JOINED_BYTES_MAX
+            for piece in [b"".join(request)] if is_short else request:
+                send_all(link, piece, timeout_ms, send_heartbeat)
             stage = READING
             decoder = ReplyDecoder()
             while len(replies) < count:
@@ -87,6 +86,16 @@ def connect(host: str, port: int, timeout_ms: int, context: ssl.SSLContext | Non
     except OSError:
         link.close()
         raise
+
+
+def send_all(link: socket.socket, data: bytes, timeout_ms: int, send_heartbeat: Callable[[], None]) -> None:
+    """Send all data, or raise OSError or RequestTimeout."""
+    unsent = memoryview(data)
+    while unsent:
+        try:
+            unsent = unsent[link.send(unsent) :]
+        except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+            wait_for(link, select.POLLOUT, timeout_ms, send_heartbeat)
 
 
 def wait_for(link: socket.socket, event: int, timeout_ms: int, send_heartbeat: Callable[[], None]) -> None:

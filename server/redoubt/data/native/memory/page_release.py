@@ -14,3 +14,11 @@ def drop_pages(strings: list[bytes | bytearray], first: int, size: int) -> bool:
     Released pages read as zeros, so a string with any reference outside this list is left unchanged.
     """
     return False
+
+
+def move_pages(strings: list[bytes]) -> bytearray | None:
+    """Remove the last string and return its content, releasing each page as soon as it is copied.
+
+    Return None and change nothing if the string has any other reference, or if the allocation fails.
+    """
+    return None

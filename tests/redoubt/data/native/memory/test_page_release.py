@@ -5,6 +5,7 @@ from __future__ import annotations
 import ctypes
 from mmap import PAGESIZE
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -47,3 +48,13 @@ def test_a_string_with_another_reference_is_left_alone(kind, length) -> None:
     for module in (page_release, twin_of(page_release)):
         assert not module.drop_pages([shared], 0, 1 << 20)
         assert shared == b"x" * length
+
+
+@needs_kernels
+@pytest.mark.parametrize("length", [2, 2 << 20, (6 << 20) + 5])
+def test_only_a_string_without_other_references_moves(length) -> None:
+    shared = b"x" * length
+    assert page_release.move_pages([shared]) is None
+    strings = [b"x" * length]
+    assert twin_of(page_release).move_pages(strings) is None
+    assert page_release.move_pages(strings) == shared and not strings

@@ -1,0 +1,41 @@
+"""Makes a long string growable without holding it twice.
+
+SET and a load store immutable bytes, and the first APPEND, SETRANGE or SETBIT needs a `GrowableText`. A copy
+may not fit beside the original, and a replica cannot refuse the command. The content therefore moves page by
+page, unless another key, an unsent reply or the replication stream still refers to the string.
+"""
+
+from __future__ import annotations
+
+from redoubt.data.keyspace.database import Keyspace
+from redoubt.data.native.memory.page_release import move_pages
+from redoubt.data.types.value import GrowableText, TextView, size_of
+
+
+def make_growable(keyspace: Keyspace, key: bytes) -> bytes | GrowableText:
+    """Convert the bytes of a key if they can move, and return the key's value. This is not a change.
+
+    The caller must hold no reference to the bytes.
+    """
+    bucket = keyspace.bucket_of(key)
+    assert bucket is not None
+    strings: list[bytes] = [bucket.values[key]]
+    size_before = size_of(strings[0])
+    views = keyspace.discarded.detach_string(strings[0])
+    text = GrowableText(b"")
+    bucket.values[key] = text
+    buffer = move_pages(strings)
+    if buffer is None:
+        bucket.values[key] = strings[0]
+        _attach(views, strings[0])
+        return strings[0]
+    text.buffer = buffer
+    _attach(views, text)
+    keyspace.begin_change(key, text)
+    keyspace.end_quietly(text, size_before, False)
+    return text
+
+
+def _attach(views: list[TextView], text: bytes | GrowableText) -> None:
+    for view in views:
+        view.attach(text)
