@@ -1,20 +1,20 @@
-"""Limit the size of replies that can repeat data.
+"""Keeps replies within the memory budget, and limits the replies that can repeat data.
+
+A handler builds a reply that may be long in a `CheckedReply`. A write completes its reply before its first
+change, so that it never removes data that it cannot return.
 
 Most replies are no larger than the data. A few commands multiply it: random sampling with repetition, MGET
 with a repeated key, or SORT with many GET patterns. These commands fail when the reply exceeds
 client-output-buffer-limit or, without that limit, the larger of the dataset size and proto-max-bulk-len.
-Redis would continue until it runs out of memory.
+Redis would continue until it runs out of memory. EXEC replaces each reply beyond that size with the error.
 
-Replies below `REPLY_BYTES_UNCHECKED` skip the check, so a typical call costs one addition per element:
+A handler that needs all its elements as objects calls `check_reply_size` as they accumulate:
 
     size, size_max = 0, REPLY_BYTES_UNCHECKED
     for ...:
         size += len(text) + ELEMENT_BYTES
         if size > size_max:
             size_max = check_reply_size(ctx, size)
-
-EXEC always runs all queued commands, and replaces each reply that exceeds the limit with the error. If
-the reply of a write exceeds the hard memory limit, EXEC closes the connection instead.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.hooks.memory import UNCHECKED_BYTES
-from redoubt.resp.long_reply import LongReply
+from redoubt.resp.long_reply import PORTION_ITEMS, LongReply
 from redoubt.resp.replies import (
     CommandError,
     Encoded,
@@ -36,20 +36,12 @@ from redoubt.resp.replies import (
 )
 
 if TYPE_CHECKING:
-    from redoubt.data.types.value import Structure
     from redoubt.state.server import Session
 
 # The approximate RESP overhead per element: a header and two line endings.
 ELEMENT_BYTES: Final = 8
-# A returned element exists as an object, in the encoded reply and in the socket's buffer or the stream.
-ELEMENT_COPIES: Final = 3
-OBJECT_BYTES: Final = 64
-# Sampling without repetition also keeps a set of the chosen positions.
-SAMPLE_BYTES: Final = 160
-# A script converts the elements to Lua, and may return them. It cannot undo the write if that fails.
-SCRIPT_COPIES: Final = 2
-# A stream entry is several objects. Delivering it to a group adds a pending entry and an XCLAIM.
-STREAM_ENTRY_BYTES: Final = 1024
+# What a string takes beyond its content, as a Python object in a list or as a Lua string in a table.
+OBJECT_BYTES: Final = 56
 # Under a hard limit, a reply is checked each time it has grown by this fraction (1/N). Its small objects take
 # several times their encoded size.
 RECHECK_SHARE: Final = 8
@@ -75,22 +67,23 @@ class CheckedReply(LongReply):
             self.pieces = [b""]
             return
         if self._may_repeat:
-            _checked_limit(ctx, self.encoded_bytes)
-        if self.encoded_bytes - self._checked_bytes > UNCHECKED_BYTES and ctx.is_refusable():
+            check_repetition(ctx, self.encoded_bytes)
+        if self.encoded_bytes - self._checked_bytes > UNCHECKED_BYTES:
             self._checked_bytes = self.encoded_bytes
-            ctx.state.memory.require_for_command(2 * UNCHECKED_BYTES, "the reply")
+            require_reply(ctx, 2 * UNCHECKED_BYTES)
 
 
 def check_reply_size(ctx: Session, size_bytes: int) -> int:
     """Return the size at which to check again, or raise CommandError if `size_bytes` is too large."""
-    limit = _checked_limit(ctx, size_bytes)
+    limit = check_repetition(ctx, size_bytes)
     if not ctx.state.memory.limit_bytes or not ctx.is_refusable():
         return limit
     ctx.state.memory.require_for_command(size_bytes, "the reply")
     return min(limit, size_bytes + size_bytes // RECHECK_SHARE)
 
 
-def _checked_limit(ctx: Session, size_bytes: int) -> int:
+def check_repetition(ctx: Session, size_bytes: int) -> int:
+    """Return the largest size of a reply that repeats data. Raise CommandError if `size_bytes` exceeds it."""
     state = ctx.state
     limit = state.config.client_output_buffer_limit["normal"].hard_bytes
     if limit:
@@ -106,12 +99,21 @@ def _checked_limit(ctx: Session, size_bytes: int) -> int:
     return limit
 
 
-def require_elements(ctx: Session, value: Structure, count: int, object_bytes: int = OBJECT_BYTES) -> None:
-    """Refuse a write that returns up to `count` elements of a value, if they would cross the hard limit."""
-    if count > 1 and ctx.state.memory.limit_bytes:
-        total = max(value.count(), 1)
-        size = min(count, total) * (ELEMENT_COPIES * value.size_bytes() // total + object_bytes)
-        ctx.require_growth(SCRIPT_COPIES * size if ctx.is_atomic else size)
+def is_short(count: int, total: int, total_bytes: int) -> bool:
+    """Return whether `count` average elements of a value are so small that one portion can hold them."""
+    return count <= PORTION_ITEMS and count * total_bytes <= total * UNCHECKED_BYTES
+
+
+def require_reply(ctx: Session, size_bytes: int) -> None:
+    """Raise CommandError unless a client's command can allocate this much for its reply."""
+    if size_bytes > UNCHECKED_BYTES and ctx.is_refusable():
+        ctx.state.memory.require_for_command(size_bytes, "the reply")
+
+
+def require_delivery(ctx: Session, count: int) -> None:
+    """Refuse a script's pop if Lua could not receive `count` strings in place of their encoding."""
+    if ctx.is_script_session:
+        require_reply(ctx, count * OBJECT_BYTES)
 
 
 def size_of(reply: object) -> int:

@@ -42,7 +42,7 @@ def test_a_list_is_read_as_it_was(turns):
         if how == 0:
             value.push(b"pushed", where < 0, limits)
         elif how == 1:
-            value.pop_many(index // 2, where < 0)
+            value.drop(index // 2, where < 0)
         elif how == 2:
             value.put(index, b"put", limits)
         elif how == 3:

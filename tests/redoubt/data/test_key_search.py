@@ -10,7 +10,7 @@ from redoubt.data.algorithms.glob import Glob
 from redoubt.data.key_slot import key_slot
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.random_key import random_key
-from redoubt.data.keyspace.scan import matching_keys, scan_keys
+from redoubt.data.keyspace.scan import matching_portions, scan_keys
 from redoubt.data.keyspace.slot_tables import absorb, delete_slot
 
 TAGGED = sorted(b"{user}:%d" % number for number in range(25))
@@ -88,3 +88,7 @@ def test_the_same_key_object_is_found_after_its_bucket_was_replaced(is_cluster: 
     else:
         keyspace.flush()
     assert keyspace.get(key) is None
+
+
+def matching_keys(keyspace, glob):
+    return [key for portion in matching_portions(keyspace, glob, 10) for key in portion]

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from redoubt.data.encodings import listpack
 from redoubt.data.encodings.list_chunk import compressed, is_compressed, plain
+from redoubt.data.native.listpacks.list_ops import texts_at
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes
 from redoubt.data.types.list import CHUNKS_MOVED_MAX, TextList
@@ -64,7 +65,7 @@ def step(
     elif what == "pop many" and isinstance(first, int):
         count = min(first, len(model))
         taken = [model.pop(0 if second else -1) for _ in range(count)]
-        assert target.pop_many(count, bool(second)) == taken
+        assert pop_many(target, count, bool(second)) == taken
     elif what == "put" and model and isinstance(first, bytes) and isinstance(second, int):
         target.put(second % len(model), first, limits)
         model[second % len(model)] = first
@@ -188,7 +189,7 @@ def test_a_list_of_before_is_compressed_as_its_chunks_come_to_lie_inside() -> No
     limits.list_depth = 0
     target.push(b"x" * 100, False, limits)
     assert [is_compressed(chunk) for chunk in target.chunks] == [False, False, False, True, False, False]
-    assert target.pop_many(6, True) == [b"x" * 100] * 6
+    assert pop_many(target, 6, True) == [b"x" * 100] * 6
 
 
 def long_list(chunk_count: int, limits: Limits) -> tuple[TextList, list[bytes]]:
@@ -256,3 +257,12 @@ def test_changes_at_the_head_of_a_long_list_rarely_move_the_other_chunks(is_push
         moves += len(target.chunks) - 1 != tail_index
     assert 1 <= moves <= 4
     assert len(target.chunks) <= 1.07 * target.total
+
+
+def pop_many(target, count, is_first):
+    """Read and drop the outermost elements, as LPOP does with a count."""
+    first = 0 if is_first else target.total - count
+    spans = target.spans(first, first + count, not is_first) if count else []
+    taken = [text for span in spans for text in texts_at(*span)[:: 1 if is_first else -1]]
+    target.drop(count, is_first)
+    return taken

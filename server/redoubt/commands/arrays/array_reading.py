@@ -25,10 +25,11 @@ from redoubt.commands.arguments import (
 )
 from redoubt.commands.arrays.array import ARRAY, as_array, index_reply, parse_index
 from redoubt.commands.lookup import NO_SUCH_KEY, read
-from redoubt.commands.reply_size import ELEMENT_BYTES, REPLY_BYTES_UNCHECKED, check_reply_size
+from redoubt.commands.reply_size import CheckedReply
 from redoubt.data.encodings.integers import INTEGER_MAX
 from redoubt.data.native.arrays.sparse_slots import SLICE_ELEMENTS, Slots
 from redoubt.data.types.array import INDEX_MAX, SparseArray
+from redoubt.resp.long_reply import PORTION_ITEMS
 from redoubt.resp.replies import CommandError, FlatMap, Reply
 
 if TYPE_CHECKING:
@@ -81,15 +82,10 @@ def arget(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def armget(ctx: Session, argv: list[bytes]) -> Reply:
     slots = readable_array(ctx, argv[1]).slots
-    values: list[bytes | None] = []
-    size, size_max = 0, REPLY_BYTES_UNCHECKED
+    reply = CheckedReply(ctx, True)
     for at in range(2, len(argv)):
-        value = slots.get(parse_index(argv[at]))
-        values.append(value)
-        size += ELEMENT_BYTES if value is None else ELEMENT_BYTES + len(value)
-        if size > size_max:
-            size_max = check_reply_size(ctx, size)
-    return values
+        reply.add_text(slots.get(parse_index(argv[at])))
+    return reply.as_array()
 
 
 @command(
@@ -104,10 +100,23 @@ def armget(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def argetrange(ctx: Session, argv: list[bytes]) -> Reply:
     start, end = parse_index(argv[2]), parse_index(argv[3])
-    slots = readable_array(ctx, argv[1]).slots
+    array = readable_array(ctx, argv[1])
     if abs(end - start) >= RANGE_LENGTH_MAX:
         raise CommandError(b"ERR range exceeds maximum of %d items" % RANGE_LENGTH_MAX)
-    return slots.values(start, end)
+    if abs(end - start) < PORTION_ITEMS:
+        return array.slots.values(start, end)
+    return _long_ranges(ctx, array, [(start, end)])
+
+
+def _long_ranges(ctx: Session, array: SparseArray, ranges: list[tuple[int, int]]) -> Reply:
+    """Return the values of inclusive ranges, each of which may run backward."""
+    reply = CheckedReply(ctx)
+    for start, end in ranges:
+        step, length = 1 if start <= end else -1, abs(end - start) + 1
+        for done in range(0, length, PORTION_ITEMS):
+            last = min(done + PORTION_ITEMS, length) - 1
+            reply.extend(array.slots.values(start + step * done, start + step * last))
+    return reply.as_array()
 
 
 @command(
@@ -124,10 +133,16 @@ def arscan(ctx: Session, argv: list[bytes]) -> Reply:
     start, end, limit = parse_index(argv[2]), parse_index(argv[3]), UNLIMITED
     if _has_option(argv, 4, b"LIMIT", 2):
         limit = parse_limit(argv[5])
-    elements = readable_array(ctx, argv[1]).slots.scan(start, end, limit)
-    if max(start, end) <= INTEGER_MAX:
-        return elements
-    return [(index_reply(index), value) for index, value in elements]
+    slots, reply = readable_array(ctx, argv[1]).slots, CheckedReply(ctx)
+    while True:
+        elements = slots.scan(start, end, min(limit - reply.count(), PORTION_ITEMS))
+        if max(start, end) <= INTEGER_MAX:
+            reply.extend(elements)
+        else:
+            reply.extend([(index_reply(index), value) for index, value in elements])
+        if len(elements) < PORTION_ITEMS or reply.count() == limit or elements[-1][0] == end:
+            return reply.as_array()
+        start = elements[-1][0] + (1 if start < end else -1)
 
 
 @command(
@@ -148,7 +163,13 @@ def arlastitems(ctx: Session, argv: list[bytes]) -> Reply:
     array = readable_array(ctx, argv[1])
     if array is _EMPTY:
         return []
-    values = array.latest((array.cursor or array.slots.length()) - 1, min(count, array.count()))
+    newest, count = (array.cursor or array.slots.length()) - 1, min(count, array.count())
+    if count > PORTION_ITEMS:
+        ranges = array.latest_ranges(newest, count)
+        return _long_ranges(
+            ctx, array, ranges if is_newest_first else [(low, high) for high, low in ranges[::-1]]
+        )
+    values = array.latest(newest, count)
     if not is_newest_first:
         values.reverse()
     return values

@@ -20,9 +20,11 @@ from redoubt.commands.arguments import (
 )
 from redoubt.commands.arrays.array import ARRAY, index_reply, parse_index
 from redoubt.commands.arrays.array_reading import UNLIMITED, parse_limit, readable_array
+from redoubt.commands.reply_size import CheckedReply
 from redoubt.data.algorithms.posix_regex import InvalidRegex, compile_regex, required_text
 from redoubt.data.native.arrays.sparse_slots import CALLS, CONTAINS, EQUALS
 from redoubt.data.native.text.glob_match import Matcher
+from redoubt.resp.long_reply import PORTION_ITEMS
 from redoubt.resp.replies import CommandError, Reply
 
 if TYPE_CHECKING:
@@ -86,10 +88,15 @@ def argrep(ctx: Session, argv: list[bytes]) -> Reply:
     slots = readable_array(ctx, argv[1]).slots
     last = max(slots.length() - 1, 0)
     start, end = last if start < 0 else start, last if end < 0 else end
-    indexes = slots.search(start, end, query.limit, query.predicates, query.needs_all, query.ignores_case)
-    if query.has_values:
-        return [(index_reply(index), slots.get(index)) for index in indexes]
-    return [index_reply(index) for index in indexes]
+    reply = CheckedReply(ctx)
+    while True:
+        count = min(query.limit - reply.count(), PORTION_ITEMS)
+        indexes = slots.search(start, end, count, query.predicates, query.needs_all, query.ignores_case)
+        for index in indexes:
+            reply.add([index_reply(index), slots.get(index)] if query.has_values else index_reply(index))
+        if len(indexes) < PORTION_ITEMS or reply.count() == query.limit or indexes[-1] == end:
+            return reply.as_array()
+        start = indexes[-1] + (1 if start < end else -1)
 
 
 @command(

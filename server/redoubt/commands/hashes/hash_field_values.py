@@ -23,6 +23,7 @@ from redoubt.commands.hashes.hash_expiry import (
 )
 from redoubt.commands.hashes.hash_field_options import FieldOptions, parse_fields, parse_value_options
 from redoubt.commands.hashes.hash_reading import values_of
+from redoubt.commands.reply_size import CheckedReply
 from redoubt.data.types.hash import Hash
 from redoubt.resp.doubles import integer_text
 from redoubt.resp.replies import Reply
@@ -50,16 +51,17 @@ def hgetdel(ctx: Session, argv: list[bytes]) -> Reply:
     if found is None:
         return [None] * len(fields)
     deleted = DistinctFields()
-    values: list[Reply] = []
+    values = CheckedReply(ctx)
     for field in fields:
         value = None if deleted.has(field) else found.get(field)
-        values.append(value)
+        values.add_text(value)
         if value is not None:
             deleted.add(field)
+    reply = values.as_array()
     if deleted.fields:
         remove_fields(ctx, key, found, deleted.fields)
         ctx.rewrite([b"HDEL", key, *deleted.fields])
-    return values
+    return reply
 
 
 @command(
@@ -79,16 +81,18 @@ def hgetex(ctx: Session, argv: list[bytes]) -> Reply:
     fields = options.words
     if found is None:
         return [None] * len(fields)
-    values = values_of(ctx, found, fields, 0)
     if not options.has_time and not options.has_ttl_keyword:
-        return values
+        return values_of(ctx, found, fields, 0)
     is_past = options.has_time and options.due_ms <= ctx.now_ms
-    affected = DistinctFields()
-    for index in range(len(fields)):
-        if values[index] is not None and (options.has_time or found.due_ms(fields[index])):
-            is_new = affected.add(fields[index])
+    affected, reply = DistinctFields(), CheckedReply(ctx, True)
+    for field in fields:
+        value = found.get(field)
+        if value is not None and (options.has_time or found.due_ms(field)):
+            is_new = affected.add(field)
             if is_past and not is_new:  # The call has already deleted this field.
-                values[index] = None
+                value = None
+        reply.add_text(value)
+    values = reply.as_array()
     if affected.fields and options.has_time:
         if not is_past:
             admit_field_ttls(ctx, "A hash field TTL")

@@ -7,7 +7,7 @@ Reference: the "hash" commands of Redis 7.4, which added NOVALUES.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import ACCESS, FAST, HASH, READONLY, RO, command
 from redoubt.command_table.tips import ANY_ORDER, NONDETERMINISTIC
@@ -15,18 +15,26 @@ from redoubt.commands.arguments import Arguments
 from redoubt.commands.keys.iteration import parse_cursor, parse_scan_options
 from redoubt.commands.lookup import WRONG_TYPE, read
 from redoubt.commands.reply_size import (
-    ELEMENT_BYTES,
     REPLY_BYTES_UNCHECKED,
+    CheckedReply,
     check_random_count,
-    check_reply_size,
 )
 from redoubt.data.keyspace import fast_paths
+from redoubt.data.types.element_table import names_in
 from redoubt.data.types.hash import Hash
+from redoubt.data.types.sampling import Selection, is_large_sample
+from redoubt.data.types.string import string_bytes
 from redoubt.resp.doubles import integer_text
 from redoubt.resp.replies import CommandError, FlatMap, Pairs, Reply
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
+
+# The forms in which a reply lists the entries. Only PAIRS are nested in RESP3.
+FIELDS: Final = 0
+VALUES: Final = 1
+FIELDS_AND_VALUES: Final = 2
+PAIRS: Final = 3
 
 
 def readable_hash(ctx: Session, key: bytes) -> Hash | None:
@@ -77,21 +85,15 @@ def hmget(ctx: Session, argv: list[bytes]) -> Reply:
     return [None] * (len(argv) - 2) if found is None else values_of(ctx, found, argv[2:], ctx.now_ms)
 
 
-def values_of(ctx: Session, found: Hash, fields: list[bytes], now_ms: int) -> list[bytes | None]:
+def values_of(ctx: Session, found: Hash, fields: list[bytes], now_ms: int) -> Reply:
     """Return the value or None for each field. Raise CommandError if the reply grows too large."""
     values = found.packed_values(fields, now_ms, REPLY_BYTES_UNCHECKED)
     if values is not None:
         return values
-    values = []
-    size, size_max = 0, REPLY_BYTES_UNCHECKED
+    reply = CheckedReply(ctx, True)
     for field in fields:
-        value = found.get(field, now_ms)
-        values.append(value)
-        if value is not None:
-            size += len(value)
-            if size > size_max:
-                size_max = check_reply_size(ctx, size)
-    return values
+        reply.add_text(found.get(field, now_ms))
+    return reply.as_array()
 
 
 @command(
@@ -107,7 +109,35 @@ def values_of(ctx: Session, found: Hash, fields: list[bytes], now_ms: int) -> li
 )
 def hgetall(ctx: Session, argv: list[bytes]) -> Reply:
     found = readable_hash(ctx, argv[1])
+    if found is not None and found.table is not None:
+        return _table_reply(ctx, found, FIELDS_AND_VALUES).as_map()
     return FlatMap([] if found is None else found.words(ctx.now_ms))
+
+
+def _table_reply(ctx: Session, found: Hash, form: int, selection: Selection | None = None) -> CheckedReply:
+    """Return the unexpired entries of a hash table, or a selection of them."""
+    assert found.table is not None
+    reply, has_hidden = CheckedReply(ctx), found.has_hidden(ctx.now_ms)
+    for bucket in found.table.buckets:
+        if form == FIELDS and not has_hidden and selection is None:
+            reply.extend(names_in(bucket))
+            continue
+        for field, value in bucket.values.items():
+            if has_hidden and found.is_hidden(field, ctx.now_ms):
+                continue
+            if selection is None or selection.takes_next():
+                _add_entry(reply, form, field, b"" if form == FIELDS else string_bytes(value))
+    return reply
+
+
+def _add_entry(reply: CheckedReply, form: int, field: bytes, value: bytes) -> None:
+    if form == PAIRS:
+        reply.add_pair(field, value, len(field) + len(value))
+        return
+    if form != VALUES:
+        reply.add(field, len(field))
+    if form != FIELDS:
+        reply.add(value, len(value))
 
 
 @command(
@@ -123,6 +153,8 @@ def hgetall(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def hkeys(ctx: Session, argv: list[bytes]) -> Reply:
     found = readable_hash(ctx, argv[1])
+    if found is not None and found.table is not None:
+        return _table_reply(ctx, found, FIELDS).as_array()
     return [] if found is None else found.fields(ctx.now_ms)
 
 
@@ -139,6 +171,8 @@ def hkeys(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def hvals(ctx: Session, argv: list[bytes]) -> Reply:
     found = readable_hash(ctx, argv[1])
+    if found is not None and found.table is not None:
+        return _table_reply(ctx, found, VALUES).as_array()
     return [] if found is None else found.values(ctx.now_ms)
 
 
@@ -209,34 +243,30 @@ def hrandfield(ctx: Session, argv: list[bytes]) -> Reply:
     total = 0 if found is None else found.visible_count(ctx.now_ms)
     if found is None or total == 0:
         return []
+    form = PAIRS if has_values else FIELDS
     if count < 0:
-        words = _sample_with_repetition(ctx, found, -count, has_values)
-    elif count < total:
+        return _sample_with_repetition(ctx, found, -count, form)
+    if found.table is not None and (count >= total or is_large_sample(total, count)):
+        return _table_reply(ctx, found, form, Selection(ctx.db.random, total, count)).as_array()
+    if count < total:
         words = found.random_words(ctx.db.random, count, ctx.now_ms)
     else:
         words = found.words(ctx.now_ms)
     return Pairs(words) if has_values else words[::2]
 
 
-def _sample_with_repetition(ctx: Session, found: Hash, count: int, has_values: bool) -> list[bytes]:
-    """Sample `count` fields, each followed by its value. Raise CommandError if the reply grows too large."""
+def _sample_with_repetition(ctx: Session, found: Hash, count: int, form: int) -> Reply:
+    """Sample `count` entries. Raise CommandError if the reply grows too large."""
     check_random_count(count, found.count())
     random = ctx.db.random
     pairs = found.pairs(ctx.now_ms) if found.table is None else []
-    drawn: list[bytes] = []
-    size, size_max = 0, REPLY_BYTES_UNCHECKED
+    drawn = CheckedReply(ctx, True)
     for _ in range(count):
         field, value = (
             pairs[int(random.random() * len(pairs))] if pairs else found.random_pair(random, ctx.now_ms)
         )
-        if not has_values:
-            value = b""
-        size += len(field) + len(value) + ELEMENT_BYTES
-        if size > size_max:
-            size_max = check_reply_size(ctx, size)
-        drawn.append(field)
-        drawn.append(value)
-    return drawn
+        _add_entry(drawn, form, field, value)
+    return drawn.as_array()
 
 
 @command(
@@ -256,12 +286,13 @@ def hscan(ctx: Session, argv: list[bytes]) -> Reply:
     if found is None:  # Redis ignores the options for a missing key
         return [b"0", []]
     options = parse_scan_options(Arguments(argv, 3), b"NOVALUES")
-    cursor, scanned = found.scan(cursor, options.count)
-    words: list[bytes] = []
-    for index in range(0, len(scanned), 2):
-        field = scanned[index]
-        if options.matches(field) and not found.is_hidden(field, ctx.now_ms):
-            words.append(field)
-            if not options.omits_values:
-                words.append(scanned[index + 1])
-    return [integer_text(cursor), words]
+    reply, form = CheckedReply(ctx), FIELDS if options.omits_values else FIELDS_AND_VALUES
+    while count := options.take_portion():
+        cursor, scanned = found.scan(cursor, count)
+        for index in range(0, len(scanned), 2):
+            field = scanned[index]
+            if options.matches(field) and not found.is_hidden(field, ctx.now_ms):
+                _add_entry(reply, form, field, scanned[index + 1])
+        if not cursor:
+            break
+    return [integer_text(cursor), reply.as_array()]

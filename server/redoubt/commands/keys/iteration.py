@@ -13,11 +13,13 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import GENERIC, READONLY, command
 from redoubt.commands.arguments import Arguments
+from redoubt.commands.reply_size import CheckedReply
 from redoubt.data.algorithms.glob import Glob
 from redoubt.data.encodings.integers import parse_integer
 from redoubt.data.keyspace.random_key import random_key
-from redoubt.data.keyspace.scan import matching_keys, scan_keys
+from redoubt.data.keyspace.scan import matching_portions, scan_keys
 from redoubt.data.types.value import type_name
+from redoubt.resp.long_reply import PORTION_ITEMS
 from redoubt.resp.replies import CommandError, Reply
 
 if TYPE_CHECKING:
@@ -40,6 +42,12 @@ class ScanOptions:
         self.type_name = b""
         # HSCAN NOVALUES or ZSCAN NOSCORES.
         self.omits_values = False
+
+    def take_portion(self) -> int:
+        """Return the next part of COUNT, or 0. A large COUNT is scanned and encoded in portions."""
+        count = min(self.count, PORTION_ITEMS)
+        self.count -= count
+        return count
 
     def matches(self, word: bytes) -> bool:
         """Return whether a key, field or member passes the MATCH option."""
@@ -96,8 +104,13 @@ def parse_scan_option(arguments: Arguments, options: ScanOptions, extra_option: 
 def scan(ctx: Session, argv: list[bytes]) -> Reply:
     cursor = parse_cursor(argv[1])
     options = parse_scan_options(Arguments(argv, 2), b"TYPE")
-    cursor, keys = scan_keys(ctx.db, cursor, options.count, options.glob)
-    return [b"%d" % cursor, selected_keys(ctx, keys, options.type_name)]
+    reply = CheckedReply(ctx)
+    while count := options.take_portion():
+        cursor, keys = scan_keys(ctx.db, cursor, count, options.glob)
+        reply.extend(selected_keys(ctx, keys, options.type_name))
+        if not cursor:
+            break
+    return [b"%d" % cursor, reply.as_array()]
 
 
 def selected_keys(ctx: Session, keys: list[bytes], wanted_type: bytes) -> list[bytes]:
@@ -129,7 +142,19 @@ def _live_keys(ctx: Session, keys: list[bytes]) -> list[bytes]:
     tips=("request_policy:all_shards", "nondeterministic_output_order"),
 )
 def keys(ctx: Session, argv: list[bytes]) -> Reply:
-    return _live_keys(ctx, matching_keys(ctx.db, Glob(argv[1])))
+    db, reply = ctx.db, CheckedReply(ctx)
+    expired: list[bytes] = []
+    for portion in matching_portions(db, Glob(argv[1]), PORTION_ITEMS):
+        if not db.expiring_count:
+            reply.extend(portion)
+            continue
+        for key in portion:
+            if not 0 < db.expire_at(key) <= ctx.now_ms:
+                reply.add(key)
+            else:
+                expired.append(key)  # Deleting the key now could merge the buckets under the iteration.
+    reply.extend(_live_keys(ctx, expired))
+    return reply.as_array()
 
 
 @command(

@@ -24,8 +24,9 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.commands.arguments import NOT_POSITIVE, Arguments, integer_between
+from redoubt.commands.lists.list_reply import popped_reply
 from redoubt.commands.lookup import WRONG_TYPE
-from redoubt.commands.reply_size import require_elements
+from redoubt.commands.reply_size import require_delivery, require_reply
 from redoubt.data.encodings.integers import INTEGER_MAX
 from redoubt.data.keyspace import fast_paths
 from redoubt.data.keyspace.fast_paths import NOT_HANDLED
@@ -87,6 +88,7 @@ def _push_one(ctx: Session, key: bytes, found: TextList | None, text: bytes, is_
 
 def pop(ctx: Session, key: bytes, found: TextList, is_first: bool) -> bytes:
     """Pop one element, and delete the key if the list becomes empty."""
+    require_reply(ctx, found.end_bytes(is_first))
     is_last = found.total == 1
     text = _pop_without_notify(ctx, key, found, is_first)
     notify_popped(ctx, key, is_last, is_first)
@@ -112,23 +114,21 @@ def notify_popped(ctx: Session, key: bytes, is_deleted: bool, is_first: bool) ->
         ctx.notify(EVENT_GENERIC, b"del", key)
 
 
-def pop_many(ctx: Session, key: bytes, found: TextList, count: int, is_first: bool) -> list[bytes]:
+def pop_many(ctx: Session, key: bytes, found: TextList, count: int, is_first: bool) -> Reply:
     """Pop up to `count` elements, and delete the key if the list becomes empty."""
-    require_elements(ctx, found, count)
-    if count >= found.total:
-        texts = found.slice(0, found.total)
-        if not is_first:
-            texts.reverse()
-        ctx.elements = len(texts)
+    count = min(count, found.total)
+    reply = popped_reply(ctx, found, count, is_first)
+    require_delivery(ctx, count)
+    ctx.elements = count
+    is_emptied = count == found.total
+    if is_emptied:
         ctx.db.delete(key)
-        notify_popped(ctx, key, True, is_first)
-        return texts
-    size_before = ctx.db.begin_change(key, found)
-    texts = found.pop_many(count, is_first)
-    ctx.elements = len(texts)
-    ctx.db.end_change(found, size_before)
-    notify_popped(ctx, key, False, is_first)
-    return texts
+    else:
+        size_before = ctx.db.begin_change(key, found)
+        found.drop(count, is_first)
+        ctx.db.end_change(found, size_before)
+    notify_popped(ctx, key, is_emptied, is_first)
+    return reply
 
 
 @command(
@@ -275,6 +275,7 @@ def move_from(
     ctx: Session, source_key: bytes, source: TextList, target_key: bytes, from_first: bool, to_first: bool
 ) -> bytes:
     """Move one element from an existing list. Raise CommandError if the target has another type."""
+    require_reply(ctx, source.end_bytes(from_first))
     if source_key == target_key:
         size_before = ctx.db.begin_change(source_key, source)
         text = source.pop(from_first)
@@ -312,6 +313,7 @@ def lmpop(ctx: Session, argv: list[bytes]) -> Reply:
 
 def mpop_from(ctx: Session, key: bytes, found: TextList, count: int, is_first: bool) -> Reply:
     """Pop elements for LMPOP or BLMPOP, and return the key and the elements."""
+    count = min(count, found.total)
     texts = pop_many(ctx, key, found, count, is_first)
-    ctx.rewrite([b"LPOP" if is_first else b"RPOP", key, integer_text(len(texts))])
+    ctx.rewrite([b"LPOP" if is_first else b"RPOP", key, integer_text(count)])
     return [key, texts]

@@ -24,6 +24,7 @@ from redoubt.command_table.declare import (
 )
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, integer, is_keyword
 from redoubt.commands.lists.list import writable_list
+from redoubt.commands.lists.list_reply import range_reply
 from redoubt.commands.lookup import NO_SUCH_KEY, WRONG_TYPE, read
 from redoubt.data.encodings.integers import INTEGER_MAX
 from redoubt.data.types.list import TextList
@@ -72,7 +73,7 @@ def lrange(ctx: Session, argv: list[bytes]) -> Reply:
     if found is None:
         return []
     first, past = bounds(start, stop, found.total)
-    return found.slice(first, past)
+    return range_reply(ctx, found, first, past, False)
 
 
 @command(

@@ -29,15 +29,17 @@ from redoubt.commands.arguments import SYNTAX_ERROR, Arguments
 from redoubt.commands.keys.iteration import parse_cursor, parse_scan_options
 from redoubt.commands.lookup import WRONG_TYPE, read
 from redoubt.commands.reply_size import (
-    ELEMENT_BYTES,
-    REPLY_BYTES_UNCHECKED,
-    SAMPLE_BYTES,
+    OBJECT_BYTES,
+    CheckedReply,
     check_random_count,
-    check_reply_size,
-    require_elements,
+    require_delivery,
+    require_reply,
 )
 from redoubt.data.keyspace import fast_paths
 from redoubt.data.keyspace.fast_paths import NOT_HANDLED
+from redoubt.data.storage.sizes import SHORT_MAX
+from redoubt.data.types.element_table import names_in
+from redoubt.data.types.sampling import Selection, is_large_sample
 from redoubt.data.types.set import MemberSet
 from redoubt.resp.doubles import integer_text
 from redoubt.resp.replies import CommandError, Reply, SetReply
@@ -198,19 +200,43 @@ def spop(ctx: Session, argv: list[bytes]) -> Reply:
     found = writable_set(ctx, key)
     if found is None or count == 0:
         return SetReply([])
-    require_elements(ctx, found, count, SAMPLE_BYTES)
-    if count >= found.count():
-        members = found.members()
-        ctx.elements = len(members)
-        ctx.db.delete(key)
-        ctx.notify(EVENT_SET, b"spop", key)
-        ctx.notify(EVENT_GENERIC, b"del", key)
-        ctx.rewrite([b"DEL", key])
-    else:
-        members = found.random_members(ctx.db.random, count)
-        remove_members(ctx, key, found, members, b"spop")
-        ctx.rewrite([b"SREM", key, *members])
-    return SetReply(members)
+    if count < found.count():
+        return _pop_some(ctx, key, found, count)
+    reply = _members(ctx, found).as_set()
+    require_delivery(ctx, found.count())
+    ctx.elements = found.count()
+    ctx.db.delete(key)
+    ctx.notify(EVENT_SET, b"spop", key)
+    ctx.notify(EVENT_GENERIC, b"del", key)
+    ctx.rewrite([b"DEL", key])
+    return reply
+
+
+def _pop_some(ctx: Session, key: bytes, found: MemberSet, count: int) -> Reply:
+    """Pop fewer members than the set has. They also remain objects, for the SREM that replicas receive."""
+    require_reply(ctx, count * (OBJECT_BYTES + min(found.size_bytes() // found.count(), SHORT_MAX)))
+    members = found.random_members(ctx.db.random, count)
+    popped = CheckedReply(ctx)
+    for member in members:
+        popped.add_text(member)
+    reply = popped.as_set()
+    if ctx.state.replication.is_feeding:
+        require_reply(ctx, popped.encoded_bytes)
+    remove_members(ctx, key, found, members, b"spop")
+    ctx.rewrite([b"SREM", key, *members])
+    return reply
+
+
+def _members(ctx: Session, found: MemberSet, selection: Selection | None = None) -> CheckedReply:
+    """Return all members, or a selection from a table."""
+    reply = CheckedReply(ctx)
+    if found.table is None:
+        reply.extend(found.members())
+        return reply
+    for bucket in found.table.buckets:
+        names = names_in(bucket)
+        reply.extend(names if selection is None else [name for name in names if selection.takes_next()])
+    return reply
 
 
 @command(
@@ -233,26 +259,25 @@ def srandmember(ctx: Session, argv: list[bytes]) -> Reply:
     if found is None or count == 0:
         return []
     if count >= found.count():
-        return found.members()
+        return _members(ctx, found).as_array()
+    if found.table is not None and is_large_sample(found.count(), count):
+        return _members(ctx, found, Selection(ctx.db.random, found.count(), count)).as_array()
     if count > 0:
         return found.random_members(ctx.db.random, count)
     return _sample_with_repetition(ctx, found, -count)
 
 
-def _sample_with_repetition(ctx: Session, found: MemberSet, count: int) -> list[Reply]:
+def _sample_with_repetition(ctx: Session, found: MemberSet, count: int) -> Reply:
     """Sample `count` members. Raise CommandError if the reply grows too large."""
     check_random_count(count, found.count())
     random = ctx.db.random
     members = found.members() if found.table is None else []
-    drawn: list[Reply] = []
-    size, size_max = 0, REPLY_BYTES_UNCHECKED
+    drawn = CheckedReply(ctx, True)
     for _ in range(count):
-        member = members[int(random.random() * len(members))] if members else found.random_member(random)
-        size += len(member) + ELEMENT_BYTES
-        if size > size_max:
-            size_max = check_reply_size(ctx, size)
-        drawn.append(member)
-    return drawn
+        drawn.add_text(
+            members[int(random.random() * len(members))] if members else found.random_member(random)
+        )
+    return drawn.as_array()
 
 
 @command(
@@ -298,6 +323,8 @@ def smismember(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def smembers(ctx: Session, argv: list[bytes]) -> Reply:
     found = readable_set(ctx, argv[1])
+    if found is not None and found.table is not None:
+        return _members(ctx, found).as_set()
     return SetReply([] if found is None else found.members())
 
 
@@ -333,5 +360,10 @@ def sscan(ctx: Session, argv: list[bytes]) -> Reply:
     if found is None:  # Redis ignores the options for a missing key
         return [b"0", []]
     options = parse_scan_options(Arguments(argv, 3))
-    cursor, members = found.scan(cursor, options.count)
-    return [integer_text(cursor), members if options.glob is None else options.glob.select(members)]
+    reply = CheckedReply(ctx)
+    while count := options.take_portion():
+        cursor, members = found.scan(cursor, count)
+        reply.extend(members if options.glob is None else options.glob.select(members))
+        if not cursor:
+            break
+    return [integer_text(cursor), reply.as_array()]

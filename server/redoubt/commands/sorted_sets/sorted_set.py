@@ -34,17 +34,22 @@ from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, is_keyword, numb
 from redoubt.commands.keys.iteration import parse_cursor, parse_scan_options
 from redoubt.commands.lookup import WRONG_TYPE, read
 from redoubt.commands.reply_size import (
-    ELEMENT_BYTES,
-    REPLY_BYTES_UNCHECKED,
+    CheckedReply,
     check_random_count,
-    check_reply_size,
-    require_elements,
+    require_delivery,
+)
+from redoubt.commands.sorted_sets.sorted_set_reply import (
+    NESTED,
+    WITHOUT_SCORES,
+    add_member,
+    long_reply,
+    range_reply,
 )
 from redoubt.data.keyspace import fast_paths
 from redoubt.data.keyspace.fast_paths import NOT_HANDLED
 from redoubt.data.native.sorted_sets import packed_scores
 from redoubt.data.native.sorted_sets.zadd_outcome import ADDED, SAME, UPDATED
-from redoubt.data.types.sampling import distinct_indexes
+from redoubt.data.types.sampling import Selection, distinct_indexes, is_large_sample
 from redoubt.data.types.sorted_set import SortedSet
 from redoubt.resp.doubles import double_text, integer_text
 from redoubt.resp.replies import NULL_ARRAY, CommandError, Double, Encoded, Reply
@@ -424,24 +429,29 @@ def _pop(ctx: Session, argv: list[bytes], is_lowest: bool) -> Reply:
     if found is None:
         return []
     if len(argv) == 2:
-        member, score = pop_members(ctx, argv[1], found, 1, is_lowest)[0]
+        member, score = pop_member(ctx, argv[1], found, is_lowest)
         return [member, score]
-    require_elements(ctx, found, count)
-    first, past = _outermost(found, count, is_lowest)
-    reply = Encoded(found.reply(first, past, not is_lowest, ctx.resp))
-    remove_ranks(ctx, argv[1], found, first, past, b"zpopmin" if is_lowest else b"zpopmax")
-    return reply
+    return _pop_many(ctx, argv[1], found, count, is_lowest, ctx.resp)
 
 
-def pop_members(ctx: Session, key: bytes, found: SortedSet, count: int, is_lowest: bool) -> Pairs:
-    """Pop up to `count` members from one end, and return them outermost first."""
-    require_elements(ctx, found, count)
-    first, past = _outermost(found, count, is_lowest)
-    pairs = found.slice(first, past)
+def pop_member(ctx: Session, key: bytes, found: SortedSet, is_lowest: bool) -> tuple[bytes, float]:
+    """Pop the member at one end."""
+    first, past = _outermost(found, 1, is_lowest)
+    pair = found.at(first)
     remove_ranks(ctx, key, found, first, past, b"zpopmin" if is_lowest else b"zpopmax")
-    if not is_lowest:
-        pairs.reverse()
-    return pairs
+    return pair
+
+
+def _pop_many(ctx: Session, key: bytes, found: SortedSet, count: int, is_lowest: bool, form: int) -> Reply:
+    """Pop up to `count` members from one end, and return them outermost first."""
+    first, past = _outermost(found, count, is_lowest)
+    if found.table is None and form == ctx.resp:
+        reply = range_reply(ctx, found, first, past, not is_lowest, form)
+    else:  # No guard stops a pop, and the average size that `range_reply` uses can hide a huge member.
+        reply = long_reply(ctx, found, first, past, not is_lowest, form, None)
+    require_delivery(ctx, 2 * (past - first))
+    remove_ranks(ctx, key, found, first, past, b"zpopmin" if is_lowest else b"zpopmax")
+    return reply
 
 
 def _outermost(found: SortedSet, count: int, is_lowest: bool) -> tuple[int, int]:
@@ -471,8 +481,9 @@ def zmpop(ctx: Session, argv: list[bytes]) -> Reply:
 
 def mpop_from(ctx: Session, key: bytes, found: SortedSet, count: int, is_lowest: bool) -> Reply:
     """Pop members for ZMPOP or BZMPOP, and return the key and the pairs."""
-    pairs = pop_members(ctx, key, found, count, is_lowest)
-    ctx.rewrite([b"ZPOPMIN" if is_lowest else b"ZPOPMAX", key, integer_text(len(pairs))])
+    count = min(count, found.count())
+    pairs = _pop_many(ctx, key, found, count, is_lowest, NESTED)
+    ctx.rewrite([b"ZPOPMIN" if is_lowest else b"ZPOPMAX", key, integer_text(count)])
     return [key, pairs]
 
 
@@ -493,18 +504,24 @@ def zrandmember(ctx: Session, argv: list[bytes]) -> Reply:
         return None if found is None else found.random_pair(ctx.db.random)[0]
     count, has_scores = Arguments(argv, 2).random_count(b"WITHSCORES")
     found = readable_sorted_set(ctx, argv[1])
-    pairs: Pairs = [] if found is None else _random_pairs(ctx, found, count)
-    return members_reply(ctx, pairs, has_scores)
+    if found is None:
+        return []
+    total, form = found.count(), ctx.resp if has_scores else WITHOUT_SCORES
+    if count < 0:
+        return _sample_with_repetition(ctx, found, -count, form)
+    if count >= total:
+        return range_reply(ctx, found, 0, total, False, form)
+    if is_large_sample(total, count):
+        return long_reply(ctx, found, 0, total, False, form, Selection(ctx.db.random, total, count))
+    reply = CheckedReply(ctx)
+    for member, score in _random_pairs(ctx, found, count):
+        add_member(reply, form, member, score)
+    return reply.as_array()
 
 
 def _random_pairs(ctx: Session, found: SortedSet, count: int) -> Pairs:
-    """Return random pairs: distinct for a positive count, with repetition for a negative count."""
-    random = ctx.db.random
-    total = found.count()
-    if count < 0:
-        return _sample_with_repetition(ctx, found, -count)
-    if count >= total:
-        return found.slice(0, total)
+    """Return distinct random pairs, fewer than the set has."""
+    random, total = ctx.db.random, found.count()
     ranks = distinct_indexes(random, total, count)
     if found.table is not None or count <= _PACKED_DRAWS_MAX:
         return [found.at(rank) for rank in ranks]
@@ -512,20 +529,16 @@ def _random_pairs(ctx: Session, found: SortedSet, count: int) -> Pairs:
     return [pairs[rank] for rank in ranks]
 
 
-def _sample_with_repetition(ctx: Session, found: SortedSet, count: int) -> Pairs:
+def _sample_with_repetition(ctx: Session, found: SortedSet, count: int, form: int) -> Reply:
     """Sample `count` pairs. Raise CommandError if the reply grows too large."""
     check_random_count(count, found.count())
     random = ctx.db.random
     pairs = found.slice(0, found.count()) if found.table is None else []
-    drawn: Pairs = []
-    size, size_max = 0, REPLY_BYTES_UNCHECKED
+    drawn = CheckedReply(ctx, True)
     for _ in range(count):
         pair = pairs[int(random.random() * len(pairs))] if pairs else found.random_pair(random)
-        size += len(pair[0]) + ELEMENT_BYTES
-        if size > size_max:
-            size_max = check_reply_size(ctx, size)
-        drawn.append(pair)
-    return drawn
+        add_member(drawn, form, pair[0], pair[1])
+    return drawn.as_array()
 
 
 @command(
@@ -545,11 +558,14 @@ def zscan(ctx: Session, argv: list[bytes]) -> Reply:
     if found is None:  # Redis ignores the options for a missing key
         return [b"0", []]
     options = parse_scan_options(Arguments(argv, 3), b"NOSCORES")
-    cursor, pairs = found.scan(cursor, options.count)
-    words: list[Reply] = []
-    for member, score in pairs:
-        if options.matches(member):
-            words.append(member)
-            if not options.omits_values:
-                words.append(double_text(score))
-    return [integer_text(cursor), words]
+    reply = CheckedReply(ctx)
+    while count := options.take_portion():
+        cursor, pairs = found.scan(cursor, count)
+        for member, score in pairs:
+            if options.matches(member):
+                reply.add(member)
+                if not options.omits_values:
+                    reply.add(double_text(score))
+        if not cursor:
+            break
+    return [integer_text(cursor), reply.as_array()]

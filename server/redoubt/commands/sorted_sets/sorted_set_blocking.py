@@ -22,7 +22,7 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.commands.arguments import Arguments
-from redoubt.commands.sorted_sets.sorted_set import mpop_from, pop_members, writable_sorted_set
+from redoubt.commands.sorted_sets.sorted_set import mpop_from, pop_member, writable_sorted_set
 from redoubt.commands.timeouts import deadline_of
 from redoubt.data.types.sorted_set import SortedSet
 from redoubt.resp.replies import NO_REPLY, NULL_ARRAY, Double, Reply
@@ -88,7 +88,7 @@ def _blocking_pop(ctx: Session, argv: list[bytes], is_lowest: bool) -> Reply:
 
 def pop_one(ctx: Session, key: bytes, found: SortedSet, is_lowest: bool) -> Reply:
     """Pop one member for BZPOPMIN or BZPOPMAX, and return the key, member and score."""
-    member, score = pop_members(ctx, key, found, 1, is_lowest)[0]
+    member, score = pop_member(ctx, key, found, is_lowest)
     ctx.rewrite([b"ZPOPMIN" if is_lowest else b"ZPOPMAX", key])
     return [key, member, Double(score)]
 

@@ -34,9 +34,13 @@ from redoubt.commands.sorted_sets.sorted_set import (
     remove_ranks,
     writable_sorted_set,
 )
+from redoubt.commands.sorted_sets.sorted_set_reply import (
+    WITHOUT_SCORES,
+    range_reply,
+)
 from redoubt.data.types.sorted_set import Bound, SortedSet, sorted_set_of
 from redoubt.persist.value_types.sorted_set import zadd_commands
-from redoubt.resp.replies import CommandError, Encoded, Reply
+from redoubt.resp.replies import CommandError, Reply
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
@@ -155,7 +159,9 @@ def _read(ctx: Session, argv: list[bytes], kind: int, is_reversed: bool, is_zran
     if found is None:
         return []
     first, past = query.ranks(found)
-    return Encoded(found.reply(first, past, query.is_reversed, ctx.resp if query.has_scores else 0))
+    return range_reply(
+        ctx, found, first, past, query.is_reversed, ctx.resp if query.has_scores else WITHOUT_SCORES
+    )
 
 
 @command(

@@ -22,9 +22,11 @@ from redoubt.command_table.declare import (
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.lookup import NO_SUCH_KEY
+from redoubt.commands.reply_size import CheckedReply
 from redoubt.commands.streams.stream_arguments import id_text, read_stream
 from redoubt.commands.streams.stream_group import existing_group
 from redoubt.commands.streams.stream_idempotency import settings_of
+from redoubt.commands.streams.stream_reply import entries_reply, pending_portions
 from redoubt.data.encodings.stream_id import ID_MAX
 from redoubt.data.types.stream import Stream
 from redoubt.data.types.stream_group import READ_UNKNOWN, Consumer, Group
@@ -88,8 +90,8 @@ def xinfo_stream(ctx: Session, argv: list[bytes]) -> Reply:
         pairs.append((b"first-entry", first[0] if first else None))
         pairs.append((b"last-entry", last[0] if last else None))
     else:
-        groups: list[Reply] = [_full_group(stream, name, count) for name in sorted(stream.groups)]
-        pairs.append((b"entries", stream.replies(0, ID_MAX, count)))
+        groups: list[Reply] = [_full_group(ctx, stream, name, count) for name in sorted(stream.groups)]
+        pairs.append((b"entries", entries_reply(ctx, stream, 0, ID_MAX, count, False)))
         pairs.append((b"groups", groups))
     return MapReply(pairs)
 
@@ -112,13 +114,13 @@ def _idempotency(ctx: Session, key: bytes, stream: Stream) -> list[tuple[bytes, 
     ]
 
 
-def _full_group(stream: Stream, name: bytes, count: int) -> Reply:
+def _full_group(ctx: Session, stream: Stream, name: bytes, count: int) -> Reply:
     group = stream.groups[name]
-    pending: list[Reply] = [
-        [id_text(entry_id), one.owner, max(one.delivered_ms, 0), one.deliveries]
-        for entry_id, one in group.pending.slice(0, ID_MAX, count)
-    ]
-    consumers: list[Reply] = [_full_consumer(consumer, count) for consumer in group.sorted_consumers()]
+    pending = CheckedReply(ctx)
+    for portion in pending_portions(group.pending, 0, ID_MAX, count):
+        for entry_id, one in portion:
+            pending.add([id_text(entry_id), one.owner, max(one.delivered_ms, 0), one.deliveries])
+    consumers: list[Reply] = [_full_consumer(ctx, consumer, count) for consumer in group.sorted_consumers()]
     pairs: list[tuple[bytes, Reply]] = [
         (b"name", name),
         (b"last-delivered-id", id_text(group.last_id)),
@@ -126,23 +128,23 @@ def _full_group(stream: Stream, name: bytes, count: int) -> Reply:
         (b"lag", stream.lag_of(group)),
         (b"pel-count", group.pending.total),
         (b"nacked-count", group.released_count()),
-        (b"pending", pending),
+        (b"pending", pending.as_array()),
         (b"consumers", consumers),
     ]
     return MapReply(pairs)
 
 
-def _full_consumer(consumer: Consumer, count: int) -> Reply:
-    pending: list[Reply] = [
-        [id_text(entry_id), one.delivered_ms, one.deliveries]
-        for entry_id, one in consumer.pending.slice(0, ID_MAX, count)
-    ]
+def _full_consumer(ctx: Session, consumer: Consumer, count: int) -> Reply:
+    pending = CheckedReply(ctx)
+    for portion in pending_portions(consumer.pending, 0, ID_MAX, count):
+        for entry_id, one in portion:
+            pending.add([id_text(entry_id), one.delivered_ms, one.deliveries])
     pairs: list[tuple[bytes, Reply]] = [
         (b"name", consumer.name),
         (b"seen-time", consumer.seen_ms),
         (b"active-time", consumer.active_ms),
         (b"pel-count", consumer.pending.total),
-        (b"pending", pending),
+        (b"pending", pending.as_array()),
     ]
     return MapReply(pairs)
 

@@ -26,7 +26,7 @@ from redoubt.command_table.declare import (
 )
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import Arguments, integer
-from redoubt.commands.reply_size import STREAM_ENTRY_BYTES, require_elements
+from redoubt.commands.reply_size import CheckedReply
 from redoubt.commands.streams.stream_arguments import (
     c_string,
     group_of,
@@ -38,10 +38,17 @@ from redoubt.commands.streams.stream_arguments import (
 )
 from redoubt.commands.streams.stream_group import add_consumer
 from redoubt.commands.streams.stream_propagation import StreamEffects
+from redoubt.commands.streams.stream_reply import (
+    CLAIM_BYTES,
+    entry_bytes,
+    pending_portions,
+    require_entries,
+)
 from redoubt.data.encodings.stream_id import ID_MAX
 from redoubt.data.types.stream import Stream
 from redoubt.data.types.stream_group import Group
 from redoubt.resp.doubles import integer_text
+from redoubt.resp.long_reply import PORTION_ITEMS, LongReply
 from redoubt.resp.replies import NULL_ARRAY, CommandError, Reply
 
 if TYPE_CHECKING:
@@ -88,11 +95,14 @@ def xpending(ctx: Session, argv: list[bytes]) -> Reply:
             return []
         pending = consumer.pending
     now_ms = ctx.state.now_ms
-    found: list[Reply] = []
-    for entry_id, one in pending.slice(start, end, count, now_ms, idle_ms_min) if count else []:
-        idle_ms = -1 if one.is_released() else max(now_ms - one.delivered_ms, 0)
-        found.append([id_text(entry_id), one.owner, idle_ms, one.deliveries])
-    return found
+    if not count:
+        return []
+    reply = CheckedReply(ctx)
+    for portion in pending_portions(pending, start, end, count, now_ms, idle_ms_min):
+        for entry_id, one in portion:
+            idle_ms = -1 if one.is_released() else max(now_ms - one.delivered_ms, 0)
+            reply.add([id_text(entry_id), one.owner, idle_ms, one.deliveries])
+    return reply.as_array()
 
 
 def _pending_summary(group: Group) -> Reply:
@@ -118,7 +128,7 @@ class Claim:
         self.group = group
         self.now_ms = ctx.state.now_ms
         self.just_ids = just_ids
-        self.replies: list[Reply] = []
+        self.replies = LongReply(ctx.resp)
         self.effects = StreamEffects(ctx)
         consumer = group.consumers.get(argv[3])
         if consumer is None:
@@ -134,13 +144,13 @@ class Claim:
             if not self.stream.has(entry_id):
                 return False
             text = id_text(entry_id)
-            self.replies.append(text)
+            self.replies.add(text)
         else:
             entries = self.stream.replies(entry_id, entry_id, 1)
             if not entries:
                 return False
             text = entries[0][0]
-            self.replies.append(entries[0])
+            self.replies.add(entries[0], entry_bytes(self.stream))
         pending = self.group.assign(entry_id, self._consumer, delivered_ms, deliveries)
         self._consumer.active_ms = self.now_ms
         self.effects.add_claim(self.key, self.group_name, text, pending, self.group.last_id)
@@ -222,6 +232,7 @@ def xclaim(ctx: Session, argv: list[bytes]) -> Reply:
     idle_ms_min = max(integer(argv[4], b"ERR Invalid min-idle-time argument for XCLAIM"), 0)
     now_ms = ctx.state.now_ms
     options = ClaimOptions(argv, now_ms)
+    _require_claims(ctx, stream, len(options.ids), options.just_ids)
     claim = Claim(ctx, argv, stream, group, options.just_ids)
     is_ahead = options.last_id > group.last_id
     if is_ahead:
@@ -238,7 +249,7 @@ def xclaim(ctx: Session, argv: list[bytes]) -> Reply:
     if is_ahead:
         claim.effects.add_position(argv[1], argv[2], group)
     claim.end(ctx)
-    return claim.replies
+    return claim.replies.as_array()
 
 
 @command(
@@ -268,19 +279,26 @@ def xautoclaim(ctx: Session, argv: list[bytes]) -> Reply:
         else:
             raise arguments.syntax_error()
     stream, group = group_of(ctx, argv[1], argv[2])
-    require_elements(ctx, stream, min(count, group.pending.total), STREAM_ENTRY_BYTES)
+    _require_claims(ctx, stream, min(count, group.pending.total), just_ids)
     claim = Claim(ctx, argv, stream, group, just_ids)
     deleted: list[Reply] = []
     next_id = _claim_idle(claim, start, count, idle_ms_min, deleted)
     claim.end(ctx)
-    return [id_text(next_id), claim.replies, deleted]
+    return [id_text(next_id), claim.replies.as_array(), deleted]
+
+
+def _require_claims(ctx: Session, stream: Stream, count: int, just_ids: bool) -> None:
+    if just_ids:
+        ctx.require_growth(count * CLAIM_BYTES)
+    else:
+        require_entries(ctx, stream, count, CLAIM_BYTES)
 
 
 def _claim_idle(claim: Claim, start: int, count: int, idle_ms_min: int, deleted: list[Reply]) -> int:
     """Claim or drop up to `count` pending entries. Return the ID at which to continue, or 0 at the end."""
     scans_left = count * SCAN_FACTOR
     while True:
-        batch = claim.group.pending.slice(start, ID_MAX, count + 1)
+        batch = claim.group.pending.slice(start, ID_MAX, min(count + 1, PORTION_ITEMS))
         if not batch:
             return 0
         for entry_id, pending in batch:

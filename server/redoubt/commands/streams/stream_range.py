@@ -10,6 +10,9 @@ from typing import TYPE_CHECKING
 from redoubt.command_table.declare import ACCESS, READONLY, RO, STREAM, command
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.streams.stream_arguments import range_end, range_start, read_stream
+from redoubt.commands.streams.stream_reply import (
+    entries_reply,
+)
 from redoubt.resp.replies import NULL_ARRAY, Reply
 
 if TYPE_CHECKING:
@@ -58,4 +61,4 @@ def _range(ctx: Session, argv: list[bytes], first: bytes, last: bytes, is_revers
         return []
     if count == 0:
         return NULL_ARRAY
-    return stream.replies(start, end, max(count, 0), is_reversed)
+    return entries_reply(ctx, stream, start, end, max(count, 0), is_reversed)

@@ -24,20 +24,27 @@ from redoubt.clients.key_waits import KeyWaiter
 from redoubt.command_table.declare import ACCESS, BLOCKING, READONLY, RO, STREAM, WRITE, command
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.reply_size import (
-    ELEMENT_BYTES,
     REPLY_BYTES_UNCHECKED,
-    STREAM_ENTRY_BYTES,
     check_reply_size,
-    require_elements,
+    size_of,
 )
 from redoubt.commands.streams.stream_arguments import c_string, id_text, read_stream, strict_id
 from redoubt.commands.streams.stream_group import add_consumer
 from redoubt.commands.streams.stream_propagation import StreamEffects
+from redoubt.commands.streams.stream_reply import (
+    CLAIM_BYTES,
+    entries_reply,
+    entry_bytes,
+    pending_portions,
+    portion_count,
+    require_entries,
+)
 from redoubt.commands.timeouts import deadline_of_ms
 from redoubt.data.encodings.stream_id import ID_MAX
 from redoubt.data.types.pending_entries import IdMap
 from redoubt.data.types.stream import Stream
-from redoubt.data.types.stream_group import Consumer, Group, time_key
+from redoubt.data.types.stream_group import PENDING_BYTES, Consumer, Group, time_key
+from redoubt.resp.long_reply import PORTION_ITEMS, LongReply
 from redoubt.resp.replies import NO_REPLY, NULL_ARRAY, CommandError, ErrorReply, MapReply, Reply
 
 if TYPE_CHECKING:
@@ -148,7 +155,8 @@ class StreamRead:
             count = group.pending.total if self.claim_idle_ms >= 0 else 0
             if stream.last_id > group.last_id:
                 count += stream.lag_of(group) or stream.count_from_node_of(group.last_id, self.count)
-        require_elements(ctx, stream, min(count, self.count or count), STREAM_ENTRY_BYTES)
+        extra_bytes = PENDING_BYTES + CLAIM_BYTES if word == b">" and not self.is_noack else 0
+        require_entries(ctx, stream, min(count, self.count or count), extra_bytes)
 
     def attempt(self, ctx: Session) -> Reply:
         """Return the available entries, or NO_REPLY if there are none."""
@@ -162,14 +170,18 @@ class StreamRead:
             if not isinstance(value, Stream):
                 continue
             if self.is_xreadgroup:
-                entries = self._attempt_group(ctx, key, value, after_id, effects)
+                reply = LongReply(ctx.resp)
+                self._attempt_group(ctx, key, value, after_id, effects, reply)
+                entries = reply.as_array()
+            elif value.last_id > after_id:
+                entries = entries_reply(ctx, value, after_id + 1, ID_MAX, self.count, False)
             else:
-                entries = value.replies(after_id + 1, ID_MAX, self.count) if value.last_id > after_id else []
+                continue
             if not entries and (after_id == ONLY_NEW or not self.is_xreadgroup):
                 continue
             found.append([key, entries] if ctx.resp == 2 else (key, entries))
             if self.has_repeated_keys:
-                size += _size_of(entries)
+                size += size_of(entries)
                 if size > size_max:
                     if self.is_xreadgroup:
                         break  # the next call returns the remaining entries
@@ -191,8 +203,14 @@ class StreamRead:
         return group
 
     def _attempt_group(
-        self, ctx: Session, key: bytes, stream: Stream, after_id: int, effects: StreamEffects
-    ) -> list[Any]:
+        self,
+        ctx: Session,
+        key: bytes,
+        stream: Stream,
+        after_id: int,
+        effects: StreamEffects,
+        reply: LongReply,
+    ) -> None:
         """Read one stream for the consumer."""
         group = self._group_of(key, stream)
         consumer = group.consumers.get(self.consumer_name)
@@ -202,97 +220,102 @@ class StreamRead:
             self.changed += 1
         consumer.seen_ms = ctx.state.now_ms
         if after_id == ONLY_NEW and self.claim_idle_ms < 0 and stream.last_id <= group.last_id:
-            return []
+            return
         size_before = ctx.db.begin_change(key, stream)
         if after_id != ONLY_NEW:
-            entries = self._history(stream, group, consumer, after_id)
-        elif self.claim_idle_ms < 0:
-            entries = self._deliver(key, stream, group, consumer, self.count, effects)
+            self._history(stream, group, consumer, after_id, reply)
         else:
-            entries = self._claim_and_deliver(key, stream, group, consumer, effects)
-        ctx.db.end_quietly(stream, size_before, len(entries) > 0)
-        if entries:
+            if self.claim_idle_ms >= 0:
+                self._claim(key, stream, group, consumer, effects, reply)
+            self._deliver(key, stream, group, consumer, effects, reply)
+        ctx.db.end_quietly(stream, size_before, reply.count() > 0)
+        if reply.count():
             self.changed += 1
-        return entries
 
     def _deliver(
-        self, key: bytes, stream: Stream, group: Group, consumer: Consumer, count: int, effects: StreamEffects
-    ) -> list[Any]:
-        """Return the group's new entries, and make them pending for the consumer unless NOACK is set."""
-        ids: list[int] = []
-        entries: list[Any] = []
-        stream.read(group.last_id + 1, ID_MAX, count, False, ids, entries)
-        if not entries:
-            return entries
-        stream.note_delivered(group, ids)
-        if not self.is_noack:
-            consumer.active_ms = consumer.seen_ms
-            for index, entry_id in enumerate(ids):
-                pending = group.assign(entry_id, consumer, consumer.seen_ms, 1)
-                effects.add_claim(key, self.group_name, entries[index][0], pending, entry_id)
-        effects.add_position(key, self.group_name, group)
-        return entries
+        self,
+        key: bytes,
+        stream: Stream,
+        group: Group,
+        consumer: Consumer,
+        effects: StreamEffects,
+        reply: LongReply,
+    ) -> None:
+        """Append the group's new entries, and make them pending for the consumer unless NOACK is set."""
+        claimed = reply.count()
+        while wanted := self._wanted(portion_count(stream), reply.count()):
+            ids: list[int] = []
+            entries: list[Any] = []
+            stream.read(group.last_id + 1, ID_MAX, wanted, False, ids, entries)
+            stream.note_delivered(group, ids)
+            if ids and not self.is_noack:
+                consumer.active_ms = consumer.seen_ms
+                for index, entry_id in enumerate(ids):
+                    pending = group.assign(entry_id, consumer, consumer.seen_ms, 1)
+                    effects.add_claim(key, self.group_name, entries[index][0], pending, entry_id)
+            if self.claim_idle_ms >= 0:
+                entries = [[entry[0], entry[1], 0, 0] for entry in entries]
+            reply.extend(entries, len(ids) * entry_bytes(stream))
+            if len(ids) < wanted:
+                break
+        if reply.count() > claimed:
+            effects.add_position(key, self.group_name, group)
 
-    def _claim_and_deliver(
-        self, key: bytes, stream: Stream, group: Group, consumer: Consumer, effects: StreamEffects
-    ) -> list[Any]:
-        """Return claimed entries and then new entries, each with its idle time and earlier deliveries."""
+    def _wanted(self, portion: int, found: int) -> int:
+        """Return the size of the next portion, which is 0 when COUNT is reached."""
+        return min(portion, self.count - found) if self.count else portion
+
+    def _claim(
+        self,
+        key: bytes,
+        stream: Stream,
+        group: Group,
+        consumer: Consumer,
+        effects: StreamEffects,
+        reply: LongReply,
+    ) -> None:
+        """Claim idle entries, and append each with its idle time and earlier deliveries."""
         now_ms = consumer.seen_ms
-        ids: list[int] = []
-        entries: list[Any] = []
+        idle: list[tuple[int, int]] = []
         if self.claim_idle_ms <= now_ms:
             for index in group.claim_order():
-                self._find_idle(stream, index, now_ms, ids, entries)
-        for at, entry_id in enumerate(ids):
-            pending = group.assign(entry_id, consumer, now_ms, entries[at][3] + 1)
+                self._find_idle(stream, index, now_ms, idle, reply)
+        for entry_id, deliveries in idle:
+            pending = group.assign(entry_id, consumer, now_ms, deliveries + 1)
             consumer.active_ms = now_ms
-            effects.add_claim(key, self.group_name, entries[at][0], pending, group.last_id)
-        if not self.count or len(ids) < self.count:
-            count = self.count - len(ids) if self.count else 0
-            for entry in self._deliver(key, stream, group, consumer, count, effects):
-                entries.append([entry[0], entry[1], 0, 0])
-        return entries
+            effects.add_claim(key, self.group_name, id_text(entry_id), pending, group.last_id)
 
     def _find_idle(
-        self, stream: Stream, index: IdMap, now_ms: int, ids: list[int], entries: list[Any]
+        self, stream: Stream, index: IdMap, now_ms: int, idle: list[tuple[int, int]], reply: LongReply
     ) -> None:
         """Append the claimable entries of a map with time keys. A deleted entry stays pending."""
         if not index.total:
             return
         first, last = index.first(), time_key(now_ms - self.claim_idle_ms, ID_MAX)
-        while not self.count or len(ids) < self.count:
-            batch = index.slice(first, last, self.count - len(ids) if self.count else 0)
+        while wanted := self._wanted(PORTION_ITEMS, len(idle)):
+            batch = index.slice(first, last, wanted)
             if not batch:
                 return
             for position, pending in batch:
                 entry_id = position & ID_MAX
                 for entry in stream.replies(entry_id, entry_id, 1):
-                    ids.append(entry_id)
-                    entries.append(
-                        [entry[0], entry[1], now_ms - max(pending.delivered_ms, 0), pending.deliveries]
-                    )
+                    idle.append((entry_id, pending.deliveries))
+                    idle_ms = now_ms - max(pending.delivered_ms, 0)
+                    reply.add([entry[0], entry[1], idle_ms, pending.deliveries], entry_bytes(stream))
             first = batch[-1][0] + 1
 
-    def _history(self, stream: Stream, group: Group, consumer: Consumer, after_id: int) -> list[Any]:
-        """Return the consumer's pending entries. A deleted entry has only its ID."""
-        found: list[Any] = []
-        for entry_id, pending in consumer.pending.slice(after_id + 1, ID_MAX, self.count):
-            entries = stream.replies(entry_id, entry_id, 1)
-            if entries:
-                group.assign(entry_id, consumer, consumer.seen_ms, pending.deliveries + 1)
-                found.append(entries[0])
-            else:
-                found.append([id_text(entry_id), NULL_ARRAY])
-        return found
-
-
-def _size_of(entries: list[Any]) -> int:
-    """Estimate the encoded size of one stream's entries."""
-    size = 0
-    for entry in entries:
-        if isinstance(entry[1], list):
-            size += sum([len(word) + ELEMENT_BYTES for word in entry[1]])
-    return size
+    def _history(
+        self, stream: Stream, group: Group, consumer: Consumer, after_id: int, reply: LongReply
+    ) -> None:
+        """Append the consumer's pending entries. A deleted entry has only its ID."""
+        for portion in pending_portions(consumer.pending, after_id + 1, ID_MAX, self.count):
+            for entry_id, pending in portion:
+                entries = stream.replies(entry_id, entry_id, 1)
+                if entries:
+                    group.assign(entry_id, consumer, consumer.seen_ms, pending.deliveries + 1)
+                    reply.add(entries[0], entry_bytes(stream))
+                else:
+                    reply.add([id_text(entry_id), NULL_ARRAY])
 
 
 def _end_of(stream: Stream | None, has_last: bool) -> int:

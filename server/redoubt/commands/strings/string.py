@@ -32,7 +32,7 @@ from redoubt.command_table.declare import (
 )
 from redoubt.commands.arguments import integer_between
 from redoubt.commands.lookup import INT_MAX, WRONG_TYPE, read, read_text, writable_text
-from redoubt.commands.reply_size import REPLY_BYTES_UNCHECKED, check_reply_size
+from redoubt.commands.reply_size import CheckedReply
 from redoubt.commands.strings.string_digest import comparison_holds
 from redoubt.commands.strings.string_options import (
     COMPARISONS,
@@ -279,23 +279,17 @@ def getex(ctx: Session, argv: list[bytes]) -> Reply:
     tips=("request_policy:multi_shard",),
 )
 def mget(ctx: Session, argv: list[bytes]) -> Reply:
-    reply: list[Reply] = []
-    size, size_max = 0, REPLY_BYTES_UNCHECKED
+    reply = CheckedReply(ctx, True)
     for index in range(1, len(argv)):
         _prefetch(ctx, argv, index, 1)
         value = read(ctx, argv[index])
         if isinstance(value, bytes):
-            text = value
+            reply.add(value, len(value))
         elif value is None or isinstance(value, Structure):
-            reply.append(None)  # As in Redis, MGET returns null for another type instead of an error.
-            continue
+            reply.add(None)  # As in Redis, MGET returns null for another type instead of an error.
         else:
-            text = text_bytes(value)
-        reply.append(text)
-        size += len(text)
-        if size > size_max:
-            size_max = check_reply_size(ctx, size)
-    return reply
+            reply.add_text(text_bytes(value))
+    return reply.as_array()
 
 
 @command(

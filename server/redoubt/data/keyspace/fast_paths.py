@@ -26,6 +26,8 @@ from redoubt.data.types.set import MemberSet
 from redoubt.data.types.sorted_set import SortedSet
 from redoubt.data.types.value import Structure
 
+# A pop copies its element, so the handler must ask the memory budget for a larger one.
+POPPED_BYTES_MAX: Final = 256 * 1024
 NOT_HANDLED: Final = -1
 # Bound once, because compiled code would otherwise look up a Cython module's attribute on every call.
 _increase: Final[Callable[[Entries[Any], bytes, int], object]] = Entries.increase
@@ -68,12 +70,12 @@ def push(db: Keyspace, key: bytes, text: bytes, is_first: bool, limits: Limits, 
 
 
 def pop(db: Keyspace, key: bytes, is_first: bool, now_ms: int) -> bytes | None:
-    """Pop from a list that has more than one element. Return None in any other case."""
+    """Pop a small element from a list that has more than one. Return None in any other case."""
     bucket = _bucket_of(db, key, now_ms, True)
     if bucket is None:
         return None
     found: object = _pop(bucket.values, key, is_first)
-    if isinstance(found, TextList) and found.total > 1:
+    if isinstance(found, TextList) and found.total > 1 and found.end_bytes(is_first) <= POPPED_BYTES_MAX:
         size_before = found.size_bytes()
         text = found.pop(is_first)
         _record_object_change(db, bucket, key, found, size_before)

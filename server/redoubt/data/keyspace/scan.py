@@ -9,6 +9,7 @@ A cursor is valid only in the process that returned it, because each process has
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 from redoubt.data.algorithms.glob import Glob
@@ -56,8 +57,8 @@ def scan_keys(
     return (cursor << SLOT_BITS | slot if keyspace.is_cluster else cursor), keys
 
 
-def matching_keys(keyspace: Keyspace, glob: Glob) -> list[bytes]:
-    """Return all keys that match, O(n)."""
+def matching_portions(keyspace: Keyspace, glob: Glob, count: int) -> Iterator[list[bytes]]:
+    """Yield all keys that match, about `count` at a time. The keyspace must not change meanwhile."""
     keys: list[bytes] = []
     matcher = None if glob.is_everything else glob.matcher
     parts = keyspace.buckets.parts()
@@ -68,4 +69,7 @@ def matching_keys(keyspace: Keyspace, glob: Glob) -> list[bytes]:
     for part in parts:
         for bucket in part:
             _append_keys(bucket.values, matcher, keys)
-    return keys
+            if len(keys) >= count:
+                yield keys
+                keys = []
+    yield keys

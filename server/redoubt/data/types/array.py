@@ -54,11 +54,17 @@ class SparseArray(Structure):
 
     def latest(self, newest: int, count: int) -> list[bytes | None]:
         """Return the values at `count` indexes from `newest` downward. The highest used index follows 0."""
-        values = self.slots.values(newest, max(newest - count + 1, 0))
-        if len(values) < count:
-            length = self.slots.length()
-            values += self.slots.values(length - 1, length - count + len(values))
+        values: list[bytes | None] = []
+        for high, low in self.latest_ranges(newest, count):
+            values += self.slots.values(high, low)
         return values
+
+    def latest_ranges(self, newest: int, count: int) -> list[tuple[int, int]]:
+        """Return the indexes of `latest` as one or two inclusive, descending ranges."""
+        if count <= newest + 1:
+            return [(newest, newest - count + 1)]
+        length = self.slots.length()
+        return [(newest, 0), (length - 1, length - count + newest + 1)]
 
     def fit_ring(self, size: int) -> None:
         """Prepare the array for use as a ring buffer of `size` elements.

@@ -19,12 +19,13 @@ from redoubt.data.storage.hash_table import (
     RANDOM_TRIES_MAX,
     RESERVED_AT_ONCE,
     ROOM_OF_BUCKET,
+    Bucket,
     Table,
     index_of,
     value_in,
 )
 from redoubt.data.storage.sizes import BUCKET_BYTES, PACKED, size_of_key
-from redoubt.data.types.sampling import distinct_indexes
+from redoubt.data.types.sampling import Selection, distinct_indexes, is_large_sample
 from redoubt.data.types.snapshot_views import TableView
 from redoubt.data.types.value import SnapshotView, Value, size_of
 
@@ -164,6 +165,9 @@ class ElementTable(Table):
 
     def random_names(self, random: Random, count: int) -> list[bytes]:
         """Return `count` distinct random names. `count` must be less than the number of elements."""
+        if is_large_sample(self.key_count, count):
+            selection = Selection(random, self.key_count, count)
+            return [name for bucket in self.buckets for name in names_in(bucket) if selection.takes_next()]
         if count * SHARE_DRAWN_MAX > self.key_count:
             names = self.names()
             return [names[index] for index in distinct_indexes(random, len(names), count)]
@@ -183,6 +187,13 @@ class ElementTable(Table):
     def size_bytes(self) -> int:
         """Return the size of the table and its elements."""
         return BUCKET_BYTES * self.bucket_count() + ENTRY_BYTES * self.key_count + self.element_bytes
+
+
+def names_in(bucket: Bucket) -> list[bytes]:
+    """Return the names of the elements in one bucket."""
+    found: list[bytes] = []
+    _append_keys(bucket.values, None, found)
+    return found
 
 
 def _described_size(description: Any) -> int:

@@ -20,6 +20,7 @@ Source: Redis `src/quicklist.c` and `src/t_list.c`.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 from mypy_extensions import mypyc_attr
@@ -181,20 +182,10 @@ class TextList(Structure):
         self._record_edit(chunk_index, size, -1)
         return text
 
-    def pop_many(self, count: int, is_first: bool) -> list[bytes]:
-        """Remove `count` elements, which must exist, from one end. Return them, outermost first."""
-        if count == 1:
-            return [self.pop(is_first)]
-        taken = self.slice(0, count) if is_first else self.slice(self.total - count, self.total)
-        if not is_first:
-            taken.reverse()
-        self._drop(count, is_first)
-        return taken
-
     def trim(self, first: int, past: int) -> None:
         """Keep only the range [first, past), which must be within the list."""
-        self._drop(self.total - past, False)
-        self._drop(first, True)
+        self.drop(self.total - past, False)
+        self.drop(first, True)
 
     # Operations at any position.
 
@@ -226,6 +217,20 @@ class TextList(Structure):
             count = min(wanted - len(found), self.counts[chunk_index])
             found.extend(_texts_at(plain(self.chunks[chunk_index]), 0, count))
         return found
+
+    def spans(self, first: int, past: int, is_reversed: bool) -> Iterator[tuple[bytes, int, int]]:
+        """Yield each plain chunk of a non-empty range, with the offset and the count of its part."""
+        first_chunk, first_offset = self._locate(first)
+        last_chunk, last_offset = self._locate(past - 1)
+        for step in range(last_chunk - first_chunk + 1):
+            index = last_chunk - step if is_reversed else first_chunk + step
+            start = first_offset if index == first_chunk else 0
+            stop = last_offset + 1 if index == last_chunk else self.counts[index]
+            yield plain(self.chunks[index]), start, stop - start
+
+    def end_bytes(self, is_first: bool) -> int:
+        """Return an upper bound for the size of the head or the tail. The list must not be empty."""
+        return len(self.chunks[self.head if is_first else len(self.chunks) - 1])
 
     def insert_beside(self, pivot: bytes, text: bytes, is_before: bool, limits: Limits) -> bool:
         """Insert before or after the first occurrence of `pivot`. Return whether `pivot` was found."""
@@ -336,7 +341,7 @@ class TextList(Structure):
         self._insert(self.head if is_first else len(self.chunks), _build([text]), 1, limits.list_depth)
         self.total += 1
 
-    def _drop(self, count: int, is_first: bool) -> None:
+    def drop(self, count: int, is_first: bool) -> None:
         """Remove `count` elements, which must exist, from one end, without decoding them."""
         whole = 0
         while count:
