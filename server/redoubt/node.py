@@ -35,7 +35,7 @@ from redoubt.cluster.message_handler import create_cluster
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.commands import registration  # noqa: F401 - registers commands
 from redoubt.commands.keys.key_transfer import Transfers
-from redoubt.commands.reply_size import check_reply_size, size_of
+from redoubt.commands.reply_size import check_repetition
 from redoubt.commands.streams import stream_reading
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.memory import used_memory
@@ -126,7 +126,7 @@ class Node(LifecycleHook):
         state.memory.add_holder(TrackingTable(state), SHED_CACHES)
         state.watches.listener = WatchListener(state)
         state.transfers = Transfers(state)
-        state.scripting = Scripting(state, check_reply_size, size_of)
+        state.scripting = Scripting(state, check_repetition)
         for number in range(config.cluster_databases if config.is_cluster_mode else config.databases):
             keyspace = Keyspace(number, random, config.is_cluster_mode, state.limits.compression)
             keyspace.on_expired = self.dispatcher.key_expired

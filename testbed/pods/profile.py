@@ -13,7 +13,7 @@ from typing import Final
 
 import yaml
 
-from redoubt_operator.resource.directives import MEMORY_LIMIT, directives, sized_directives
+from redoubt_operator.resource.directives import LUA_LIMIT, MEMORY_LIMIT, directives, sized_directives
 from redoubt_operator.resource.maxmemory import maxmemory_for, memory_limit_bytes
 from redoubt_operator.resource.spec import ClusterSpec, EvictionPolicy, InvalidSpec, read_spec
 from redoubt_operator.resource.tls import TlsMode, phase_directives
@@ -29,7 +29,7 @@ NAME: Final = "mymaster"
 PASSWORD_FILES: Final = ("requirepass-file", "masterauth-file")
 REFERENCE_PROGRAMS: Final = ("redis-server", "valkey-server")
 REDOUBT_ONLY: Final = (
-    *("await-role", "snapshot-mode", "metrics-port", "metrics-tls", MEMORY_LIMIT, PROTOCOL),
+    *("await-role", "snapshot-mode", "metrics-port", "metrics-tls", MEMORY_LIMIT, LUA_LIMIT, PROTOCOL),
     *PASSWORD_FILES,
     *sentinel_directives(NAME),
 )

@@ -20,22 +20,15 @@ class TracedProcess(ProcessHook):
 
     def __init__(self, budget_bytes: int) -> None:
         super().__init__()
-        self.base_bytes = Levels(LIMIT_BYTES).work - budget_bytes
+        self.base_bytes = Levels(LIMIT_BYTES).reads - budget_bytes
 
     def unreclaimable_bytes(self) -> int:
         return self.base_bytes + tracemalloc.get_traced_memory()[0]
 
 
 @contextmanager
-def budget_of(
-    client: Client, budget_bytes: int, excess_bytes: int = 2 << 20, has_readers: bool = True
-) -> Iterator[None]:
-    """Limit the server, and check afterwards that the peak was at most `excess_bytes` above the budget.
-
-    With `has_readers`, other clients already hold the margin that readers get beyond a small budget.
-    """
-    readers_bytes = 2 * Levels(LIMIT_BYTES).margin * has_readers
-    client.session.state.client_bytes += readers_bytes
+def budget_of(client: Client, budget_bytes: int, excess_bytes: int = 2 << 20) -> Iterator[None]:
+    """Limit the server, and check afterwards that the peak was at most `excess_bytes` above the budget."""
     client.session.state.process = TracedProcess(budget_bytes)
     assert client.ask("CONFIG", "SET", "memory-limit", str(LIMIT_BYTES)) == OK
     gc.disable()  # a failed command must free its memory at once
@@ -46,7 +39,6 @@ def budget_of(
     finally:
         tracemalloc.stop()
         gc.enable()
-        client.session.state.client_bytes -= readers_bytes
     assert client.ask("CONFIG", "SET", "memory-limit", "0") == OK
 
 

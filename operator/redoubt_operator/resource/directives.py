@@ -24,6 +24,7 @@ from redoubt_operator.resource.tls import PARTIAL_CHAIN, TlsMode
 from redoubt_operator.resource.topology import PROTOCOL, sentinel_directives
 
 MEMORY_LIMIT: Final = "memory-limit"
+LUA_LIMIT: Final = "lua-memory-limit"
 BACKLOG_SIZE: Final = "repl-backlog-size"
 OUTPUT_LIMIT: Final = "client-output-buffer-limit"
 # The backlog gets this fraction (1/N) of the memory that neither the process nor the dataset needs.
@@ -102,7 +103,8 @@ def watched_directives(spec: ClusterSpec) -> tuple[str, ...]:
     the spec lacks.
     """
     named = {HOST_NAME: ""} if advertises_hostnames(spec) else {}
-    named |= {EXTERNAL_PORT: "", EXTERNAL_ADDRESSES: "", MEMORY_LIMIT: "", BACKLOG_SIZE: "", OUTPUT_LIMIT: ""}
+    named |= {EXTERNAL_PORT: "", EXTERNAL_ADDRESSES: ""}
+    named |= dict.fromkeys((MEMORY_LIMIT, LUA_LIMIT, BACKLOG_SIZE, OUTPUT_LIMIT), "")
     named[user_limits.DIRECTIVE] = ""
     if spec.tls.mode is not TlsMode.OFF:
         named[PARTIAL_CHAIN] = ""
@@ -127,6 +129,7 @@ def sized_directives(spec: ClusterSpec, limit: int) -> dict[str, str]:
     headroom = limit - PROCESS_BYTES - maxmemory_for(spec, limit)
     return {
         MEMORY_LIMIT: str(limit),
+        LUA_LIMIT: str(limit),  # The default would stop a script halfway that fits in a large Pod.
         BACKLOG_SIZE: str(max(headroom // BACKLOG_SHARE // MIB * MIB, BACKLOG_BYTES_MIN)),
         OUTPUT_LIMIT: f"replica {max(headroom // MIB * MIB, REPLICA_OUTPUT_BYTES_MIN)} 0 0",
     }

@@ -5,12 +5,16 @@
 
 from __future__ import annotations
 
+import logging
 from typing import Final
 
+from redoubt.clients.client_info import client_line
 from redoubt.command_table.declare import READONLY
-from redoubt.hooks.memory import GUARDED, UNCHECKED_BYTES, UNGUARDED
-from redoubt.resp.replies import CommandError, ErrorReply, Push, Pushes, Reply, encode
+from redoubt.hooks.memory import GUARDED, UNGUARDED
+from redoubt.resp.replies import ErrorReply, Push, Pushes, Reply, encode
 from redoubt.state.server import REPLIES_ON, REPLIES_SKIP, REPLIES_SKIP_NEXT, ServerState, Session
+
+log = logging.getLogger("redoubt")
 
 _encode: Final = encode  # Bound once, to avoid a global lookup per call.
 
@@ -33,30 +37,35 @@ def append_reply(ctx: Session, reply: Reply) -> int:
 
 
 def _append_within_budget(ctx: Session, reply: Reply) -> int:
-    """Encode a reply unless it exceeds the memory budget, together with the copy that writing it makes.
+    """Encode a reply unless that exceeds the memory budget. Stored values and `Pieces` need no memory.
 
-    The error takes the place of a read's reply. After a write, an error would be false, so the connection
-    closes.
+    An error takes the place of a read's reply. After a write, an error would be false. Such a reply may use
+    all memory, and the connection closes as the last resort.
     """
     memory, out = ctx.state.memory, ctx.out
-    first = len(out)
-    try:
+    first, attempts = len(out), 0
+    while True:
         memory.guard_state = GUARDED
-        size: int = _encode(reply, ctx.resp, out)
-        memory.guard_state = UNGUARDED
-        if size > UNCHECKED_BYTES:
-            memory.require_for_command(size, "the reply")
-        return size
-    except MemoryError:
-        memory.guard_state = UNGUARDED
-        text = memory.refusal("the reply").text
-    except CommandError as error:
-        text = error.text
-    finally:
-        memory.guard_state = UNGUARDED
-    del out[first:]
-    if ctx.row is not None and ctx.row.flags & READONLY:
+        try:
+            size: int = _encode(reply, ctx.resp, out)
+            return size
+        except MemoryError:
+            attempts += 1
+        finally:
+            memory.guard_state = UNGUARDED
+            if attempts:
+                memory.update_guard()
+        del out[first:]
+        is_read = ctx.row is not None and ctx.row.flags & READONLY != 0
+        if not memory.prepare_retry(attempts, not is_read):
+            break
+    text = memory.refusal("the reply").text
+    if is_read:
         return append_reply(ctx, ErrorReply(text))
+    log.warning(
+        "Closing a client whose command has run, because the reply does not fit in the memory limit: %s",
+        client_line(ctx).decode("latin-1"),
+    )
     ctx.state.statistics.output_limit_disconnections += 1
     ctx.closes_after_flush = True
     ctx.state.mark_dirty(ctx)  # Without other output, nothing else would flush and close the connection.

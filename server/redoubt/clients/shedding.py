@@ -49,6 +49,12 @@ def sheddable_bytes(state: ServerState, spares_waiting: bool, spared_id: int = 0
     return sum([size for _, size, _ in _large_clients(state, spares_waiting, spared_id)])
 
 
+def result_bytes(state: ServerState) -> int:
+    """Return the results of writes that clients are reading. Only an imminent kill closes those clients."""
+    sessions = [session for session in state.sessions.values() if _rank(session) == RANK_RECEIVING_RESULT]
+    return sum([session.occupied_bytes() for session in sessions if not session.is_replica])
+
+
 def _large_clients(state: ServerState, spares_waiting: bool, spared_id: int) -> list[tuple[int, int, int]]:
     """Return the rank, the size and the ID of each client that is worth closing."""
     clients: list[tuple[int, int, int]] = []
@@ -59,7 +65,9 @@ def _large_clients(state: ServerState, spares_waiting: bool, spared_id: int) -> 
             size -= _delayed_bytes(session)
         is_spared = session.session_id == spared_id or (spares_waiting and is_waiting_to_write(session))
         if size > LARGE_CLIENT_BYTES and may_be_evicted(session) and not is_spared:
-            clients.append((_rank(session), size, session.session_id))
+            rank = _rank(session)
+            if rank != RANK_RECEIVING_RESULT or state.memory.is_critical:
+                clients.append((rank, size, session.session_id))
     return clients
 
 

@@ -33,8 +33,12 @@ def reject_command(ctx: Session, row: Row | None, error: ErrorReply) -> ErrorRep
     transaction = ctx.transaction
     if row is not None and row.name == "exec":
         end_transaction(ctx)
-        text = error.text[4:] if error.text.startswith(b"ERR ") else error.text
-        return ErrorReply(b"EXECABORT Transaction discarded because of: " + text)
+        return aborted(error)
     if transaction is not None:
         transaction.is_broken = True
     return error
+
+
+def aborted(error: ErrorReply) -> ErrorReply:
+    """Return the reply of an EXEC that has changed nothing because of an error."""
+    return ErrorReply(b"EXECABORT Transaction discarded because of: " + error.text.removeprefix(b"ERR "))

@@ -51,6 +51,7 @@ from redoubt.command_table.gates import (
     GATE_SYNCHRONOUS,
     GATE_TRACKING,
 )
+from redoubt.hooks.memory import UNCHECKED_BYTES, request_bytes
 from redoubt.resp.replies import NO_REPLY, QUEUED, CommandError, ErrorReply, Reply
 from redoubt.state.clients import Transaction
 
@@ -202,9 +203,15 @@ def admit_exec(ctx: Session, row: Row, argv: list[bytes], transaction: Transacti
 
 
 def transaction_size_refusal(ctx: Session, transaction: Transaction) -> ErrorReply | None:
-    """Refuse a transaction whose data and whose copy in the replication stream exceed the hard limit."""
+    """Refuse a transaction whose copy in the replication stream would exceed the hard limit.
+
+    The data needs no more memory, because it takes the place of the queued commands as they run.
+    """
+    size_bytes = transaction.size_bytes
+    if size_bytes > UNCHECKED_BYTES and ctx.state.memory.limit_bytes:
+        size_bytes = sum([request_bytes(call) for call in transaction.calls])
     try:
-        ctx.require_growth(2 * transaction.size_bytes)
+        ctx.require_growth(size_bytes)
     except CommandError as error:
         return ErrorReply(error.text)
     return None

@@ -236,14 +236,17 @@ class CommandDispatcher(Dispatcher):
         """Begin an execution unit, whose writes replicas apply atomically. Units can be nested."""
         if not self.unit_depth:
             self.unit_refresh_at_us = self.time.refresh_at_us
+            self.state.memory.unit.is_running = True
         self.unit_depth += 1
         self.state.replication.begin_unit()
 
     def end_unit(self) -> None:
         """End an execution unit. The outermost unit propagates its writes, then serves blocked clients."""
         self.unit_depth -= 1
-        if not self.unit_depth and self.time.refresh_at_us != self.unit_refresh_at_us:
-            self.time.invalidate()  # a busy script served other clients, and its own time stayed frozen
+        if not self.unit_depth:
+            self.state.memory.unit.end()
+            if self.time.refresh_at_us != self.unit_refresh_at_us:
+                self.time.invalidate()  # a busy script served other clients, and its own time stayed frozen
         self.state.replication.end_unit()
         if self.ready_keys:
             self.serve_ready()

@@ -5,7 +5,7 @@ SUNIONSTORE, therefore runs under the allocator's guard (`redoubt.data.native.me
 MemoryError instead of crossing the budget, and the partial result is dropped. Other writes cannot be stopped
 halfway, so they estimate their needs beforehand (`Session.require_growth`).
 
-A write that was refused before its first change can run again. It waits if other clients hold its memory.
+A write that was refused before its first change can run again. It waits if other writes do.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 def run_guarded(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
     """Call a stoppable handler. Raise CommandError if its result does not fit."""
     memory = ctx.state.memory
-    has_reclaimed = False
+    attempts = 0
     while True:
         memory.guard_state = GUARDED
         try:
@@ -37,11 +37,11 @@ def run_guarded(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
             if memory.guard_state > GUARDED:  # The command has allocated a lot.
                 memory.unmeasured_bytes_left = -1
             memory.guard_state = UNGUARDED
-        if has_reclaimed:
+            if attempts:
+                memory.update_guard()
+        attempts += 1
+        if not memory.prepare_retry(attempts, memory.unit.has_written or not ctx.is_refusable()):
             break
-        # The guard cannot tell gaps from used memory, so the command gets a second try without them.
-        memory.reclaim_now()
-        has_reclaimed = True
     if ctx.is_refusable():
         raise memory.refusal("the result" if row.flags & WRITE else "the reply")
     return row.run(ctx, argv)
@@ -51,7 +51,7 @@ def waits_for_room(ctx: Session, row: Row, argv: list[bytes], error: CommandErro
     """Postpone a write that failed without a change, if memory is being freed. Return whether it waits."""
     if not isinstance(error, NoRoom) or not row.flags & DENYOOM or ctx.is_atomic or not ctx.is_refusable():
         return False
-    if not ctx.state.memory.hold_for(error.missing_bytes, ctx.session_id):
+    if not ctx.state.memory.hold_refused_write():
         return False
     row.calls -= 1
     pauses.postpone(ctx, argv)

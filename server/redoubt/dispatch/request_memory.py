@@ -30,7 +30,7 @@ def limit_request(ctx: Session) -> None:
     parser = ctx.parser
     if not parser.arguments_missing or ctx.is_closed:
         return
-    if parser.is_dropping or not _fits(ctx, _needed_bytes(ctx)):
+    if parser.is_dropping or not ctx.state.memory.fits_growth(_needed_bytes(ctx), ctx.session_id):
         parser.drop_request()
     elif parser.big is not None:
         parser.big.allocate_if_due()  # before another client can take the memory
@@ -49,11 +49,3 @@ def _needed_bytes(ctx: Session) -> int:
     # An allocated argument becomes real memory as its pages are written, so each read needs room too.
     arriving = max(JOINED_BYTES_MAX, 0 if parser.big is None else parser.big.unallocated_bytes())
     return arriving + stored + encoded
-
-
-def _fits(ctx: Session, size_bytes: int) -> bool:
-    """Return whether a request fits, or may fit once other clients have been disconnected for it."""
-    memory = ctx.state.memory
-    if memory.fits_growth(size_bytes):
-        return True
-    return not memory.is_overfull and memory.shed_for(size_bytes - memory.growth_room(), ctx.session_id)

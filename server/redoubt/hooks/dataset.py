@@ -73,6 +73,10 @@ class ScriptingHook:
         """Keep the Lua interpreters from growing by more than the process may."""
         raise AssertionError
 
+    def send_heartbeat(self) -> None:
+        """Serve the cluster bus and the health port, if a running script has kept them waiting."""
+        raise AssertionError
+
     def memory_stats(self) -> list[tuple[str, int]]:
         """Return the scripting fields of INFO memory."""
         raise AssertionError

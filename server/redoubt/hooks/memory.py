@@ -10,12 +10,11 @@ it has allocated. Without a hard limit, everything fits.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.resp.replies import CommandError
+from redoubt.resp.replies import CommandError, ErrorReply
 
 # The available memory without a hard limit.
 UNLIMITED_BYTES: Final = 1 << 60
@@ -41,11 +40,25 @@ REFUSED: Final = 3
 
 
 class NoRoom(CommandError):
-    """The refusal of work that would fit if `missing_bytes` were freed."""
+    """The refusal of work that does not fit in the memory limit."""
 
-    def __init__(self, text: bytes, missing_bytes: int) -> None:
-        super().__init__(text)
-        self.missing_bytes = missing_bytes
+
+class AtomicUnit:
+    """The running transaction or script. `redoubt.dispatch.atomic_unit` has the rules."""
+
+    def __init__(self) -> None:
+        self.is_running = False
+        self.has_written = False
+        # Whether maxmemory was exceeded at the start of a transaction that contains a script.
+        self.began_full = False
+        # Whether the budget has refused anything since the latest command began.
+        self.was_refused = False
+        # The error that has ended the unit.
+        self.failure: ErrorReply | None = None
+
+    def end(self) -> None:
+        self.is_running = self.has_written = self.began_full = False
+        self.failure = None
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -57,7 +70,7 @@ class MemoryHolder:
         raise AssertionError
 
     def shed(self, wanted_bytes: int) -> None:
-        """Free about `wanted_bytes`, or all that is held. This runs between commands."""
+        """Free about `wanted_bytes`, or all that is held. A command may be waiting for the memory."""
         raise AssertionError
 
 
@@ -70,8 +83,7 @@ class MemoryBudget:
         # The total of `reserve`: memory that is promised but not yet allocated.
         self.reserved_bytes = 0
         self.holders: list[list[MemoryHolder]] = [[] for _ in range(SHED_BUFFERS + 1)]
-        # The part of the reservations for the copies that writing this iteration's replies can make.
-        self.unwritten_bytes = 0
+        self.unit = AtomicUnit()
         # The latest measurement, and the highest.
         self.real_bytes = 0
         self.peak_bytes = 0
@@ -81,6 +93,8 @@ class MemoryBudget:
         self.is_tight = False
         # Whether real memory was so close to the limit that even small allocations are refused.
         self.is_overfull = False
+        # Whether a kill was imminent.
+        self.is_critical = False
         # Whether writes must wait until memory has been reclaimed.
         self.holds_writes = False
         # A limit of the dataset below maxmemory, or 0. The hard limit of a replica can impose it too.
@@ -100,21 +114,24 @@ class MemoryBudget:
         """Measure real memory and act on it. Values may move, so this must run between commands."""
         self.unmeasured_bytes_left = UNLIMITED_BYTES
 
-    def make_way(self, keep_alive: Callable[[], object] | None) -> bool:
-        """Like `check`, for a script, which cannot be postponed. Return whether the script may write.
-
-        This blocks while writes must wait, and calls `keep_alive` between the time slices.
-        """
-        return True
+    def make_way(self) -> None:
+        """Like `check`, for writes that cannot be postponed. This blocks while writes must wait."""
 
     def before_replay(self, size_bytes: int) -> None:
         """Account for writes that can neither be refused nor postponed, and block while writes must wait."""
         self.unmeasured_bytes_left -= size_bytes
         if self.unmeasured_bytes_left < 0:
-            self.make_way(None)
+            self.make_way()
 
-    def reclaim_now(self) -> None:
-        """Reclaim memory for a command that does not fit, and block the server meanwhile."""
+    def prepare_retry(self, attempts: int, must_finish: bool) -> bool:
+        """Make room for work that the guard has stopped. Return False if nothing more can be freed.
+
+        Call `update_guard` after the last attempt, because work that `must_finish` gets a higher ceiling.
+        """
+        return False
+
+    def update_guard(self) -> None:
+        """Set the guard to the level of ordinary commands."""
 
     def apply_dataset_limit(self) -> None:
         """Combine this server's limit of the dataset with the capacity of its replicas."""
@@ -123,7 +140,7 @@ class MemoryBudget:
         """Return NO_PRESSURE, RECLAIMING or LIMITING."""
         return NO_PRESSURE
 
-    def refusal(self, work: str) -> CommandError:
+    def refusal(self, work: str) -> NoRoom:
         """Count and return the error for work that does not fit."""
         raise AssertionError
 
@@ -131,15 +148,7 @@ class MemoryBudget:
         """Return by how much the dataset can grow now. The result is negative above the level for writes."""
         return UNLIMITED_BYTES
 
-    def growth_refusal(self, size_bytes: int) -> NoRoom:
-        """Count and return the error for a write that `fits_growth` has rejected."""
-        return NoRoom(self.refusal("the command").text, size_bytes - self.growth_room())
-
-    def shed_for(self, missing_bytes: int, writer_id: int) -> bool:
-        """Disconnect other clients if that makes room for a write. Return whether memory is being freed."""
-        return False
-
-    def hold_for(self, missing_bytes: int, writer_id: int) -> bool:
+    def hold_refused_write(self) -> bool:
         """Make writes wait, and withdraw the refusal of one, if it may fit soon. Return whether they wait."""
         return False
 
@@ -160,33 +169,21 @@ class MemoryBudget:
     def require_for_command(self, size_bytes: int, work: str) -> None:
         """Like `require`, but first block for a compaction if necessary. Not for work in time slices."""
 
-    def require_growth(self, size_bytes: int) -> None:
-        """Raise an OOM `CommandError` unless the dataset can grow by this much. Call this before any change.
+    def fits_growth(self, size_bytes: int, writer_id: int = 0) -> bool:
+        """Return whether the dataset can grow by this much, if necessary at the cost of other clients."""
+        return True
 
-        The caller must skip the check for replicated and replayed commands, which cannot be refused.
-        `Session.require_growth` does that.
-        """
-
-    def fits_growth(self, size_bytes: int) -> bool:
-        """Return whether `require_growth` would succeed."""
+    def fits_next_write(self, size_bytes: int) -> bool:
+        """Return whether the running unit has room for another command of this size."""
         return True
 
     def reserve(self, size_bytes: int) -> None:
         """Withhold memory for work that allocates it later, as in a thread. A negative size returns it."""
         self.reserved_bytes += size_bytes
 
-    def expect_output(self, size_bytes: int) -> None:
-        """Reserve memory for writing a large reply, until `output_written`."""
-        self.unwritten_bytes += size_bytes
-        self.reserve(size_bytes)
-
-    def output_written(self) -> None:
-        self.reserve(-self.unwritten_bytes)
-        self.unwritten_bytes = 0
-
-    def fits_copy(self, size_bytes: int) -> bool:
-        """Return whether output of this size may be copied into a socket's buffer."""
-        return True
+    def held_bytes(self) -> int:
+        """Return the memory that the holders could give up."""
+        return sum([holder.held_bytes() for holders in self.holders for holder in holders])
 
     def add_holder(self, holder: MemoryHolder, order: int) -> None:
         """Register a holder for the life of the server. `order` is a SHED_* constant."""

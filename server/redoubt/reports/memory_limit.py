@@ -36,6 +36,10 @@ EVICTED: Final = counter(
 REFUSALS: Final = counter(
     "redoubt_memory_limit_refusals_total", "Number of commands refused because of a hard limit."
 )
+STOPPED: Final = counter(
+    "redoubt_memory_limit_stopped_units_total",
+    "Number of transactions and scripts that the hard limit stopped after they had written.",
+)
 WAITED: Final = counter(
     "redoubt_memory_limit_wait_seconds_total", "Time for which writes waited while memory was reclaimed."
 )
@@ -55,6 +59,7 @@ def limit_fields(state: ServerState, real_bytes: int) -> Fields:
         ("memory_compacted_bytes", statistics.compacted_bytes),
         ("memory_limit_evicted_keys", statistics.limit_evicted_keys),
         ("memory_limit_refusals", statistics.limit_refusals),
+        ("memory_limit_stopped_units", statistics.limit_stopped_units),
         ("memory_limit_wait_ms", statistics.limit_wait_ms),
     ]
 
@@ -69,8 +74,11 @@ def limit_samples(state: ServerState) -> list[Sample]:
         COMPACTED.sample(statistics.compacted_bytes),
         EVICTED.sample(statistics.limit_evicted_keys),
         REFUSALS.sample(statistics.limit_refusals),
+        STOPPED.sample(statistics.limit_stopped_units),
         WAITED.sample(statistics.limit_wait_ms / 1000),
     ]
 
 
-metrics.register(limit_samples, [LIMIT, UNRECLAIMABLE, PRESSURE, COMPACTED, EVICTED, REFUSALS, WAITED])
+metrics.register(
+    limit_samples, [LIMIT, UNRECLAIMABLE, PRESSURE, COMPACTED, EVICTED, REFUSALS, STOPPED, WAITED]
+)

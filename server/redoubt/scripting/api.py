@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from redoubt.clients.replies import count_error
 from redoubt.command_table.declare import TABLE, find
+from redoubt.resp.long_reply import LongReply
 from redoubt.resp.replies import CommandError, ErrorReply, Reply, SimpleString
 from redoubt.scripting.engine import ScriptEngine
 from redoubt.scripting.run import (
@@ -96,7 +97,12 @@ class RedisFunctions:
 
     def check_result_size(self, size_bytes: int) -> int:
         """Return the limit on the size of a result. Raise CommandError if `size_bytes` exceeds the limit."""
-        return self.engine.check_reply_size(self.engine.session(), size_bytes)
+        return self.engine.check_repetition(self.engine.session(), size_bytes)
+
+    def long_reply(self) -> LongReply:
+        """Return the builder for a long array in the result, in the protocol version of the caller."""
+        assert self.engine.run is not None
+        return LongReply(self.engine.run.caller.resp)
 
     # Replies.
 

@@ -3,7 +3,8 @@
 A script is an atomic unit. Its effects are propagated together, and the script itself is never propagated.
 Its commands run in a separate session that has the caller's user and database but no gates. The engine checks
 the gate conditions itself and returns the error texts for scripts. A script may therefore read while writes
-are rejected, and a script that has written is not stopped by maxmemory. Only the hard memory limit stops it.
+are rejected, and a script that has written is not stopped by maxmemory. Only the hard memory limit stops it,
+as `redoubt.dispatch.atomic_unit` describes.
 
 The server has one thread, so the interpreter calls `tick` about once a millisecond. Every 100 ms, `tick`
 serves the cluster bus and the health port. After `busy-reply-threshold`, `tick` also serves other clients,
@@ -21,7 +22,7 @@ from collections.abc import Callable
 from typing import Final
 
 from redoubt.access.check import denial
-from redoubt.clients import permissions, tracking
+from redoubt.clients import pauses, permissions, tracking
 from redoubt.clients.permissions import IN_SCRIPT
 from redoubt.command_table.declare import (
     DENYOOM,
@@ -45,9 +46,10 @@ from redoubt.command_table.gates import (
     GATE_STALE,
 )
 from redoubt.data.encodings.integers import parse_integer
+from redoubt.dispatch import atomic_unit
 from redoubt.dispatch.admission import DISK, MASTER_DOWN, NO_REPLICAS, READ_ONLY, memory_refusal
-from redoubt.hooks.memory import UNLIMITED_BYTES, request_bytes
-from redoubt.resp.replies import CommandError, ErrorReply, Reply
+from redoubt.hooks.memory import UNLIMITED_BYTES
+from redoubt.resp.replies import NO_REPLY, CommandError, ErrorReply, Reply
 from redoubt.resp.requests import RequestParser
 from redoubt.scripting.run import (
     FLAG_ALLOW_CROSS_SLOT,
@@ -66,8 +68,6 @@ log = logging.getLogger("redoubt")
 
 # How often a running script yields to the cluster bus. This suffices for a node timeout of one second.
 HEARTBEAT_INTERVAL_MS: Final = 100
-# A reply reaches Lua as encoded pieces, which are then joined.
-REPLY_COPIES: Final = 2
 # Redis: LOAD_TIMEOUT_MS.
 LOAD_TIMEOUT_MS: Final = 500
 UNKNOWN: Final = ErrorReply(b"ERR Unknown Redis command called from script")
@@ -103,15 +103,9 @@ BUSY_FUNCTION: Final = ErrorReply(
 class ScriptEngine:
     """Runs the scripts and functions of one server, one at a time."""
 
-    def __init__(
-        self,
-        state: ServerState,
-        check_reply_size: Callable[[Session, int], int],
-        size_of: Callable[[object], int],
-    ) -> None:
+    def __init__(self, state: ServerState, check_repetition: Callable[[Session, int], int]) -> None:
         self.state = state
-        self.check_reply_size = check_reply_size
-        self.size_of = size_of
+        self.check_repetition = check_repetition
         # Cached, because every command of a script needs it.
         self.is_cluster_mode = state.config.is_cluster_mode
         self.run: ScriptRun | None = None
@@ -132,19 +126,26 @@ class ScriptEngine:
             self._session = session
         return session
 
-    def begin(self, run: ScriptRun, is_read_only: bool, key_count: int) -> ErrorReply | None:
-        """Start a run, or return the error that rejects the run."""
+    def begin(self, run: ScriptRun, is_read_only: bool, key_count: int) -> Reply:
+        """Start a run and return None. Otherwise return an error, or NO_REPLY if the run must wait."""
         assert self.run is None, "scripts are not nested"
         caller = run.caller
         state = self.state
         flags = run.flags
         gates = 0 if caller.is_master_link else state.gates
         if gates & GATE_MEMORY:
-            run.is_out_of_memory = not state.maintenance.has_room()
+            # As in Redis, the earlier writes of a transaction cannot make its script fail or evict keys.
+            unit = state.memory.unit
+            run.is_out_of_memory = unit.began_full if unit.is_running else not state.maintenance.has_room()
         refusal = self.refusal(run, gates, is_read_only)
         if refusal is not None:
             return refusal
         run.is_read_only = is_read_only or bool(flags & FLAG_NO_WRITES)
+        if state.memory.holds_writes and not (run.is_read_only or caller.is_atomic or gates & GATE_REPLICA):
+            assert caller.row is not None
+            caller.row.calls -= 1
+            pauses.postpone(caller, run.argv)  # Once it has begun, a script cannot wait like other writers.
+            return NO_REPLY
         if key_count and self.is_cluster_mode and not flags & FLAG_COMPATIBLE:
             run.slot = caller.db.slot_of(run.argv[3])
         run.started_ms = state.process.monotonic_ms()
@@ -206,14 +207,15 @@ class ScriptEngine:
                 return WRONG_ARITY if found.text.startswith(b"ERR wrong number") else UNKNOWN
             row = found
         session = self.session()
+        memory = self.state.memory
+        measured_bytes = memory.real_bytes
         refusal = self.call_refusal(run, session, row, argv)
+        if refusal is None and memory.limit_bytes:
+            refusal = atomic_unit.before_command(session, row, argv)
         if refusal is not None:
             row.rejected_calls += 1
             return refusal
         if row.flags & WRITE:
-            if self.state.memory.limit_bytes and not self.has_memory_for(session, row, argv):
-                row.rejected_calls += 1
-                return ErrorReply(self.state.memory.refusal("the script").text)
             run.has_written = True
         caller = self.state.current
         if caller is not None and caller.tracking is not None:
@@ -223,32 +225,12 @@ class ScriptEngine:
             reply = self.state.dispatcher.call(session, row, argv)
         else:
             reply = self.call_with_overrides(run, session, row, argv, is_no_touch)
-        if row.flags & WRITE or not self.state.memory.limit_bytes or not session.is_refusable():
+        if not memory.limit_bytes:
             return reply
-        return self.fitting_reply(reply)
-
-    def fitting_reply(self, reply: Reply) -> Reply:
-        """Return a read's reply, or an error if passing the reply to Lua would exceed the memory budget."""
-        memory = self.state.memory
-        try:
-            memory.require_for_command(REPLY_COPIES * self.size_of(reply), "the reply")
-        except CommandError as error:
-            return ErrorReply(error.text)
-        memory.note(0)  # This lowers the limit of Lua by what the reply has taken.
+        reply = atomic_unit.after_command(session, row, reply)
+        if memory.real_bytes != measured_bytes:  # Lua cannot have what the commands have taken.
+            self.state.scripting.limit_memory(max(memory.growth_room(), 0))
         return reply
-
-    def has_memory_for(self, session: Session, row: Row, argv: list[bytes]) -> bool:
-        """Return whether a write stays below the hard limit, which stops even a script that has written."""
-        memory = self.state.memory
-        memory.unmeasured_bytes_left -= request_bytes(argv)
-        if (
-            memory.unmeasured_bytes_left >= 0
-            or memory.make_way(self.send_heartbeat)
-            or not session.is_refusable()
-        ):
-            return True
-        memory.unmeasured_bytes_left = -1  # A script that ignores the error is checked again at once.
-        return not row.flags & DENYOOM
 
     def call_refusal(self, run: ScriptRun, session: Session, row: Row, argv: list[bytes]) -> Reply:
         """Return the error that prevents the script from running this command, or None."""
@@ -361,6 +343,8 @@ class ScriptEngine:
             if self.loading_since_ms >= 0 and now_ms - self.loading_since_ms > LOAD_TIMEOUT_MS:
                 return b"ERR FUNCTION LOAD timeout"
             return None
+        if self.state.memory.unit.failure is not None:
+            return self.state.memory.unit.failure.text
         self.send_heartbeat()
         threshold_ms = self.state.config.busy_reply_threshold
         if not run.is_timed_out:

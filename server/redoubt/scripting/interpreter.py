@@ -80,6 +80,7 @@ class Interpreter:
         self.pending: Any = None
         self.memory_max = memory_max
         self.is_limit_raised = False
+        self.ask_budget: Callable[[int, bool], bool] | None = None
         arguments = Arguments(self.fail_at_caller)
         random = Random48(arguments)
         self.runtime: Any = lupa.LuaRuntime(
@@ -240,9 +241,13 @@ class Interpreter:
         if kind == sandbox.KIND_LONG:
             try:
                 self.host.check_result_size(result[2])
+                fits = self.ask_budget is None or self.ask_budget(result[2] + ITEM_BYTES * result[1], False)
             except CommandError:
                 self._more(result[1] + 1, result[1])  # Drops the result.
                 raise
+            if not fits:
+                self._more(result[1] + 1, result[1])
+                return NO_MEMORY
             items: list[Any] = []
             for first in range(1, result[1] + 1, sandbox.CHUNK_VALUES):
                 items.extend(self._more(first, first + sandbox.CHUNK_VALUES - 1)[1:])
@@ -256,6 +261,11 @@ class Interpreter:
 
     def tick(self) -> bytes | None:
         """Return the error that must end the running script, or None. The instruction hook calls this."""
+        if (
+            self.ask_budget is not None
+            and 2 * self.runtime.get_memory_used() > self.memory_max + RESERVE_BYTES
+        ):
+            self.ask_budget(RESERVE_BYTES, True)  # The allowance must last until the next tick.
         return OUT_OF_MEMORY if self.is_full() else self.host.tick()
 
     def redis_table(self) -> dict[bytes, Any]:
@@ -312,11 +322,28 @@ class Interpreter:
     def limit_memory(self, memory_max: int) -> None:
         """Set the memory limit in bytes. 0 means unlimited."""
         self.memory_max = memory_max
+        self.ask_budget = None
         self.runtime.set_max_memory(memory_max)
+
+    def set_allowance(self, allowed_bytes: int, ask_budget: Callable[[int, bool], bool]) -> None:
+        """Lower the limit until the next `limit_memory`. `ask_budget` can raise it when a script needs more.
+
+        The arguments of `ask_budget` are a size, and whether Lua or Python allocates it. The compiled version
+        asks from Lua's allocator. This version can ask only at a tick and when it passes values to Lua.
+        """
+        self.limit_memory(allowed_bytes)
+        self.ask_budget = ask_budget
+
+    def fits(self, size_bytes: int) -> bool:
+        """Return whether Lua may grow by this much, if necessary with a new allowance."""
+        needed_bytes: int = self.runtime.get_memory_used() + size_bytes
+        if needed_bytes > self.memory_max and self.ask_budget is not None:
+            self.ask_budget(size_bytes, True)
+        return needed_bytes <= self.memory_max
 
     def is_full(self) -> bool:
         """Return whether the state is so close to its memory limit that the script must end."""
-        return self.memory_max > 0 and self.runtime.get_memory_used() + RESERVE_BYTES > self.memory_max
+        return self.memory_max > 0 and not self.fits(RESERVE_BYTES)
 
     def has_room_for(self, args: list[bytes]) -> bool:
         """Return whether these arguments fit within the memory limit. Collect garbage first if necessary."""
@@ -328,14 +355,14 @@ class Interpreter:
         if self.runtime.get_memory_used() + size_bytes <= self.memory_max:
             return True
         self.runtime.gccollect()
-        return bool(self.runtime.get_memory_used() + size_bytes <= self.memory_max)
+        return self.fits(size_bytes)
 
     def admit_reply(self, reply: Reply) -> bool:
         """Return whether a reply fits within the memory limit. If not, raise the limit to fit the error."""
         if not self.memory_max:
             return True
         used_bytes = self.runtime.get_memory_used()
-        if used_bytes + size_of(reply) + RESERVE_BYTES <= self.memory_max:
+        if self.fits(size_of(reply) + RESERVE_BYTES):
             return True
         self.is_limit_raised = True
         self.runtime.set_max_memory(used_bytes + RESERVE_BYTES)

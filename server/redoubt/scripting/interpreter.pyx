@@ -42,12 +42,14 @@ cdef enum:
     ITEM_BYTES = 16
     # A script that leaves this much garbage, or more, may cause an immediate collection.
     GARBAGE_BYTES_MIN = 1024 * 1024
+    # Copies of Lua's values ask the memory budget after this many bytes.
+    COPY_BYTES_UNCHECKED = 256 * 1024
 
 cdef object CommandError = replies.CommandError
 cdef object ErrorReply = replies.ErrorReply
 cdef object SimpleString = replies.SimpleString
 cdef object OK = replies.OK
-cdef object encoded = encoder.encoded
+cdef object encode = encoder.encode
 cdef object Failure = values.Failure
 cdef int NESTING_MAX = results.NESTING_MAX
 cdef size_t ELEMENT_BYTES = results.ELEMENT_BYTES
@@ -90,6 +92,10 @@ cdef class Interpreter:
     cdef list entries  # The names and values of the `redis` table, alternating.
     cdef list words
     cdef bytes answer_text  # Keeps the text of the last `Answer` alive.
+    cdef list later_pieces  # The rest of an encoded reply, in reverse order.
+    cdef object ask_budget
+    cdef size_t copied_bytes_max
+    cdef size_t unchecked_bytes
     cdef object halt_cause  # A `Failure` or an exception.
     cdef size_t copied_bytes  # By the current callback or result.
     cdef size_t result_bytes
@@ -103,10 +109,11 @@ cdef class Interpreter:
         self.words = [b""] * WORDS_CACHED
         self.sandbox.interpreter = <PyObject *>self
         self.sandbox.limits.tick = on_tick
+        self.sandbox.limits.extend = on_limit
         self.state = lua_newstate(allocate, &self.sandbox)
         if self.state == NULL or run_protected(self.state, open_sandbox, <void *>self.entries, 0):
             raise MemoryError
-        self.sandbox.limits.memory_max = memory_max
+        self.sandbox.limits.memory_max = self.copied_bytes_max = memory_max
 
     def __dealloc__(self):
         self.free_state()
@@ -129,7 +136,12 @@ cdef class Interpreter:
             self.collect()
 
     def limit_memory(self, size_t memory_max):
-        self.sandbox.limits.memory_max = memory_max
+        self.sandbox.limits.memory_max = self.copied_bytes_max = memory_max
+        self.ask_budget = None
+
+    def set_allowance(self, size_t allowed_bytes, ask_budget):
+        self.sandbox.limits.memory_max = allowed_bytes
+        self.ask_budget = ask_budget
 
     # Calls into Lua.
 
@@ -195,7 +207,8 @@ cdef class Interpreter:
         lua_settop(self.state, LOAD_GLOBALS_SLOT)
         if self.sandbox.buffer.capacity > BUFFER_BYTES_KEPT_MAX:
             resize_buffer(self.state, &self.sandbox.buffer, 0)
-        self.answer_text = self.halt_cause = None
+        self.answer_text = self.later_pieces = self.halt_cause = None
+        self.unchecked_bytes = 0
         self.is_running = self.sandbox.is_halted = False
 
     cdef int attempt(self, Pfunc body, Job *job, int handler_index) noexcept:
@@ -252,8 +265,16 @@ cdef class Interpreter:
 
     cdef inline int count_copy(self, size_t size) except -1:
         self.copied_bytes += size
-        if 0 < self.sandbox.limits.memory_max < self.copied_bytes:
+        if 0 < self.copied_bytes_max < self.copied_bytes:
             raise TooLarge
+        return self.admit_copy(size)
+
+    cdef inline int admit_copy(self, size_t size) except -1:
+        self.unchecked_bytes += size
+        if self.unchecked_bytes > COPY_BYTES_UNCHECKED and self.ask_budget is not None:
+            self.unchecked_bytes = 0
+            if not self.ask_budget(size, False):
+                raise TooLarge
         return 0
 
     cdef inline bytes word_at(self, lua_State *L, int index):
@@ -273,7 +294,7 @@ cdef class Interpreter:
     cdef Answer execute(self, lua_State *L) except *:
         """Run the command on the stack."""
         cdef int count = lua_gettop(L), at
-        cdef list argv
+        cdef list argv, pieces
         if not count:
             return self.text_answer(AN_ERROR, values.NO_ARGUMENTS, False)
         for at in range(count):
@@ -299,10 +320,11 @@ cdef class Interpreter:
             return answer_of(A_BOOLEAN if self.sandbox.resp == 2 else A_NULL, False)
         if type(reply) is ErrorReply:
             return self.text_answer(AN_ERROR, reply.text, True)
-        wire = encoded(reply, self.sandbox.resp)
-        if not wire:  # The command would have blocked.
+        pieces = self.later_pieces = []
+        if not encode(reply, self.sandbox.resp, pieces):  # The command would have blocked.
             return answer_of(A_BOOLEAN, False)
-        return self.text_answer(AN_ENCODED_REPLY, wire, 0)
+        pieces.reverse()
+        return self.text_answer(AN_ENCODED_REPLY, pieces.pop(), 0)
 
     cdef Answer call_function(self, lua_State *L, Py_ssize_t entry) except *:
         """Call a Python function of the `redis` table with the values on the stack."""
@@ -364,6 +386,7 @@ cdef class Interpreter:
             if mode == AS_LIBRARY:
                 return None
             if lua_type(L, -1) == LUA_TSTRING:
+                self.admit_copy(lua_objlen(L, -1))
                 return text_at(L, -1)
             self.copied_bytes = self.result_bytes = 0
             self.result_bytes_max = RESULT_BYTES_UNCHECKED
@@ -383,6 +406,7 @@ cdef class Interpreter:
         cdef size_t length
         cdef const char *text = lua_tolstring(L, index, &length)
         self.count_result(length)
+        self.admit_copy(length)
         return PyBytes_FromStringAndSize(text, length)
 
     cdef object pop_result(self, lua_State *L, int depth):
@@ -410,14 +434,29 @@ cdef class Interpreter:
         lua_settop(L, index - 1)
         return reply
 
-    cdef list array_result(self, lua_State *L, int index, int depth):
+    cdef object array_result(self, lua_State *L, int index, int depth):
+        """Convert an array. A long array is encoded in portions."""
         cdef list items = []
+        cdef int count = 0
+        cdef size_t portion_start = self.result_bytes
+        long_reply = None
         lua_settop(L, index)
         while True:
-            lua_rawgeti(L, index, <int>len(items) + 1)
+            count += 1
+            lua_rawgeti(L, index, count)
             if lua_type(L, -1) == LUA_TNIL:
-                return items
+                break
             items.append(self.pop_result(L, depth + 1))
+            if self.result_bytes - portion_start > RESULT_BYTES_UNCHECKED:
+                if long_reply is None:
+                    long_reply = self.host.long_reply()
+                long_reply.take(items)
+                long_reply.end_portion()
+                portion_start = self.result_bytes
+        if long_reply is None:
+            return items
+        long_reply.take(items)
+        return long_reply.as_array()
 
     cdef object special_result(self, lua_State *L, int index, int depth):
         """Convert a table that stands for another type than an array. Return None for an array."""

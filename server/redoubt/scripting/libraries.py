@@ -17,7 +17,7 @@ from redoubt.resp.replies import CommandError, Reply
 from redoubt.scripting.engine import ScriptEngine
 from redoubt.scripting.lua_state import LuaState
 from redoubt.scripting.run import FLAGS, ScriptRun
-from redoubt.scripting.values import Callback, Failure
+from redoubt.scripting.values import Callback
 from redoubt.state.server import Session
 
 _NAME_LETTERS: Final = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_"
@@ -74,10 +74,9 @@ class Libraries:
         if refusal is not None:
             return refusal
         try:
-            outcome = self.lua.interpreter().call(function.callback, argv, key_count)
+            return self.lua.reply_of(run, self.lua.interpreter().call(function.callback, argv, key_count))
         finally:
             engine.end(run)
-        return self.lua.failure_reply(run, outcome) if isinstance(outcome, Failure) else outcome
 
     def load(self, code: bytes, replaces: bool, is_refusable: bool = True) -> bytes:
         """Compile and add a library, and return its name. Raise CommandError on failure.

@@ -2,22 +2,26 @@
 
 The script cache and the function libraries each own one. As in Redis, EVAL scripts and functions therefore
 cannot see each other's state.
+
+Under a hard limit, an interpreter gets an allowance of memory. When a script reaches the allowance, the
+interpreter asks for more, and the memory budget decides by a new measurement.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from redoubt.hooks.memory import UNLIMITED_BYTES
-from redoubt.resp.replies import ErrorReply
+from redoubt.dispatch import atomic_unit
+from redoubt.hooks.memory import UNCHECKED_BYTES, UNLIMITED_BYTES
+from redoubt.resp.replies import Reply
 from redoubt.scripting.api import RedisFunctions, Registrar
 from redoubt.scripting.engine import ScriptEngine, failure_reply
 from redoubt.scripting.interpreter import Interpreter
 from redoubt.scripting.run import ScriptRun
 from redoubt.scripting.values import NO_MEMORY, Failure
 
-# A Lua value may be copied into a command or a reply, and from there into the replication stream.
-COPIES: Final = 3
+# The allowance is this fraction (1/N) of the headroom, because Lua does not count the gaps that it leaves.
+ALLOWANCE_SHARE: Final = 3
 # Ordinary scripts still run on a server that has no headroom left.
 WORKING_BYTES_MIN: Final = 2 << 20
 
@@ -31,17 +35,19 @@ class LuaState:
         self.current: Interpreter | None = None
         # The memory of the interpreter after the last collection between two scripts.
         self._resting_bytes = 0
-        # The limit that the interpreter has.
-        self._applied_bytes = 0
+        # Whether the allowance is below lua-memory-limit.
+        self._is_lowered = False
 
     def interpreter(self) -> Interpreter:
         """Return the interpreter, and create it if there is none."""
         current = self.current
         if current is None:
             functions = RedisFunctions(self.engine, self.register)
-            self._applied_bytes = self._memory_max()
-            current = Interpreter(functions, self._applied_bytes, self.register is not None)
+            current = Interpreter(
+                functions, self.engine.state.config.lua_memory_limit, self.register is not None
+            )
             self.current = current
+            self._allow(current, 0)
         return current
 
     def close(self) -> None:
@@ -58,28 +64,49 @@ class LuaState:
             if is_resting and self.current.memory_bytes() > self._resting_bytes + WORKING_BYTES_MIN // 2:
                 self.current.collect_garbage()
                 self._resting_bytes = self.current.memory_bytes()
-            self._applied_bytes = self._memory_max()
-            self.current.limit_memory(self._applied_bytes)
+            self._allow(self.current, 0)
 
     def ignore_headroom(self) -> None:
         """Apply only lua-memory-limit, until the next call of `limit_memory`."""
         self.interpreter().limit_memory(self.engine.state.config.lua_memory_limit)
 
-    def failure_reply(self, run: ScriptRun, failure: Failure) -> ErrorReply:
-        """Return the reply of a failed run. If the hard limit left too little memory, name that limit."""
+    def reply_of(self, run: ScriptRun, outcome: Reply | Failure) -> Reply:
+        """Return the reply of a run that has not ended yet. A refusal counts even if the script caught it."""
         state = self.engine.state
-        is_lowered = self._applied_bytes != state.config.lua_memory_limit
-        if is_lowered and failure.text.endswith(NO_MEMORY.text):
-            return ErrorReply(state.memory.refusal("the script").text)
-        return failure_reply(run, failure)
+        if state.memory.unit.failure is not None:
+            return state.memory.unit.failure
+        if not isinstance(outcome, Failure):
+            return outcome
+        if self._is_lowered and outcome.text.endswith(NO_MEMORY.text):
+            return atomic_unit.stop(state, state.memory.refusal("the script").text)
+        return failure_reply(run, outcome)
 
-    def _memory_max(self) -> int:
+    def ask_budget(self, size_bytes: int, is_inside_lua: bool) -> bool:
+        """Return whether the running script may allocate this much, and renew its allowance.
+
+        Lua's allocator calls this, so nothing here may enter Lua.
+        """
+        engine, state = self.engine, self.engine.state
+        if engine.run is None or self.current is None:
+            return not is_inside_lua
+        if state.memory.unit.failure is not None:
+            return False
+        wanted_bytes = size_bytes + 2 * UNCHECKED_BYTES
+        if engine.session().is_refusable() and not atomic_unit.fits(state, wanted_bytes, "the script"):
+            return False
+        engine.headroom_bytes = max(state.memory.growth_room() - wanted_bytes, 0)
+        self._allow(self.current, wanted_bytes if is_inside_lua else 0)
+        return True
+
+    def _allow(self, interpreter: Interpreter, granted_bytes: int) -> None:
         configured = self.engine.state.config.lua_memory_limit
-        if self.engine.headroom_bytes == UNLIMITED_BYTES:
-            return configured
-        allowed = self.memory_bytes() + self.engine.headroom_bytes // COPIES
-        allowed = max(allowed, self._resting_bytes + WORKING_BYTES_MIN)
-        return min(allowed, configured) if configured else allowed
+        interpreter.limit_memory(configured)
+        self._is_lowered = False
+        if self.engine.headroom_bytes != UNLIMITED_BYTES:
+            allowed = self.memory_bytes() + granted_bytes + self.engine.headroom_bytes // ALLOWANCE_SHARE
+            allowed = max(allowed, self._resting_bytes + WORKING_BYTES_MIN)
+            self._is_lowered = not 0 < configured <= allowed
+            interpreter.set_allowance(allowed if self._is_lowered else configured, self.ask_budget)
 
     def memory_bytes(self) -> int:
         return 0 if self.current is None else self.current.memory_bytes()

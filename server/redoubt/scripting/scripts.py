@@ -16,7 +16,6 @@ from redoubt.resp.replies import CommandError, Reply
 from redoubt.scripting.engine import ScriptEngine
 from redoubt.scripting.lua_state import LuaState
 from redoubt.scripting.run import ScriptRun, parse_shebang
-from redoubt.scripting.values import Failure
 from redoubt.state.server import Session
 
 log = logging.getLogger("redoubt")
@@ -56,7 +55,9 @@ class ScriptCache(MemoryHolder):
 
     def held_bytes(self) -> int:
         size_bytes = self.size_bytes + self.lua.memory_bytes()
-        return size_bytes if size_bytes > SHED_BYTES_MIN and not self._is_in_use else 0
+        # A running transaction may have queued an EVALSHA.
+        is_needed = self._is_in_use or self.engine.state.memory.unit.is_running
+        return size_bytes if size_bytes > SHED_BYTES_MIN and not is_needed else 0
 
     def shed(self, wanted_bytes: int) -> None:
         log.warning("Flushing %d cached scripts, because memory is near its limit", len(self.by_sha))
@@ -129,8 +130,7 @@ class ScriptCache(MemoryHolder):
             self._is_in_use = False
             return refusal
         try:
-            outcome = self.lua.interpreter().run(script.function, argv, key_count)
+            return self.lua.reply_of(run, self.lua.interpreter().run(script.function, argv, key_count))
         finally:
             engine.end(run)
             self._is_in_use = False
-        return self.lua.failure_reply(run, outcome) if isinstance(outcome, Failure) else outcome

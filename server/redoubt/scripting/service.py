@@ -22,14 +22,9 @@ log = logging.getLogger("redoubt")
 class Scripting(ScriptingHook):
     """The engine, the script cache and the function libraries of one server."""
 
-    def __init__(
-        self,
-        state: ServerState,
-        check_reply_size: Callable[[Session, int], int],
-        size_of: Callable[[object], int],
-    ) -> None:
+    def __init__(self, state: ServerState, check_repetition: Callable[[Session, int], int]) -> None:
         self.state = state
-        self.engine = ScriptEngine(state, check_reply_size, size_of)
+        self.engine = ScriptEngine(state, check_repetition)
         self.scripts = ScriptCache(self.engine)
         self.libraries = Libraries(self.engine)
         state.config.on_change("lua-memory-limit", self.apply_memory_limit)
@@ -42,6 +37,9 @@ class Scripting(ScriptingHook):
         self.engine.headroom_bytes = headroom_bytes
         self.scripts.lua.limit_memory()
         self.libraries.lua.limit_memory()
+
+    def send_heartbeat(self) -> None:
+        self.engine.send_heartbeat()
 
     def busy_refusal(self) -> ErrorReply:
         return self.engine.busy_refusal()

@@ -300,7 +300,7 @@ class Session(Link):
     def require_growth(self, size_bytes: int) -> None:
         """Refuse a client's write that would cross the hard memory limit. Call this before any change."""
         if not self.state.memory.fits_growth(size_bytes) and self.is_refusable():
-            raise self.state.memory.growth_refusal(size_bytes)
+            raise self.state.memory.refusal("the command")
 
     def is_refusable(self) -> bool:
         """Return whether a command may be refused for lack of memory. A replicated one may not."""

@@ -45,6 +45,7 @@ class Statistics:
         self.compacted_bytes = 0
         self.limit_evicted_keys = 0
         self.limit_refusals = 0
+        self.limit_stopped_units = 0
         self.limit_wait_ms = 0
         # All entries that the slow log has received, including those that it has dropped since.
         self.slow_commands = 0

@@ -8,9 +8,9 @@ from redoubt.resp.replies import OK, ErrorReply
 from tests.redoubt.harness import Client, Harness
 from tests.redoubt.replication.limited import MIB, limit_memory
 from tests.redoubt.replication.network import Network, follow
-from tests.redoubt.traced_memory import budget_of, names_the_limit
+from tests.redoubt.traced_memory import names_the_limit
 
-ENTRY_COUNT = 6000
+ENTRY_COUNT = 3000
 # Its table takes 4 MiB of Lua's memory.
 LIBRARY = """#!lua name=tables
 local squares = {}
@@ -24,7 +24,7 @@ redis.register_function{
 def long_stream() -> Client:
     """Return a client of a server that has no room to deliver its whole stream at once."""
     client = Harness().connect()
-    client.pipeline(*[f"XADD s {number}-1 n {number}" for number in range(ENTRY_COUNT)])
+    client.pipeline(*[f"XADD s {number}-1 n {number:02000}" for number in range(ENTRY_COUNT)])
     return client
 
 
@@ -48,30 +48,17 @@ def test_a_consumer_reads_its_history_however_much_is_pending_for_others() -> No
     assert names_the_limit(client.ask("XREADGROUP", "GROUP", "g", "busy", "STREAMS", "s", "0"))
     assert client.ask("XREADGROUP", "GROUP", "g", "new", "STREAMS", "s", "0") == [[b"s", []]]
     reply = client.ask("XREADGROUP", "GROUP", "g", "idle", "STREAMS", "s", "0")
-    assert reply == [[b"s", [[b"0-1", [b"n", b"0"]]]]]
+    assert reply == [[b"s", [[b"0-1", [b"n", b"0" * 2000]]]]]
 
 
 @pytest.mark.parametrize("name", ["GET", "GETDEL"])
-def test_a_transaction_never_reports_an_applied_write_as_refused(name: str) -> None:
-    harness = Harness()
+def test_a_stored_value_is_returned_without_room_for_a_copy(name: str) -> None:
+    harness, value = Harness(), b"x" * (9 * MIB)
     client = harness.connect()
-    assert client.ask("SET", "k", b"x" * (2 * MIB)) == OK
-    with budget_of(harness.connect(), MIB):
-        replies = client.pipeline("MULTI", f"{name} k", "SET after 1", "EXEC")
-    assert harness.connect().ask("EXISTS", "k", "after") == (2 if name == "GET" else 1)
-    if name == "GET":
-        assert names_the_limit(replies[-1][0]) and replies[-1][1] == OK and not client.is_closed
-    else:
-        assert client.is_closed and not any(isinstance(reply, list) for reply in replies)
-
-
-def test_a_write_whose_reply_does_not_fit_closes_a_connection_without_other_output() -> None:
-    harness = Harness()
-    client = harness.connect()
-    assert client.ask("SET", "k", b"x" * (5 * MIB)) == OK
-    with budget_of(harness.connect(), MIB, 10 * MIB):
-        assert client.pipeline("GETDEL k") == []
-    assert client.is_closed and harness.connect().ask("EXISTS", "k") == 0
+    assert client.ask("MSET", "alone", value, "queued", value) == OK
+    limit_memory(harness, spare_bytes=MIB)
+    assert client.pipeline("MULTI", f"{name} queued", "SET after 1", "EXEC")[-1] == [value, OK]
+    assert client.ask(name, "alone") == value
 
 
 @pytest.mark.parametrize("how", ["FUNCTION LOAD", "FUNCTION RESTORE", "full sync"])

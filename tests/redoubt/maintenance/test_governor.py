@@ -205,7 +205,7 @@ def test_a_large_value_stays_readable_when_the_dataset_and_its_gaps_fill_the_bud
     assert client.ask("LRANGE", "list", 0, -1) == [VALUE] * 30
     process.fixed -= 2 << 20
     stalled_reader(harness, client, 2 << 20)
-    process.fixed += LEVELS.work - process.unreclaimable_bytes()
+    process.fixed += LEVELS.reads - process.unreclaimable_bytes()
     assert b"the reply does not fit" in client.ask("LRANGE", "list", 0, -1).text
 
 
@@ -340,10 +340,11 @@ def test_a_write_of_known_size_is_refused_before_it_changes_anything(words):
         client.ask("RPUSH", "list", element), client.ask("SADD", "set", element)
         client.ask("ZADD", "sorted", 1, element), client.ask("XADD", "stream", "*", "a", element)
     client.ask("XGROUP", "CREATE", "stream", "group", 0)
-    process.fixed = LEVELS.work - used_memory(harness.node.state.keyspaces)
+    process.fixed = LEVELS.reads - used_memory(harness.node.state.keyspaces)
     changes = harness.node.state.keyspaces[0].changes
+    work = b"reply" if "POP" in words[0] else b"command"
     assert client.ask(*words) == ErrorReply(
-        b"OOM the command does not fit in the memory limit (%d bytes)" % LIMIT
+        b"OOM the %b does not fit in the memory limit (%d bytes)" % (work, LIMIT)
     )
     assert harness.node.state.keyspaces[0].changes == changes
     process.cgroup_limit = 0
@@ -367,7 +368,7 @@ def test_an_oversized_request_is_dropped_as_it_arrives_and_breaks_its_transactio
 def test_a_transaction_that_would_cross_the_limit_changes_nothing():
     _, _, client = server()
     client.ask("MULTI")
-    for number in range(600):
+    for number in range(800):
         client.ask("SET", number, VALUE)
     client.harness.advance(100)
     assert b"does not fit in the memory limit" in client.ask("EXEC").text
@@ -378,8 +379,8 @@ def test_a_transaction_that_would_cross_the_limit_changes_nothing():
 def test_the_limit_stops_a_script_that_has_already_written(call):
     harness, _, client = server("--maxmemory", "8mb")
     script = f"local r for i = 1, 3000 do r = redis.{call}('SET', i, ARGV[1]) end return r"
-    assert client.ask("EVAL", script, 0, VALUE).text.startswith(b"OOM the script does not fit")
-    assert 8 << 20 < used_memory(harness.node.state.keyspaces) < LEVELS.critical
+    assert b"was stopped after it had written" in client.ask("EVAL", script, 0, VALUE).text
+    assert abs(used_memory(harness.node.state.keyspaces) - LEVELS.critical) < LEVELS.step
 
 
 def test_a_script_cannot_allocate_more_than_the_process_has_left():
@@ -452,10 +453,12 @@ def test_writers_wait_for_a_snapshot_to_end_instead_of_evicting():
 
 
 def test_a_reply_that_only_refers_to_values_must_fit_before_a_script_gets_its_copy():
-    _, _, client = server()
-    client.ask("HSET", "hash", *[word for number in range(600) for word in (number, VALUE)])
+    harness, process, client = server()
+    process.held_by = harness.node.state.scripting.scripts.lua.memory_bytes
+    for number in range(800):
+        client.ask("HSET", "hash", number, b"%d" % number + VALUE)
     reply = client.ask("EVAL", "return redis.pcall('HVALS', 'hash')", 0)
-    assert reply.text.startswith(b"OOM the reply does not fit")
+    assert reply.text.startswith(b"OOM the script does not fit")
 
 
 def test_a_pass_that_missed_the_latest_gaps_is_repeated_before_any_key_is_evicted():
@@ -561,3 +564,15 @@ def test_no_key_is_evicted_for_the_buffers_of_a_client_that_was_just_disconnecte
     process.fixed = 0
     harness.advance(500)
     assert reader.is_closed and client.ask("DBSIZE") == 300
+
+
+def test_a_replica_applies_the_evictions_that_a_lower_limit_causes():
+    network, master, replica = pair("--maxmemory", "10mb", "--maxmemory-policy", "allkeys-lru")
+    govern(master), govern(replica)
+    client = master.connect()
+    write(network.run, client, range(1000))
+    replica.connect().ask("CONFIG", "SET", "memory-limit", LIMIT // 2)
+    for _ in range(30):
+        network.run(100)
+        assert not replica.node.state.replication.link.session.is_paused
+    assert 500 < client.ask("DBSIZE") < 700 and dataset(replica) == dataset(master)

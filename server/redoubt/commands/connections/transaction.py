@@ -5,7 +5,7 @@ therefore repeats only two checks per command: ACL permissions, and whether the 
 
 All changes propagate as one unit, which replicas apply atomically. Clients that are blocked on keys are
 served afterwards. If a queued command writes a file, EXEC replies when the file is durable
-(`redoubt.clients.deferred_replies`).
+(`redoubt.clients.deferred_replies`). `redoubt.dispatch.atomic_unit` has the rules for the hard memory limit.
 
 Reference: "Transactions" in the Redis documentation.
 """
@@ -18,14 +18,14 @@ from redoubt.access.check import DENIED_CHANNEL, DENIED_COMMAND, DENIED_DATABASE
 from redoubt.clients import blocking, permissions, tracking, watches
 from redoubt.clients.permissions import IN_MULTI
 from redoubt.clients.replies import count_error
-from redoubt.clients.transaction import end_transaction
+from redoubt.clients.transaction import aborted, end_transaction
 from redoubt.command_table.declare import (
     ALLOW_BUSY,
     FAST,
     LOADING,
     NOSCRIPT,
-    READONLY,
     RO,
+    SKIP_MONITOR,
     SKIP_SLOWLOG,
     STALE,
     TRANSACTIONS,
@@ -33,11 +33,13 @@ from redoubt.command_table.declare import (
     Row,
     command,
 )
-from redoubt.command_table.gates import GATE_ACL, GATE_MULTI, GATE_REPLICA, GATE_TRACKING
-from redoubt.commands.reply_size import REPLY_BYTES_UNCHECKED, check_reply_size, size_of
+from redoubt.command_table.gates import GATE_ACL, GATE_MEMORY, GATE_MULTI, GATE_REPLICA, GATE_TRACKING
+from redoubt.commands.reply_size import REPLY_BYTES_UNCHECKED, check_repetition, size_of
+from redoubt.dispatch import atomic_unit
 from redoubt.dispatch.admission import READ_ONLY
-from redoubt.hooks.memory import NoRoom
-from redoubt.resp.replies import NO_REPLY, NULL_ARRAY, OK, CommandError, ErrorReply, Reply
+from redoubt.hooks.memory import UNCHECKED_BYTES
+from redoubt.resp.encoder import encode_items
+from redoubt.resp.replies import NO_REPLY, NULL_ARRAY, OK, CommandError, ErrorReply, Pieces, Reply
 from redoubt.state.clients import Transaction
 from redoubt.state.server import ExecReplies
 
@@ -55,6 +57,7 @@ DENIALS: Final = {
     DENIED_KEY: b"no permission to touch the specified keys",
     DENIED_CHANNEL: b"no permission to access one of the channels used as arguments to the command",
 }
+FINISHED_CALL: Final[list[bytes]] = []
 CONTROL_FLAGS: Final = NOSCRIPT | LOADING | STALE | ALLOW_BUSY | UNQUEUED
 
 
@@ -86,50 +89,93 @@ def execute(ctx: Session, argv: list[bytes]) -> Reply:
     transaction = ctx.transaction
     if transaction is None:
         return NO_EXEC
+    runs_script = transaction.flags & SKIP_MONITOR != 0
+    is_full = runs_script and ctx.gates & GATE_MEMORY != 0 and not ctx.state.maintenance.has_room()
     has_changed = watches.has_changed(ctx)
     end_transaction(ctx)
     if transaction.is_broken:
         return BROKEN
     if has_changed:
         return NULL_ARRAY
-    dispatcher = ctx.state.dispatcher
+    dispatcher, unit = ctx.state.dispatcher, ctx.state.memory.unit
     exec_replies = ExecReplies()
-    size, size_max = 0, REPLY_BYTES_UNCHECKED
-    is_reply_lost = False
+    last_call = transaction.calls[-1] if transaction.calls else None
     dispatcher.begin_unit()
+    unit.began_full = is_full
     ctx.is_atomic = True
     ctx.state.blocking.exec_replies = exec_replies
     try:
-        for index, row in enumerate(transaction.rows):
-            call = transaction.calls[index]
-            refusal = _refusal(ctx, row, call)
-            reply = dispatcher.call_admitted(ctx, row, call) if refusal is None else refusal
-            size += size_of(reply)
-            if size > size_max and reply is not NO_REPLY:
-                try:
-                    size_max = check_reply_size(ctx, size)
-                except CommandError as error:
-                    size -= size_of(reply)
-                    reply = ErrorReply(error.text)
-                    is_reply_lost |= isinstance(error, NoRoom) and not row.flags & READONLY
-            if isinstance(reply, ErrorReply):
-                count_error(ctx.state, reply)
-            if reply is not NO_REPLY:
-                exec_replies.replies.append(reply)
+        _run_queued(ctx, transaction, exec_replies)
+        if unit.failure is not None and not unit.has_written:
+            return aborted(unit.failure)
     finally:
         ctx.is_atomic = False
         ctx.state.blocking.exec_replies = None
         dispatcher.end_unit()
-    if transaction.calls:
-        dispatcher.last_queued = transaction.calls[-1]
+    dispatcher.last_queued = last_call
     ctx.state.statistics.commands_processed += len(transaction.rows)
-    if is_reply_lost:  # An OOM error would say that a write has changed nothing.
-        ctx.state.statistics.output_limit_disconnections += 1
-        ctx.state.close(ctx)
     if exec_replies.missing:
         blocking.block(ctx, exec_replies)
         return NO_REPLY
     return exec_replies.replies
+
+
+def _run_queued(ctx: Session, transaction: Transaction, exec_replies: ExecReplies) -> None:
+    """Run and free the queued commands. Their replies are encoded in portions, like any long reply."""
+    state, replies = ctx.state, exec_replies.replies
+    size, size_max = 0, REPLY_BYTES_UNCHECKED
+    encoded_count = encoded_size = 0
+    for index, row in enumerate(transaction.rows):
+        reply = _run_one(ctx, row, transaction.calls[index])
+        transaction.calls[index] = FINISHED_CALL
+        if state.memory.unit.failure is not None:
+            replies.extend([_shared(state.memory.unit.failure)] * (len(transaction.rows) - index))
+            count_error(state, state.memory.unit.failure)
+            return
+        if reply is NO_REPLY:
+            continue
+        size += size_of(reply)
+        if size > size_max:
+            try:
+                size_max = check_repetition(ctx, size)
+            except CommandError as error:
+                size -= size_of(reply)
+                reply = ErrorReply(error.text)
+        if isinstance(reply, ErrorReply):
+            count_error(state, reply)
+        replies.append(reply)
+        if size - encoded_size > REPLY_BYTES_UNCHECKED:
+            if not exec_replies.missing:
+                _encode_from(replies, encoded_count, ctx.resp)
+            encoded_count, encoded_size = len(replies), size
+            if index + 1 < len(transaction.rows) and ctx.is_refusable():
+                atomic_unit.fits(state, 2 * UNCHECKED_BYTES, "the reply")
+
+
+def _run_one(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
+    is_limited = ctx.state.memory.limit_bytes != 0
+    refusal = _refusal(ctx, row, argv)
+    if refusal is None and is_limited:
+        refusal = atomic_unit.before_command(ctx, row, argv)
+    if refusal is not None:
+        return refusal
+    reply = ctx.state.dispatcher.call_admitted(ctx, row, argv)
+    return atomic_unit.after_command(ctx, row, reply) if is_limited else reply
+
+
+def _shared(error: ErrorReply) -> Pieces:
+    """Encode an error once, for any number of commands that did not run."""
+    pieces: list[bytes] = []
+    return Pieces(pieces, encode_items([error], 2, pieces))
+
+
+def _encode_from(replies: list[Reply], first: int, resp: int) -> None:
+    """Encode the latest replies into the place of the first. NO_REPLY keeps the length, and has no bytes."""
+    pieces: list[bytes] = []
+    portion = replies[first:]
+    for index in range(first, len(replies)):
+        replies[index] = NO_REPLY
+    replies[first] = Pieces(pieces, encode_items(portion, resp, pieces))
 
 
 def _refusal(ctx: Session, row: Row, argv: list[bytes]) -> ErrorReply | None:

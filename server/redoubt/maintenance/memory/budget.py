@@ -3,7 +3,10 @@
 A measurement reads /proc and takes about 3 us. It runs at each tick, for each request to the budget, and
 after a certain amount of input. That amount shrinks as memory nears the limit.
 
-`redoubt.maintenance.memory.governor` subclasses `Budget`, and adds what the server does under pressure.
+Before the budget refuses a command, it returns free pages and compacts the heap. For a write, and for a unit
+that has written, it also sheds the memory of holders and other clients.
+
+`redoubt.maintenance.memory.governor` subclasses `Budget`, and adds what the server does between commands.
 """
 
 from __future__ import annotations
@@ -11,11 +14,20 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients.shedding import shed_clients, sheddable_bytes
 from redoubt.data.keyspace.memory import used_memory
-from redoubt.hooks.memory import SHED_READERS, UNCHECKED_BYTES, UNLIMITED_BYTES, MemoryBudget, NoRoom
+from redoubt.hooks.memory import (
+    SHED_BUFFERS,
+    SHED_CACHES,
+    SHED_READERS,
+    UNCHECKED_BYTES,
+    UNGUARDED,
+    UNLIMITED_BYTES,
+    MemoryBudget,
+    NoRoom,
+)
 from redoubt.maintenance.memory.levels import Levels
 from redoubt.maintenance.memory.reclaim import release_steps
-from redoubt.resp.replies import CommandError
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
@@ -34,6 +46,12 @@ class Budget(MemoryBudget):
         self.state = state
         self.clock_us = clock_us
         self.levels = Levels(0)
+        # `Levels.critical`, except after the limit was lowered below the memory in use. It then follows
+        # that memory down at the distance of a margin. The process can only shrink by compacting and, as a
+        # replica, by applying its master's evictions, so neither may stop.
+        self.stop_level = 0
+        # What the running unit may write before the next measurement.
+        self._unit_bytes_left = 0
 
     def measure(self) -> int:
         """Return the real memory, including reservations, and update everything that follows from it."""
@@ -43,7 +61,10 @@ class Budget(MemoryBudget):
         taken = self.real_bytes + self.reserved_bytes
         self.is_tight = taken > levels.work
         self.is_overfull = taken > levels.overfull
+        self.stop_level = max(levels.critical, min(self.stop_level, taken + levels.margin))
+        self.is_critical = taken > self.stop_level
         self.unmeasured_bytes_left = max(levels.writes - taken, levels.margin) // AMPLIFICATION_MAX
+        self._unit_bytes_left = self.unmeasured_bytes_left
         return taken
 
     def available_bytes(self) -> int:
@@ -58,76 +79,129 @@ class Budget(MemoryBudget):
         )
 
     def require(self, size_bytes: int, work: str) -> None:
-        if self.limit_bytes and size_bytes > UNCHECKED_BYTES and size_bytes > self._work_room():
-            self.release_now()
-            missing_bytes = size_bytes - self._work_room()
-            if missing_bytes > 0:
-                raise NoRoom(self.refusal(work).text, missing_bytes)
+        if self.limit_bytes and size_bytes > UNCHECKED_BYTES:
+            taken_max = self.ceiling(self.levels.reads) - size_bytes
+            if self.measure() > taken_max:
+                self.release_now()
+                if self.measure() > taken_max:
+                    raise self.refusal(work)
         self.unmeasured_bytes_left -= size_bytes
 
     def require_for_command(self, size_bytes: int, work: str) -> None:
-        # While writes wait, the end of a pass would shed memory, which must happen between commands.
-        is_checked = self.limit_bytes > 0 and size_bytes > UNCHECKED_BYTES and not self.holds_writes
-        if is_checked and self._work_room() < size_bytes < self.levels.work:
-            self.reclaim_now()
-        self.require(size_bytes, work)
+        if self.limit_bytes and size_bytes > UNCHECKED_BYTES:
+            taken_max = self.ceiling(self.levels.reads) - size_bytes
+            if not self._shrink_to(taken_max, self.unit.has_written, 0):
+                raise self.refusal(work)
+        self.unmeasured_bytes_left -= size_bytes
 
-    def require_growth(self, size_bytes: int) -> None:
-        if not self.fits_growth(size_bytes):
-            raise self.growth_refusal(size_bytes)
-
-    def fits_growth(self, size_bytes: int) -> bool:
+    def fits_growth(self, size_bytes: int, writer_id: int = 0) -> bool:
         if not self.limit_bytes:
             return True
-        if size_bytes <= UNCHECKED_BYTES:
-            self.unmeasured_bytes_left -= size_bytes
-            if self.unmeasured_bytes_left < 0:
-                self.measure()
-                self.unmeasured_bytes_left = -1  # The next chance to call `check` must not be missed.
-            return not self.is_overfull
-        if self.growth_room() < size_bytes < self.levels.writes:
-            self.reclaim_now()
+        if size_bytes > UNCHECKED_BYTES:
+            return self._make_room(size_bytes, self.levels.writes, writer_id)
+        if self.unit.is_running:
+            return self.fits_next_write(size_bytes)
         self.unmeasured_bytes_left -= size_bytes
-        return size_bytes <= self.growth_room()
+        if self.unmeasured_bytes_left < 0:
+            self.measure()
+            self.unmeasured_bytes_left = -1  # The next chance to call `check` must not be missed.
+        return not self.is_overfull
+
+    def fits_next_write(self, size_bytes: int) -> bool:
+        self.unmeasured_bytes_left -= size_bytes
+        self._unit_bytes_left -= size_bytes
+        if self._unit_bytes_left >= 0 and not self.is_overfull:
+            return True
+        # The arguments are already in memory. A command that copies a large argument asks for itself.
+        return self._make_room(min(size_bytes, UNCHECKED_BYTES), self.levels.overfull, 0)
+
+    def growth_room(self) -> int:
+        if not self.limit_bytes:
+            return UNLIMITED_BYTES
+        return self.ceiling(self.levels.writes) - max(self.measure(), self._promised_bytes())
+
+    def ceiling(self, level: int) -> int:
+        """Return the level of the running work. Only an imminent kill stops a unit that has written."""
+        return self.stop_level if self.unit.has_written else level
 
     def reserve(self, size_bytes: int) -> None:
         self.reserved_bytes += size_bytes
         self.update_guard()
 
     def update_guard(self) -> None:
-        self.state.process.guard(self, max(self._work_level() - self.reserved_bytes, 0))
+        self._guard_at(self.levels.reads)
 
-    def fits_copy(self, size_bytes: int) -> bool:
-        return self.measure() - self.unwritten_bytes + size_bytes <= self.levels.overfull
+    def prepare_retry(self, attempts: int, must_finish: bool) -> bool:
+        if attempts == 1:  # The guard cannot tell gaps from used memory.
+            self.release_now()
+            self.compact_now()
+        elif must_finish and attempts == 2 and self.shed(UNLIMITED_BYTES, 0):  # The need is unknown.
+            self.release_now()
+        else:
+            return False
+        if must_finish:
+            self._guard_at(self.stop_level)
+        return True
 
-    def refusal(self, work: str) -> CommandError:
+    def refusal(self, work: str) -> NoRoom:
         self.state.statistics.limit_refusals += 1
-        return CommandError(
+        self.unit.was_refused = True
+        return NoRoom(
             b"OOM %b does not fit in the memory limit (%d bytes)" % (work.encode(), self.limit_bytes)
         )
 
-    def _work_room(self) -> int:
-        taken = self.measure()
-        return self._work_level() - taken
+    def _guard_at(self, level: int) -> None:
+        self.state.process.guard(self, max(level - self.reserved_bytes, 0))
 
-    def _work_level(self) -> int:
-        """Return the level up to which one command may allocate, according to the latest measurement.
+    # Making room.
 
-        The dataset and its gaps may rest above `Levels.work` for good. All readers together then still get up
-        to one margin, or no large value could be read again.
-        """
-        levels = self.levels
-        if self.real_bytes + levels.margin <= levels.work:
-            return levels.work
-        readers = self.state.client_bytes + sum([each.held_bytes() for each in self.holders[SHED_READERS]])
-        return max(levels.work, min(self.real_bytes - readers + levels.margin, levels.short))
+    def _promised_bytes(self) -> int:
+        """Return the size of the data. A new Bloom filter becomes real memory only as it is written."""
+        return used_memory(self.state.keyspaces) + self.reserved_bytes
 
-    def growth_room(self) -> int:
-        if not self.limit_bytes:
-            return UNLIMITED_BYTES
-        # A new Bloom filter counts as data at once, but becomes real memory only as its pages are written.
-        promised = used_memory(self.state.keyspaces) + self.reserved_bytes
-        return self.levels.writes - max(self.measure(), promised)
+    def _make_room(self, size_bytes: int, level: int, writer_id: int) -> bool:
+        taken_max = self.ceiling(level) - size_bytes
+        fits = self._promised_bytes() <= taken_max and self._shrink_to(taken_max, True, writer_id)
+        self.unmeasured_bytes_left = -1  # `check` must see the result of the write.
+        return fits
+
+    def _shrink_to(self, taken_max: int, may_shed: bool, spared_id: int) -> bool:
+        """Free memory, the cheapest first, until at most `taken_max` is taken. Return whether that worked."""
+        if self.measure() <= taken_max:
+            return True
+        if taken_max < 0:
+            return False
+        guard_state, self.guard_state = self.guard_state, UNGUARDED  # No step may be stopped halfway.
+        self.release_now()
+        if self.measure() > taken_max:
+            self.compact_now()
+        # Nobody loses anything for work that cannot fit anyway. A buffer can refer to stored values, so
+        # shedding may free less than it promises.
+        while may_shed and 0 < self.measure() - taken_max <= self._sheddable_bytes(spared_id):
+            may_shed = self.shed(self.measure() - taken_max + self.levels.step, spared_id) > 0
+            self.release_now()
+        self.guard_state = guard_state
+        return self.measure() <= taken_max
+
+    def _sheddable_bytes(self, spared_id: int) -> int:
+        return self.held_bytes() + sheddable_bytes(self.state, True, spared_id)
+
+    def shed(self, wanted_bytes: int, spared_id: int) -> int:
+        """Take memory from the holders and the clients, the least valuable first. Return the amount."""
+        shed_bytes = 0
+        for order in (SHED_CACHES, SHED_READERS, SHED_BUFFERS):
+            for holder in self.holders[order]:
+                held = holder.held_bytes()
+                if held and shed_bytes < wanted_bytes:
+                    holder.shed(wanted_bytes - shed_bytes)
+                    shed_bytes += held - holder.held_bytes()
+            if order == SHED_READERS:
+                shed_bytes += shed_clients(self.state, wanted_bytes - shed_bytes, True, spared_id)
+        return shed_bytes
+
+    def compact_now(self) -> None:
+        """Compact the heap for the running command, and block the server meanwhile."""
+        raise AssertionError
 
     def release_now(self) -> None:
         """Return free pages to the system. Nothing moves, so this may run in the middle of any command."""

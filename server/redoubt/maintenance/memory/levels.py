@@ -1,7 +1,7 @@
 """The levels of real memory at which the server acts, as distances below the hard limit.
 
 Each action has room to take effect before the next level. Writes have a higher level than reads, which is why
-a read cannot push the server into eviction.
+a read cannot push the server into eviction. All thresholds of the budget and the governor are defined here.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ MARGIN_SHARE: Final = 40
 MARGIN_BYTES_MIN: Final = 8 << 20
 # In a tiny container, the minimum would leave nothing for data.
 MARGIN_SHARE_MIN: Final = 16
+STEPS_PER_MARGIN: Final = 4
 
 
 class Levels:
@@ -22,15 +23,18 @@ class Levels:
     def __init__(self, limit_bytes: int) -> None:
         margin = min(max(limit_bytes // MARGIN_SHARE, MARGIN_BYTES_MIN), limit_bytes // MARGIN_SHARE_MIN)
         self.margin = margin
-        # Even work that cannot be refused stops: a replica no longer applies its master's writes.
+        # The smallest amount that is worth an action, and the distance that keeps an action from repeating.
+        self.step = max(margin // STEPS_PER_MARGIN, 1)
+        # A kill is imminent, so even work that cannot be refused stops: a transaction or a script that has
+        # written, and a replica that applies its master's writes.
         self.critical = limit_bytes - margin
         # Clients with large buffers are disconnected at once, and commands such as EXPIRE are refused too.
         self.overfull = limit_bytes - 3 * margin // 2
         # Writes wait for memory to be reclaimed. If none can be, the server evicts keys or refuses writes.
         self.writes = limit_bytes - 2 * margin
-        # A pass that ends above this has not made enough room for waiting writes. No read may go beyond it.
-        self.short = self.writes - margin // 4
-        # Work outside the dataset waits or fails.
+        # Replies, queries and scripts fail. Memory that stays above this level is therefore not a reader's.
+        self.reads = self.writes - self.step
+        # Background work waits, and buffers stop growing.
         self.work = limit_bytes - 3 * margin
         # The server reclaims memory eagerly, and also between the commands of a pipeline.
         self.reclaim = limit_bytes - 6 * margin

@@ -42,6 +42,8 @@ class Reclaim:
         self.spent_us = 0
         # Set while values move. Clearing it ends the walk early, which returns the gain so far.
         self.is_compacting = False
+        # Set while writers or a command wait for the pass.
+        self.is_urgent = False
         self._steps = self._all_steps()
 
     def run_slice(self) -> bool:
@@ -58,11 +60,11 @@ class Reclaim:
         return has_more
 
     def _all_steps(self) -> Iterator[None]:
-        while self.state.memory.holds_writes and self.state.search.free_step():
+        while self.is_urgent and self.state.search.free_step():
             yield
         yield from release_steps(self.state, self.clock_us)
         yield from self._compact_heap()
-        while self.state.memory.holds_writes and self.state.graph_builder.hurry_compactions():
+        while self.is_urgent and self.state.graph_builder.hurry_compactions():
             yield
 
     def _compact_heap(self) -> Iterator[None]:

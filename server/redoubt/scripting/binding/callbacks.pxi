@@ -53,6 +53,19 @@ cdef void ask_for_tick(lua_State *L) noexcept with gil:
         interpreter.halt(error)
 
 
+cdef void ask_for_memory(lua_State *L, size_t size) noexcept with gil:
+    cdef Interpreter interpreter = <Interpreter>sandbox_of(L).interpreter
+    try:
+        if interpreter.ask_budget is not None:
+            interpreter.ask_budget(size, True)
+    except BaseException as error:
+        interpreter.halt(error)
+
+
+cdef void on_limit(lua_State *L, size_t size) noexcept nogil:
+    ask_for_memory(L, size)
+
+
 cdef void raise_halt(lua_State *L) noexcept nogil:
     """Raise an error that skips error handlers. If the script catches it, the next step raises it again."""
     global steps_left

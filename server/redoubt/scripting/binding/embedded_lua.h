@@ -24,6 +24,7 @@ typedef struct {
     size_t memory_max; /* 0 means unlimited. */
     int is_limit_reached;
     void (*tick)(struct lua_State *);
+    void (*extend)(struct lua_State *, size_t); /* May raise `memory_max`. Never enters Lua. */
 } Limits;
 
 #define limits_of(L) ((Limits *)G(L)->ud)
@@ -37,10 +38,10 @@ static long steps_left;
     (__builtin_expect(--steps_left < 0, 0) ? (L->savedpc = (pc), limits_of(L)->tick(L)) : (void)0)
 
 /* Outside a protected call an error would end the process. Lua allocates only error messages there. */
+#define is_beyond(L, bytes) (limits_of(L)->memory_max && G(L)->totalbytes + (bytes) > limits_of(L)->memory_max)
 #define REDOUBT_GROW(L, bytes) do { \
-    Limits *limits = limits_of(L); \
-    if (limits->memory_max && G(L)->totalbytes + (bytes) > limits->memory_max && L->errorJmp) { \
-        limits->is_limit_reached = 1; \
+    if (is_beyond(L, bytes) && L->errorJmp && (limits_of(L)->extend(L, bytes), is_beyond(L, bytes))) { \
+        limits_of(L)->is_limit_reached = 1; \
         luaD_throw(L, LUA_ERRMEM); \
     } \
     steps_left -= (bytes) >> 8; \

@@ -30,6 +30,7 @@ cdef extern from "binding/embedded_lua.h" nogil:
         size_t memory_max
         bint is_limit_reached
         void (*tick)(lua_State *L) noexcept nogil
+        void (*extend)(lua_State *L, size_t size) noexcept nogil
 
     enum:
         LUA_TNONE, LUA_TNIL, LUA_TBOOLEAN, LUA_TLIGHTUSERDATA, LUA_TNUMBER, LUA_TSTRING, LUA_TTABLE
@@ -42,6 +43,7 @@ cdef extern from "binding/embedded_lua.h" nogil:
     lua_State *lua_newstate(lua_Alloc allocate, void *data)
     void lua_close(lua_State *L)
     int lua_gettop(lua_State *L)
+    size_t lua_objlen(lua_State *L, int index)
     void lua_settop(lua_State *L, int index)
     void lua_pop(lua_State *L, int count)
     void lua_insert(lua_State *L, int index)

@@ -1,5 +1,7 @@
 # Converts an encoded reply to the value that redis.call returns.
 #
+# A long reply arrives in pieces (`redoubt.resp.reply_types.Pieces`), each of which is freed when it is read.
+#
 # Source: "RESP2 to Lua type conversion" and "RESP3 to Lua type conversion" in the Redis documentation.
 
 
@@ -17,6 +19,38 @@ cdef void push_error(lua_State *L, const char *text, size_t length, bint is_coun
     if is_counted:
         lua_pushboolean(L, True)
         store_interned(L, -2, names.is_counted)
+
+
+cdef void next_piece(lua_State *L, Input *source) noexcept with gil:
+    """Replace the piece that has been read. The input stays empty if no piece is left."""
+    cdef Interpreter interpreter = <Interpreter>sandbox_of(L).interpreter
+    while source.at == source.end and interpreter.later_pieces:
+        interpreter.answer_text = <bytes>interpreter.later_pieces.pop()
+        source.at = PyBytes_AS_STRING(interpreter.answer_text)
+        source.end = source.at + PyBytes_GET_SIZE(interpreter.answer_text)
+
+
+cdef inline size_t readable_bytes(lua_State *L, Input *source) noexcept nogil:
+    if source.at == source.end:
+        next_piece(L, source)
+    return source.end - source.at
+
+
+cdef inline void push_bulk(lua_State *L, Input *source, size_t length) noexcept nogil:
+    cdef Buffer *buffer
+    cdef size_t size
+    if length <= readable_bytes(L, source):
+        unpack_string(L, source, length)
+    else:
+        buffer = empty_buffer(L)
+        reserve(L, buffer, length)
+        while buffer.length < length:
+            size = min(max(readable_bytes(L, source), <size_t>1), length - buffer.length)
+            add_text(L, buffer, take(L, source, size), size)
+        push_buffer(L, buffer)
+        resize_buffer(L, buffer, 0)
+    readable_bytes(L, source)
+    take(L, source, 2)
 
 
 cdef inline int64_t take_count(lua_State *L, Input *source) noexcept nogil:
@@ -86,6 +120,7 @@ cdef void push_collection(lua_State *L, Input *source, char kind, int64_t count)
 
 
 cdef void push_reply(lua_State *L, Input *source) noexcept nogil:
+    readable_bytes(L, source)
     cdef char kind = take(L, source, 1)[0]
     cdef int64_t count
     if kind not in b"$:*%~>=":
@@ -97,7 +132,7 @@ cdef void push_reply(lua_State *L, Input *source) noexcept nogil:
     elif count < 0:
         lua_pushboolean(L, False)
     elif kind == c"$":
-        lua_pushlstring(L, take(L, source, <uint64_t>count + 2), count)
+        push_bulk(L, source, count)
     elif kind == c"=":
         push_verbatim(L, source, count)
     else:

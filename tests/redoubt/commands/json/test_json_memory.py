@@ -12,8 +12,8 @@ from tests.redoubt.replication.network import pair
 from tests.redoubt.traced_memory import budget_of, names_the_limit
 
 MIB = 1 << 20
-# The margin between reads and writes.
-WRITE_BYTES = 8 * MIB
+# The distance between the levels of reads and writes.
+WRITE_BYTES = 2 * MIB
 LONG = json.dumps("x" * 100_000)
 DOCUMENT = json.dumps(
     {"texts": ["x" * 1000] * 400, "numbers": [10] * 15_000, "lists": [[]] * 400, "objects": [{}] * 400}
@@ -55,9 +55,9 @@ def test_a_filter_is_refused_before_it_crosses_the_budget(path):
         assert names_the_limit(client.ask("JSON.TYPE", "k", path))
 
 
-def test_the_only_reader_may_exceed_a_small_budget_but_stays_below_the_level_for_writes():
+def test_a_read_may_use_its_whole_budget():
     client = with_document()
-    with budget_of(client, 0, WRITE_BYTES - MIB, has_readers=False):
+    with budget_of(client, 6 * MIB, MIB):
         assert len(client.ask("JSON.MGET", *["k"] * 4, "$")) == 4
         assert names_the_limit(client.ask("JSON.MGET", *["k"] * 30, "$"))
 
@@ -96,7 +96,7 @@ def test_a_write_that_multiplies_its_value_is_refused_before_any_change(words, l
     client = with_document(*([] if limit == "hard" else ["--maxmemory", "10mb", "--maxmemory-policy", limit]))
     digest = client.ask("DEBUG", "DIGEST")
     if limit == "hard":
-        with budget_of(client, MIB, WRITE_BYTES):
+        with budget_of(client, 7 * MIB, WRITE_BYTES):
             assert names_the_limit(client.ask(*words))
     else:
         assert client.ask(*words).text.endswith(b"exceeds maxmemory (10485760 bytes)")
@@ -126,6 +126,6 @@ def test_the_growth_of_all_documents_of_a_command_counts():
 )
 def test_parsing_is_refused_before_it_crosses_the_budget(text):
     client = Harness().connect()
-    with budget_of(client, 0, 2 * WRITE_BYTES):
+    with budget_of(client, 6 * MIB, 10 * MIB):
         assert names_the_limit(client.ask("JSON.SET", "k", "$", text))
     assert client.ask("DBSIZE") == 0

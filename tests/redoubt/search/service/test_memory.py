@@ -116,7 +116,7 @@ def test_one_row_and_a_query_in_a_transaction_stay_within_the_budget() -> None:
     with budget_of(client, 3 * MIB):
         assert names_the_limit(client.run(f"FT.SEARCH items * RETURN 150 {COPIES}"))
         replies = client.pipeline("MULTI", f"FT.AGGREGATE items * LOAD 1 body {computed}", "EXEC")
-        assert names_the_limit(replies[-1][0])
+        assert replies[-1].text.startswith(b"EXECABORT") and b"memory limit" in replies[-1].text
 
 
 def test_a_document_that_is_larger_than_the_budget_is_not_copied() -> None:

@@ -27,7 +27,7 @@ def limited(memory, **fields):
 )
 def test_the_buffers_follow_the_limit(memory, limit_mib, backlog_mib, output_mib):
     world = limited(memory)
-    assert values(world, "memory-limit") == {str(limit_mib * MIB)}
+    assert values(world, "memory-limit") == values(world, "lua-memory-limit") == {str(limit_mib * MIB)}
     assert values(world, "repl-backlog-size") == {str(backlog_mib * MIB)}
     assert values(world, OUTPUT) == {f"replica {output_mib * MIB} 0 0"}
     written = world.objects["ConfigMap", "demo-config"]["data"]["redoubt.conf"]

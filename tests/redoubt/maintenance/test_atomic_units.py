@@ -1,0 +1,120 @@
+"""The hard memory limit refuses a transaction or a script before its first write, or lets it finish."""
+
+import pytest
+
+from redoubt.hooks.memory import SHED_CACHES
+from redoubt.resp.replies import OK
+from tests.redoubt.harness import Harness
+from tests.redoubt.maintenance.test_governor import LEVELS, Holder, field, server, stalled_reader
+from tests.redoubt.traced_memory import budget_of, names_the_limit
+
+EVENTS = [b"%05d" % number * 2000 for number in range(200)]
+STOPPED = b"was stopped after it had written"
+
+
+def with_events():
+    client = Harness().connect()
+    client.ask("RPUSH", "events", *EVENTS)
+    return client
+
+
+def run_unit(client, kind, *lines):
+    """Run the commands as a transaction, or in a script that ignores errors. Return the unit's reply."""
+    if kind == "transaction":
+        return client.pipeline("MULTI", *lines, "EXEC")[-1]
+    calls = ", ".join(f"redis.pcall({', '.join(map(repr, line.split()))})" for line in lines)
+    return client.ask("EVAL", f"return {{{calls}}}", 0)
+
+
+def leave(process, level, size_bytes):
+    process.fixed += level - size_bytes - process.unreclaimable_bytes()
+
+
+both_kinds = pytest.mark.parametrize("kind", ["transaction", "script"])
+
+
+@both_kinds
+@pytest.mark.parametrize("read", ["LRANGE events 0 -1", "LPOP events 200"])
+def test_nothing_is_deleted_after_a_refused_read(kind, read):
+    client = with_events()
+    with budget_of(client, 1 << 20):
+        reply = run_unit(client, kind, "LLEN events", read, "DEL events")
+    assert reply.text.startswith(b"EXECABORT" if kind == "transaction" else b"OOM")
+    assert b"OOM the reply does not fit" in reply.text
+    assert client.ask("LLEN", "events") == 200 and field(client, "memory_limit_stopped_units") == "0"
+
+
+@both_kinds
+def test_a_unit_that_has_written_gets_more_memory_than_a_single_command(kind):
+    client = with_events()
+    with budget_of(client, 1 << 20, 10 << 20):
+        assert run_unit(client, kind, "INCR n", "LRANGE events 0 -1", "INCR n") == [1, EVENTS, 2]
+    with budget_of(client, 1 << 20):
+        assert names_the_limit(client.ask("LRANGE", "events", 0, -1))
+
+
+@both_kinds
+def test_a_unit_that_has_written_takes_the_memory_of_caches_and_other_clients(kind):
+    harness, process, client = server("--maxmemory", "10mb")
+    reader, cache = stalled_reader(harness, client, 3 << 20), Holder(1 << 20)
+    harness.node.state.memory.add_holder(cache, SHED_CACHES)
+    leave(process, LEVELS.work, 0)
+    assert run_unit(client, kind, "INCR n", "SETRANGE big 5000000 x", "INCR n") == [1, 5_000_001, 2]
+    assert reader.is_closed and cache.size == 0
+
+
+@both_kinds
+def test_the_last_resort_runs_no_later_command_and_is_reported(kind, caplog):
+    _, _, client = server()
+    reply = run_unit(client, kind, "INCR n", "SETRANGE big 20000000 x", "DEL n")
+    if kind == "transaction":
+        assert reply == [1, reply[1], reply[1]]
+        reply = reply[1]
+    assert names_the_limit(reply) and STOPPED in reply.text
+    assert client.ask("MGET", "n", "big") == [b"1", None]
+    assert field(client, "memory_limit_stopped_units") == "1" and "Stopped a transaction" in caplog.text
+    assert run_unit(client, kind, "INCR n") == [2]
+
+
+def test_a_refused_script_ends_its_transaction():
+    _, _, client = server()
+    client.pipeline("SET n 1", "MULTI")
+    client.ask("EVAL", "return string.rep('x', 2e7)", 0)
+    assert client.pipeline("DEL n", "EXEC")[-1].text.startswith(b"EXECABORT")
+    assert client.ask("GET", "n") == b"1"
+
+
+def test_a_script_still_writes_after_its_transaction_has_exceeded_maxmemory():
+    client = Harness("--maxmemory", "1mb").connect()
+    client.pipeline("MULTI", "SETRANGE big 2000000 x")
+    client.ask("EVAL", "return redis.call('INCR', 'n')", 0)
+    assert client.ask("EXEC") == [2_000_001, 1]
+
+
+def test_a_script_may_use_more_than_its_first_allowance():
+    harness, process, client = server()
+    process.held_by = harness.node.state.scripting.scripts.lua.memory_bytes
+    script = "local rows = {} for i = 1, 40000 do rows[i] = {id = i, name = 'u' .. i} end return #rows"
+    assert client.ask("EVAL", script, 0) == 40_000
+
+
+def test_a_script_waits_with_the_other_writers_before_it_begins():
+    harness, process, client = server()
+    process.gaps, process.is_stuck = LEVELS.writes + 1, True
+    harness.advance(100)
+    assert client.pipeline("EVAL return(redis.call([[SET]],1,1)) 0") == []
+    process.is_stuck = False
+    harness.advance(100)
+    assert client.replies() == [OK]
+
+
+def test_the_receiver_of_popped_data_is_not_closed_and_no_key_is_evicted_for_it():
+    harness, process, client = server("--maxmemory-policy", "allkeys-lru")
+    client.ask("RPUSH", "events", *EVENTS), client.ask("SET", "other", 1)
+    receiver = harness.connect()
+    receiver.reads = False
+    receiver.pipeline("LPOP events 200")
+    receiver.session.sent_ms = harness.now_ms
+    leave(process, LEVELS.critical, LEVELS.step)
+    harness.advance(500)
+    assert not receiver.is_closed and client.ask("DBSIZE") == 1
