@@ -73,6 +73,9 @@ class MemoryHolder:
         """Free about `wanted_bytes`, or all that is held. A command may be waiting for the memory."""
         raise AssertionError
 
+    def trim(self, wanted_bytes: int) -> None:
+        """Like `shed`, for memory that nobody is using. Any command may take such memory, even a read."""
+
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class MemoryBudget:

@@ -137,6 +137,13 @@ class BufferBudget(MemoryHolder):
             backlog.shrink(kept)
         backlog.size_bytes_max = min(backlog.size_bytes_max, kept)
 
+    def trim(self, wanted_bytes: int) -> None:
+        """Shorten the backlog. Redis keeps its backlog within maxmemory, where it costs commands nothing."""
+        backlog = self.stream.backlog
+        if backlog is not None and not self.expects_replicas:
+            self.retain()
+            backlog.shrink(max(backlog.size_bytes - wanted_bytes, BUFFER_BYTES_MIN))
+
     def _idle_bytes(self) -> int:
         backlog = self.stream.backlog
         if backlog is None:

@@ -5,7 +5,8 @@ import pytest
 from redoubt.hooks.memory import SHED_CACHES
 from redoubt.resp.replies import OK
 from tests.redoubt.harness import Harness
-from tests.redoubt.maintenance.test_governor import LEVELS, Holder, field, server, stalled_reader
+from tests.redoubt.maintenance.test_governor import LEVELS, Holder, field, govern, server, stalled_reader
+from tests.redoubt.replication.network import pair
 from tests.redoubt.traced_memory import budget_of, names_the_limit
 
 EVENTS = [b"%05d" % number * 2000 for number in range(200)]
@@ -118,3 +119,16 @@ def test_the_receiver_of_popped_data_is_not_closed_and_no_key_is_evicted_for_it(
     leave(process, LEVELS.critical, LEVELS.step)
     harness.advance(500)
     assert not receiver.is_closed and client.ask("DBSIZE") == 1
+
+
+def test_a_read_takes_the_memory_of_a_backlog_that_no_replica_needs():
+    network, master, replica = pair("--repl-backlog-size", "4mb")
+    process, client = govern(master), master.connect()
+    for event in EVENTS * 2:
+        client.ask("RPUSH", "events", event)
+    network.run(200)
+    leave(process, LEVELS.reads, 0)
+    assert client.ask("LRANGE", "events", 0, 199) == EVENTS
+    client.ask("SET", "later", 1)
+    network.run(200)
+    assert replica.connect().ask("GET", "later") == b"1" and client.info("stats")["sync_full"] == "1"

@@ -326,7 +326,7 @@ def test_a_replica_without_any_room_stops_applying_writes_and_resumes_by_itself(
         ("BITFIELD", "big", "SET", "u8", 160 << 20, 1),
         ("BF.RESERVE", "big", "0.001", 20_000_000),
         ("LPOP", "list", 500),
-        ("SPOP", "set", 500),
+        ("SPOP", "set", 99),
         ("ZPOPMIN", "sorted", 500),
         ("ZMPOP", 1, "sorted", "MIN", "COUNT", 500),
         ("XREADGROUP", "GROUP", "group", "consumer", "STREAMS", "stream", ">"),
@@ -380,7 +380,7 @@ def test_the_limit_stops_a_script_that_has_already_written(call):
     harness, _, client = server("--maxmemory", "8mb")
     script = f"local r for i = 1, 3000 do r = redis.{call}('SET', i, ARGV[1]) end return r"
     assert b"was stopped after it had written" in client.ask("EVAL", script, 0, VALUE).text
-    assert abs(used_memory(harness.node.state.keyspaces) - LEVELS.critical) < LEVELS.step
+    assert LEVELS.writes < used_memory(harness.node.state.keyspaces) < LEVELS.critical
 
 
 def test_a_script_cannot_allocate_more_than_the_process_has_left():

@@ -3,8 +3,8 @@
 A measurement reads /proc and takes about 3 us. It runs at each tick, for each request to the budget, and
 after a certain amount of input. That amount shrinks as memory nears the limit.
 
-Before the budget refuses a command, it returns free pages and compacts the heap. For a write, and for a unit
-that has written, it also sheds the memory of holders and other clients.
+Before the budget refuses a command, it returns free pages, compacts the heap and shortens the backlog. For a
+write, and for a unit that has written, it also sheds the memory of holders and other clients.
 
 `redoubt.maintenance.memory.governor` subclasses `Budget`, and adds what the server does between commands.
 """
@@ -133,6 +133,7 @@ class Budget(MemoryBudget):
 
     def prepare_retry(self, attempts: int, must_finish: bool) -> bool:
         if attempts == 1:  # The guard cannot tell gaps from used memory.
+            self._trim(UNLIMITED_BYTES)
             self.release_now()
             self.compact_now()
         elif must_finish and attempts == 2 and self.shed(UNLIMITED_BYTES, 0):  # The need is unknown.
@@ -175,6 +176,9 @@ class Budget(MemoryBudget):
         self.release_now()
         if self.measure() > taken_max:
             self.compact_now()
+        if 0 < self.measure() - taken_max <= self.held_bytes():
+            self._trim(self.measure() - taken_max + self.levels.step)
+            self.release_now()
         # Nobody loses anything for work that cannot fit anyway. A buffer can refer to stored values, so
         # shedding may free less than it promises.
         while may_shed and 0 < self.measure() - taken_max <= self._sheddable_bytes(spared_id):
@@ -182,6 +186,10 @@ class Budget(MemoryBudget):
             self.release_now()
         self.guard_state = guard_state
         return self.measure() <= taken_max
+
+    def _trim(self, wanted_bytes: int) -> None:
+        for holder in self.holders[SHED_BUFFERS]:
+            holder.trim(wanted_bytes)
 
     def _sheddable_bytes(self, spared_id: int) -> int:
         return self.held_bytes() + sheddable_bytes(self.state, True, spared_id)

@@ -275,11 +275,13 @@ class Governor(Budget):
     # Passes.
 
     def _has_overhead_grown(self, taken: int) -> bool:
-        """Return whether a background pass would gain enough. Far below the limit, passes are rare."""
+        """Return whether a background pass would gain enough. Only pressure cuts the pause short."""
         overhead = taken - data_bytes(self.state)
         self._settled_overhead = min(self._settled_overhead, overhead)
-        is_due = taken > self.levels.reclaim or self.state.now_ms >= self._quiet_until_ms
-        return is_due and overhead - self._settled_overhead > self.levels.margin
+        growth = overhead - self._settled_overhead
+        if self.state.now_ms >= self._quiet_until_ms:
+            return growth > self.levels.step
+        return taken > self.levels.reclaim and growth > self.levels.margin
 
     def _continue(self, reclaim: Reclaim) -> bool:
         """Run one time slice of the pass. Return whether more remains."""
