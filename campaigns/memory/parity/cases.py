@@ -84,7 +84,8 @@ def _fixed(
 
 _EVENTS: Final = Source(Kind.LIST, 300_000, 100)
 _NOTHING: Final = Source(Kind.STRING, 1, 10)
-# Common patterns of applications, with sizes that are demanding under a limit of 256Mi.
+# Common patterns of applications, with sizes that are demanding under a limit of 256Mi. Redoubt must
+# complete these cases whatever the peak of Redis is.
 FIXED_CASES: Final = {
     "cache-at-rest": _fixed("GET $first", _NOTHING, 1),
     "drain-list": _fixed("LRANGE $first 0 -1; DEL $first", _EVENTS, 0.9, Form.MULTI),

@@ -93,7 +93,10 @@ def _run_case(redis: Side, redoubt: Side, case: Case) -> Result:
         return Result(case, expected, outcome, failure)
     contents = Contents(before, expected_data, master, replica)
     judged = expected or Outcome(0, DISCONNECTED, ())
-    return Result(case, expected, outcome, failure_of(judged, outcome, contents, redoubt.profile.limit_bytes))
+    failure = failure_of(judged, outcome, contents, redoubt.profile.limit_bytes)
+    if not failure and outcome.error and case in FIXED_CASES.values():
+        failure = f"refused a fixed case: {outcome.error}"
+    return Result(case, expected, outcome, failure)
 
 
 def _run_on_redis(redis: Side, case: Case) -> tuple[bytes, Outcome | None, Data]:
