@@ -5,6 +5,8 @@ values of other keys. In a pattern, the first `*` stands for the element and a t
 hash field. A BY pattern without `*` disables sorting, and `GET #` returns the element itself.
 
 STORE propagates the resulting list, because two servers may order equal weights and set members differently.
+A large result would exist several times on its way to a replica. Without BY and GET, the order is the same
+on every server, so STORE then propagates the command.
 
 Reference: SORT in Redis 7.2.
 """
@@ -12,7 +14,7 @@ Reference: SORT in Redis 7.2.
 from __future__ import annotations
 
 from math import isinf, isnan, nan
-from typing import TYPE_CHECKING, Final, cast
+from typing import TYPE_CHECKING, Final
 
 from redoubt.access.check import may_read_every_key
 from redoubt.clients.keyspace_events import EVENT_GENERIC, EVENT_LIST
@@ -32,14 +34,17 @@ from redoubt.command_table.declare import (
 from redoubt.command_table.gates import GATE_ACL
 from redoubt.commands.arguments import Arguments, is_zero, loose_number
 from redoubt.commands.lookup import WRONG_TYPE, read
-from redoubt.commands.reply_size import ELEMENT_BYTES, REPLY_BYTES_UNCHECKED, check_reply_size
+from redoubt.commands.reply_size import ELEMENT_BYTES, REPLY_BYTES_UNCHECKED, CheckedReply, check_reply_size
 from redoubt.data.encodings.integers import parse_integer
 from redoubt.data.key_slot import key_slot, pattern_slot
+from redoubt.data.types.element_table import ELEMENTS_AT_ONCE
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.list import TextList
+from redoubt.data.types.scored_result import ScoredResult
 from redoubt.data.types.set import MemberSet
 from redoubt.data.types.sorted_set import SortedSet
 from redoubt.data.types.value import Structure, text_bytes
+from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.resp.replies import CommandError, Reply
 
 if TYPE_CHECKING:
@@ -55,6 +60,11 @@ _PATTERNS: Final = KeySpec(RO | ACCESS, is_unknown=True)
 _TARGET: Final = KeySpec(OW | UPDATE, is_unknown=True)
 # The number of arguments of each option other than STORE.
 _OPTION_ARGUMENTS: Final = {b"LIMIT": 2, b"GET": 1, b"BY": 1}
+# With BY and ALPHA, an entry is the escaped weight, this separator, the element's position and the element.
+# Entries then compare like their weights, and equal weights keep their order.
+_END_OF_WEIGHT: Final = b"\0\0"
+_ESCAPED_ZERO: Final = b"\0\1"
+_POSITION_BYTES: Final = 5
 
 
 def sort_keys(argv: list[bytes]) -> list[bytes] | None:
@@ -98,7 +108,7 @@ class Pattern:
 
 
 class SortOptions:
-    """The options of one SORT call, and the sorting that they select."""
+    """The options of one SORT call."""
 
     def __init__(self) -> None:
         self.is_descending = False
@@ -136,71 +146,90 @@ class SortOptions:
             else:
                 raise arguments.syntax_error()
 
-    def ordered(self, ctx: Session, found: Structure | None) -> list[bytes]:
-        """Return the elements sorted and limited as requested."""
-        total = 0 if found is None else found.count()
-        first = min(max(self.offset, 0), total)
-        past = total if self.limit < 0 else min(first + self.limit, total)
-        if self.is_unsorted and not isinstance(found, MemberSet):
-            if not self.is_descending:
-                return _elements(found, first, past)
-            return _elements(found, total - past, total - first)[::-1]
-        elements = _elements(found, 0, total)
-        if self.is_unsorted:
-            # A result that is stored or passed to a script must be deterministic.
-            if self.target is not None or ctx.is_atomic:
-                elements.sort(reverse=self.is_descending)
-        elif self.is_alphabetic:
-            self._sort_texts(ctx, elements)
-        else:
-            elements = self._sorted_numbers(ctx, elements)
-        return elements if past - first == total else elements[first:past]
 
-    def _sort_texts(self, ctx: Session, elements: list[bytes]) -> None:
-        if self.by is None:
-            elements.sort()
-            if self.is_descending:
-                elements.reverse()
-            return
-        # Elements without a weight sort first.
-        weights: dict[bytes, tuple[bool, bytes]] = {}
-        for element in elements:
-            weight = self.by.value_for(ctx, element)
-            weights[element] = (weight is not None, weight or b"")
-        elements.sort(key=weights.__getitem__, reverse=self.is_descending)
+class Sorting:
+    """The elements of one SORT call, sorted and limited. Only one portion exists as objects at a time."""
 
-    def _sorted_numbers(self, ctx: Session, elements: list[bytes]) -> list[bytes]:
-        """Sort by weight, and by element for equal weights."""
-        weighted: list[tuple[float, bytes]] = []
-        is_refused = False
-        for element in elements:
-            word = element if self.by is None else self.by.value_for(ctx, element)
-            weight = 0.0 if word is None else _weight(word)
-            if isnan(weight):
-                is_refused = True  # Fail only after looking up all keys, as Redis does.
+    def __init__(self, ctx: Session, key: bytes, options: SortOptions) -> None:
+        found = read(ctx, key)
+        if found is not None and not isinstance(found, (TextList, MemberSet, SortedSet)):
+            raise CommandError(WRONG_TYPE)
+        self._options = options
+        self._total = 0 if found is None else found.count()
+        self._step = 1 if found is None else _portion_length(found)
+        # The positions in the requested order that `take` has yet to return.
+        self._first = min(max(options.offset, 0), self._total)
+        self._past = self._total if options.limit < 0 else min(self._first + options.limit, self._total)
+        self._has_text_weights = options.by is not None and options.is_alphabetic and not options.is_unsorted
+        self._has_invalid_weight = False
+        self._entries = ScoredResult()
+        # A list or a sorted set that is read in its own order.
+        self._unsorted: Structure | None = None
+        if options.is_unsorted and not isinstance(found, MemberSet):
+            self._unsorted = found
+        elif found is not None:
+            self._sort(ctx, found)
+
+    def take(self) -> list[bytes]:
+        """Return the next elements, or an empty list at the end."""
+        first, past = self._first, min(self._first + self._step, self._past)
+        if first == past:
+            return []
+        self._first = past
+        if self._unsorted is not None:
+            if self._options.is_descending:
+                return _elements(self._unsorted, self._total - past, self._total - first)[::-1]
+            return _elements(self._unsorted, first, past)
+        entries = self._entries.take(not self._options.is_descending, past - first)
+        if self._has_text_weights:
+            skipped = len(_END_OF_WEIGHT) + _POSITION_BYTES
+            return [entry[entry.index(_END_OF_WEIGHT) + skipped :] for entry, _ in entries]
+        return [element for element, _ in entries]
+
+    def _sort(self, ctx: Session, found: Structure) -> None:
+        is_descending = self._options.is_descending
+        cursor = done = 0
+        while done < self._total:
+            if isinstance(found, MemberSet):
+                cursor, elements = found.portion(cursor, self._step)
             else:
-                weighted.append((weight, element))
-        if is_refused:
+                elements = _elements(found, done, min(done + self._step, self._total))
+            self._entries.extend(
+                [self._entry(ctx, element, done + at) for at, element in enumerate(elements)]
+            )
+            if self._entries.count > 2 * self._past:
+                self._entries.limit(self._past, not is_descending)
+            if not elements:  # A listpack that was loaded without deep validation can have a wrong count.
+                break
+            done += len(elements)
+        if self._has_invalid_weight:  # Fail only after looking up all keys, as Redis does.
             raise CommandError(_NOT_NUMBERS)
-        weighted.sort()
-        if self.is_descending:
-            weighted.reverse()
-        return [pair[1] for pair in weighted]
+        self._entries.limit(self._past, not is_descending)
+        self._entries.limit(self._past - self._first, is_descending)
 
-    def values(self, ctx: Session, elements: list[bytes]) -> list[bytes | None]:
-        """Apply the GET patterns. Raise CommandError if the reply grows too large."""
-        if not self.gets:
-            return cast("list[bytes | None]", elements)
-        found: list[bytes | None] = []
-        size, size_max = 0, REPLY_BYTES_UNCHECKED
-        for element in elements:
-            for pattern in self.gets:
-                value = pattern.value_for(ctx, element)
-                found.append(value)
-                size += ELEMENT_BYTES if value is None else len(value) + ELEMENT_BYTES
-                if size > size_max:
-                    size_max = check_reply_size(ctx, size)
-        return found
+    def _entry(self, ctx: Session, element: bytes, position: int) -> tuple[bytes, float]:
+        """Return a text and a number. Entries are ordered by the number, and then by the text."""
+        options = self._options
+        if options.is_descending:
+            position = max(self._total - position, 0)
+        if options.is_unsorted:
+            # A result that is stored or passed to a script must be deterministic.
+            return element, 0.0 if options.target is not None or ctx.is_atomic else float(position)
+        word = element if options.by is None else options.by.value_for(ctx, element)
+        if self._has_text_weights:
+            escaped = b"" if word is None else word.replace(b"\0", _ESCAPED_ZERO)
+            entry = b"".join([escaped, _END_OF_WEIGHT, position.to_bytes(_POSITION_BYTES, "big"), element])
+            return entry, 0.0 if word is None else 1.0  # Elements without a weight sort first.
+        weight = 0.0 if word is None or options.is_alphabetic else _weight(word)
+        if isnan(weight):
+            self._has_invalid_weight = True
+            return element, 0.0
+        return element, weight
+
+
+def _portion_length(found: Structure) -> int:
+    """Return how many elements to process at a time. Reading a list copies even its long elements."""
+    return max(1, min(ELEMENTS_AT_ONCE, UNCHECKED_BYTES * found.count() // found.size_bytes()))
 
 
 def _check_pattern_access(ctx: Session, argv: list[bytes], option: bytes, pattern: bytes) -> None:
@@ -225,13 +254,12 @@ def _weight(word: bytes) -> float:
     return nan if is_too_large or is_too_small else value
 
 
-def _elements(found: Structure | None, first: int, past: int) -> list[bytes]:
-    """Return the range [first, past) of a list or a sorted set, or all members of a set."""
+def _elements(found: Structure, first: int, past: int) -> list[bytes]:
+    """Return the range [first, past) of a list or a sorted set."""
     if isinstance(found, TextList):
         return found.slice(first, past)
-    if isinstance(found, SortedSet):
-        return [member for member, _ in found.slice(first, past)] if first < past else []
-    return found.members() if isinstance(found, MemberSet) else []
+    assert isinstance(found, SortedSet)
+    return [member for member, _ in found.slice(first, past)]
 
 
 @command(
@@ -250,8 +278,10 @@ def _elements(found: Structure | None, first: int, past: int) -> list[bytes]:
 def sort(ctx: Session, argv: list[bytes]) -> Reply:
     options = SortOptions()
     options.parse(ctx, argv, True)
-    values = _sorted_values(ctx, argv[1], options)
-    return values if options.target is None else _store(ctx, options.target, values)
+    if options.target is None:
+        return _reply(ctx, argv[1], options)
+    created = _sorted_list(ctx, argv[1], options)
+    return _store(ctx, options.target, created, options.by is None and not options.gets)
 
 
 @command(
@@ -269,36 +299,57 @@ def sort(ctx: Session, argv: list[bytes]) -> Reply:
 def sort_ro(ctx: Session, argv: list[bytes]) -> Reply:
     options = SortOptions()
     options.parse(ctx, argv, False)
-    return _sorted_values(ctx, argv[1], options)
+    return _reply(ctx, argv[1], options)
 
 
-def _sorted_values(ctx: Session, key: bytes, options: SortOptions) -> list[bytes | None]:
-    found = read(ctx, key)
-    if found is not None and not isinstance(found, (TextList, MemberSet, SortedSet)):
-        raise CommandError(WRONG_TYPE)
-    return options.values(ctx, options.ordered(ctx, found))
+def _reply(ctx: Session, key: bytes, options: SortOptions) -> Reply:
+    sorting = Sorting(ctx, key, options)
+    reply = CheckedReply(ctx, len(options.gets) > 0)
+    while elements := sorting.take():
+        for element in elements:
+            if not options.gets:
+                reply.add_text(element)
+            for pattern in options.gets:
+                reply.add_text(pattern.value_for(ctx, element))
+    return reply.as_array()
 
 
-def _store(ctx: Session, key: bytes, values: list[bytes | None]) -> int:
-    """Replace `key` with a list of the values, and return its length."""
-    if not values:
+def _sorted_list(ctx: Session, key: bytes, options: SortOptions) -> TextList:
+    """Build the result of STORE. Raise CommandError if the GET patterns make the result too large."""
+    sorting = Sorting(ctx, key, options)
+    created = TextList()
+    size, size_max = 0, REPLY_BYTES_UNCHECKED
+    while elements := sorting.take():
+        texts: list[bytes] = [] if options.gets else elements
+        for element in elements if options.gets else []:
+            for pattern in options.gets:
+                texts.append(pattern.value_for(ctx, element) or b"")
+                size += len(texts[-1]) + ELEMENT_BYTES
+                if size > size_max:
+                    size_max = check_reply_size(ctx, size)
+        created.push_many(texts, False, ctx.state.limits)
+    return created
+
+
+def _store(ctx: Session, key: bytes, created: TextList, is_reproducible: bool) -> int:
+    """Replace `key` with the result, and return its length."""
+    count = created.count()
+    if not count:
         ctx.begin_writing()
         if ctx.db.delete(key):
             ctx.rewrite([b"DEL", key])
             ctx.notify(EVENT_GENERIC, b"del", key)
         return 0
     exists = ctx.db.lookup(key, ctx.now_ms) is not None
-    created = TextList()
-    texts = [value or b"" for value in values]
-    created.push_many(texts, False, ctx.state.limits)
+    commands: list[list[bytes]] = []
+    if not is_reproducible or created.size_bytes() <= UNCHECKED_BYTES:
+        commands = [[b"DEL", key]] if exists else []
+        commands.append([b"RPUSH", key, *created.slice(0, count)])
+        ctx.require_growth(created.size_bytes())  # for the replication stream
     ctx.begin_writing()
-    ctx.require_growth(created.size_bytes())  # for the replication stream
     ctx.overwrite(key, created)
-    ctx.elements = len(texts)
-    rpush_argv = [b"RPUSH", key, *texts]
-    if exists:
-        ctx.rewrite([b"DEL", key], rpush_argv)
-    else:
-        ctx.rewrite(rpush_argv)
+    ctx.elements = count
+    if commands:
+        ctx.rewrite(*commands)
     ctx.notify(EVENT_LIST, b"sortstore", key)
-    return len(texts)
+    return count

@@ -26,97 +26,127 @@ from redoubt.command_table.declare import (
 from redoubt.command_table.tips import ANY_ORDER
 from redoubt.commands.arguments import NEGATIVE_LIMIT, NO_KEYS, Arguments
 from redoubt.commands.sets.set import readable_set
+from redoubt.commands.sets.set_results import RepliedResult, SetResult, StoredResult
+from redoubt.data.types.element_table import ELEMENTS_AT_ONCE, PRESENT
 from redoubt.data.types.set import MemberSet
-from redoubt.resp.replies import CommandError, Reply, SetReply
+from redoubt.resp.replies import CommandError, Reply
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
 
+UNION: Final = 0
+INTERSECTION: Final = 1
+DIFFERENCE: Final = 2
+
 _TOO_MANY_KEYS: Final = b"ERR Number of keys can't be greater than number of args"
 
 
-def _sets(ctx: Session, keys: list[bytes]) -> list[MemberSet | None]:
-    return [readable_set(ctx, key) for key in keys]
-
-
-def intersection(sets: list[MemberSet | None], limit: int = 0) -> list[bytes]:
-    """Return the members common to all sets, up to `limit` if that is not 0."""
+def _combine(ctx: Session, keys: list[bytes], kind: int, result: SetResult, limit: int = 0) -> None:
+    """Compute a result. An intersection stops at `limit` members or a few more, unless `limit` is 0."""
+    sets = [readable_set(ctx, key) for key in keys]
     present = [one for one in sets if one is not None]
-    if len(present) < len(sets):
-        return []
-    if len(present) > 2:
-        present.sort(key=_size)
-    elif present[0].count() > present[-1].count():
-        present.reverse()
-    table = present[0].table
-    if table is None or not limit:
-        common = _in_all_others(present[0].members(), present)
-    else:
-        common = []
-        for bucket in table.buckets:
-            common += _in_all_others(list(bucket.values), present)
-            if len(common) >= limit:
+    if kind == UNION:
+        _union(present, result)
+    elif kind == DIFFERENCE:
+        if sets[0] is not None:
+            _difference(present[0], present[1:], result)
+    elif len(present) == len(sets):
+        if len(present) > 2:
+            present.sort(key=_size)
+        elif present[0].count() > present[-1].count():
+            present.reverse()
+        _select(present[0], present[1:], True, result, limit)
+
+
+def _select(
+    first: MemberSet, others: list[MemberSet], is_present: bool, result: SetResult, limit: int = 0
+) -> None:
+    """Add the members of `first` that all other sets contain, or that all other sets lack."""
+    cursor = 0
+    while True:
+        cursor, members = first.portion(cursor, min(limit or ELEMENTS_AT_ONCE, ELEMENTS_AT_ONCE))
+        for other in others:
+            if not members:
                 break
-    return common[:limit] if 0 < limit < len(common) else common
+            members = other.select(members, is_present)
+        result.extend(members)
+        if cursor == 0 or 0 < limit <= result.count:
+            return
 
 
-def _in_all_others(members: list[bytes], sets: list[MemberSet]) -> list[bytes]:
-    """Return those members of the first set that all other sets contain."""
-    for index in range(1, len(sets)):
-        if not members:
-            break
-        members = sets[index].select(members, True)
-    return members
-
-
-def union(sets: list[MemberSet | None]) -> list[bytes]:
-    """Return the members of any of the sets."""
-    found: dict[bytes, bool] = {}
-    for one in sets:
-        if one is not None:
+def _union(sets: list[MemberSet], result: SetResult) -> None:
+    if _total_size(sets) <= ELEMENTS_AT_ONCE:
+        found: dict[bytes, bool] = {}
+        for one in sets:
             for member in one.members():
                 found[member] = True
-    return list(found)
+        result.extend(list(found))
+        return
+    # Searching the two largest sets takes no memory. Only the members of further sets need to be remembered.
+    sets.sort(key=_size, reverse=True)
+    for index in range(min(len(sets), 2)):
+        _select(sets[index], sets[:index], False, result)
+    for one in sets[2:]:
+        cursor = 0
+        while True:
+            cursor, members = one.portion(cursor)
+            result.merge(sets[1].select(sets[0].select(members, False), False))
+            if cursor == 0:
+                break
 
 
-def difference(sets: list[MemberSet | None]) -> list[bytes]:
-    """Return the members of the first set that are in no other set."""
-    first = sets[0]
-    if first is None:
-        return []
-    others = [one for one in sets[1:] if one is not None]
+def _difference(first: MemberSet, others: list[MemberSet], result: SetResult) -> None:
     if first in others:
-        return []
-    members = first.members()
-    others_count = 0
-    for one in others:
-        others_count += one.count()
-    if len(members) * len(others) > 2 * (len(members) + others_count):
+        return
+    if first.count() * len(others) > 2 * (first.count() + _total_size(others)):
         # Reading many small sets once is less work than searching each of them for every member.
-        excluded = set(union(sets[1:]))
-        return [member for member in members if member not in excluded]
+        others = [_shared_members(first, others)]
+    _select(first, others, False, result)
+
+
+def _shared_members(first: MemberSet, others: list[MemberSet]) -> MemberSet:
+    """Return the members of `first` that are in any other set."""
+    shared = MemberSet()
+    table = shared.unpack()
     for one in others:
-        members = one.select(members, False)
-    return members
+        cursor = 0
+        while True:
+            cursor, members = one.portion(cursor)
+            for member in first.select(members, True):
+                table.put(member, PRESENT)
+            if cursor == 0:
+                break
+    return shared
 
 
 def _size(one: MemberSet) -> int:
     return one.count()
 
 
-def _store(ctx: Session, key: bytes, members: list[bytes], event: bytes) -> int:
-    """Replace `key` with the result, and return the size of the result."""
-    if not members:
+def _total_size(sets: list[MemberSet]) -> int:
+    return sum(one.count() for one in sets)
+
+
+def _reply(ctx: Session, argv: list[bytes], kind: int) -> Reply:
+    result = RepliedResult(ctx)
+    _combine(ctx, argv[1:], kind, result)
+    return result.as_reply()
+
+
+def _store(ctx: Session, argv: list[bytes], kind: int, event: bytes) -> int:
+    """Replace the destination with the result, and return the size of the result."""
+    key, result = argv[1], StoredResult()
+    _combine(ctx, argv[2:], kind, result)
+    if not result.count:
         ctx.begin_writing()
         if ctx.db.delete(key):
             ctx.notify(EVENT_GENERIC, b"del", key)
         return 0
-    created = MemberSet()
-    created.fill_distinct(members, ctx.state.limits)
+    created = result.as_set(ctx.state.limits)
     ctx.begin_writing()
     ctx.overwrite(key, created)
     ctx.notify(EVENT_SET, event, key)
-    return len(members)
+    return result.count
 
 
 @command(
@@ -131,7 +161,7 @@ def _store(ctx: Session, key: bytes, members: list[bytes], event: bytes) -> int:
     tips=ANY_ORDER,
 )
 def sinter(ctx: Session, argv: list[bytes]) -> Reply:
-    return SetReply(intersection(_sets(ctx, argv[1:])))
+    return _reply(ctx, argv, INTERSECTION)
 
 
 @command(
@@ -146,7 +176,7 @@ def sinter(ctx: Session, argv: list[bytes]) -> Reply:
     tips=ANY_ORDER,
 )
 def sunion(ctx: Session, argv: list[bytes]) -> Reply:
-    return SetReply(union(_sets(ctx, argv[1:])))
+    return _reply(ctx, argv, UNION)
 
 
 @command(
@@ -161,7 +191,7 @@ def sunion(ctx: Session, argv: list[bytes]) -> Reply:
     tips=ANY_ORDER,
 )
 def sdiff(ctx: Session, argv: list[bytes]) -> Reply:
-    return SetReply(difference(_sets(ctx, argv[1:])))
+    return _reply(ctx, argv, DIFFERENCE)
 
 
 @command(
@@ -175,7 +205,7 @@ def sdiff(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Store the intersection of sets at a destination key.",
 )
 def sinterstore(ctx: Session, argv: list[bytes]) -> Reply:
-    return _store(ctx, argv[1], intersection(_sets(ctx, argv[2:])), b"sinterstore")
+    return _store(ctx, argv, INTERSECTION, b"sinterstore")
 
 
 @command(
@@ -189,7 +219,7 @@ def sinterstore(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Store the union of sets at a destination key.",
 )
 def sunionstore(ctx: Session, argv: list[bytes]) -> Reply:
-    return _store(ctx, argv[1], union(_sets(ctx, argv[2:])), b"sunionstore")
+    return _store(ctx, argv, UNION, b"sunionstore")
 
 
 @command(
@@ -203,7 +233,7 @@ def sunionstore(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Store the result of SDIFF at a destination key.",
 )
 def sdiffstore(ctx: Session, argv: list[bytes]) -> Reply:
-    return _store(ctx, argv[1], difference(_sets(ctx, argv[2:])), b"sdiffstore")
+    return _store(ctx, argv, DIFFERENCE, b"sdiffstore")
 
 
 @command(
@@ -229,4 +259,6 @@ def sintercard(ctx: Session, argv: list[bytes]) -> Reply:
         if not arguments.skip_with_value(b"LIMIT"):
             raise arguments.syntax_error()
         limit = arguments.natural(NEGATIVE_LIMIT)
-    return len(intersection(_sets(ctx, keys), limit))
+    result = SetResult()
+    _combine(ctx, keys, INTERSECTION, result, limit)
+    return min(result.count, limit) if limit else result.count

@@ -9,7 +9,7 @@ Reference: the "geo" commands of Redis 7.2, and BYPOLYGON of Valkey 9.1.
 
 from __future__ import annotations
 
-from operator import itemgetter
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import (
@@ -25,27 +25,26 @@ from redoubt.command_table.declare import (
 )
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.lookup import INT_MAX, INT_MIN
+from redoubt.commands.reply_size import CheckedReply
 from redoubt.commands.sorted_sets.geo import distance_reply, point, point_of, point_reply, unit
+from redoubt.commands.sorted_sets.geo_matches import FURTHEST_FIRST, NEAREST_FIRST, UNSORTED, Matches
 from redoubt.commands.sorted_sets.sorted_set import Pairs, readable_sorted_set
 from redoubt.commands.sorted_sets.sorted_set_range import store
 from redoubt.data.algorithms import geohash
 from redoubt.data.algorithms.geohash import Shape
-from redoubt.data.types.sorted_set import Bound, SortedSet, sorted_set_of
+from redoubt.data.types.element_table import ELEMENTS_AT_ONCE
+from redoubt.data.types.scored_result import ScoredResult
+from redoubt.data.types.sorted_set import Bound, SortedSet
 from redoubt.resp.replies import CommandError, Reply
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
-
-UNSORTED: Final = 0
-NEAREST_FIRST: Final = 1
-FURTHEST_FIRST: Final = 2
 
 _NO_MEMBER: Final = b"ERR could not decode requested zset member"
 _SEARCH_COMPLEXITY: Final = "O(N+log(M)) for N members near the shape and M of the sorted set"
 _VERTICES_MIN: Final = 3
 # A search reads this many scores at a time, so that ANY stops early in a crowded cell.
 _SCORES_AT_ONCE: Final = 256
-_DISTANCE: Final = itemgetter(0)
 
 
 class Search:
@@ -184,30 +183,29 @@ class Search:
 
     # Searching.
 
-    def _run(self, source: SortedSet) -> list[tuple[float, int]]:
+    def _run(self, source: SortedSet) -> Iterable[tuple[float, int]]:
         """Return the distance and the rank of each matching member, sorted and limited as requested."""
-        found = self._within(source)
         order = self.order
         if order == UNSORTED and self.limit and not self.is_any:
             order = NEAREST_FIRST  # COUNT without ANY selects the nearest members
-        if order != UNSORTED:
-            found.sort(key=_DISTANCE, reverse=order == FURTHEST_FIRST)
-        return found[: self.limit] if 0 < self.limit < len(found) else found
+        matches = Matches(order, self.limit)
+        self._collect(source, matches)
+        return matches.ordered()
 
-    def _within(self, source: SortedSet) -> list[tuple[float, int]]:
+    def _collect(self, source: SortedSet, matches: Matches) -> None:
         area = self.shape.area()
-        stop_after = self.limit if self.is_any else 0
-        found: list[tuple[float, int]] = []
         for cell in geohash.cells_around(self.shape):
             low, high = cell.scores()
             first, past = source.ranks_by_score(Bound(float(low), b"", True), Bound(float(high), b"", False))
             while first < past:
                 end = min(past, first + _SCORES_AT_ONCE)
-                area.collect(source.scores(first, end), first, stop_after, found)
-                if stop_after and len(found) == stop_after:
-                    return found
+                stop_after = self.limit - matches.packed_count if self.is_any else 0
+                area.collect(source.scores(first, end), first, stop_after, matches.portion)
+                if stop_after and len(matches.portion) == stop_after:
+                    return
+                if len(matches.portion) >= ELEMENTS_AT_ONCE:
+                    matches.end_portion()
                 first = end
-        return found
 
     # Replying.
 
@@ -217,23 +215,34 @@ class Search:
         found = self._run(source)
         if self.target is not None:
             return self._store(ctx, self.target, source, found)
-        if not (self.has_distance or self.has_hash or self.has_coordinates):
-            return [source.at(rank)[0] for _, rank in found]
-        return [self._match_reply(source, distance_m, rank) for distance_m, rank in found]
+        has_details = self.has_distance or self.has_hash or self.has_coordinates
+        reply = CheckedReply(ctx)
+        for distance_m, rank in found:
+            member, score = source.at(rank)
+            reply.add(self._match_reply(member, score, distance_m) if has_details else member, len(member))
+        return reply.as_array()
 
-    def _store(self, ctx: Session, target: bytes, source: SortedSet, found: list[tuple[float, int]]) -> int:
+    def _store(
+        self, ctx: Session, target: bytes, source: SortedSet, found: Iterable[tuple[float, int]]
+    ) -> int:
+        result = ScoredResult()
         pairs: Pairs = []
         for distance_m, rank in found:
             member, score = source.at(rank)
             pairs.append((member, distance_m / self.shape.unit_m if self.stores_distances else score))
+            if len(pairs) == ELEMENTS_AT_ONCE:
+                result.extend(pairs)
+                pairs = []
+        result.extend(pairs)
         event = b"geosearchstore" if self.is_geosearch else b"georadiusstore"
-        store(ctx, target, sorted_set_of(pairs, ctx.state.limits), event, len(self.shape.vertices) > 0)
-        if pairs:
-            ctx.elements = len(pairs)
-        return len(pairs)
+        count = store(
+            ctx, target, result.as_sorted_set(ctx.state.limits), event, len(self.shape.vertices) > 0
+        )
+        if count:
+            ctx.elements = count
+        return count
 
-    def _match_reply(self, source: SortedSet, distance_m: float, rank: int) -> Reply:
-        member, score = source.at(rank)
+    def _match_reply(self, member: bytes, score: float, distance_m: float) -> Reply:
         described: list[Reply] = [member]
         if self.has_distance:
             described.append(distance_reply(distance_m, self.shape.unit_m))

@@ -30,10 +30,14 @@ from redoubt.command_table.declare import (
 )
 from redoubt.commands.arguments import NEGATIVE_LIMIT, Arguments
 from redoubt.commands.lookup import WRONG_TYPE, read
+from redoubt.commands.reply_size import CheckedReply
 from redoubt.commands.sorted_sets.sorted_set import Pairs, members_reply
 from redoubt.commands.sorted_sets.sorted_set_range import store
+from redoubt.data.types.element_table import ELEMENTS_AT_ONCE, PRESENT, ElementTable
+from redoubt.data.types.scored_result import ScoredResult
 from redoubt.data.types.set import MemberSet
-from redoubt.data.types.sorted_set import SortedSet, sorted_pairs, sorted_set_of
+from redoubt.data.types.sorted_set import SortedSet
+from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.resp.replies import CommandError, Reply
 
 if TYPE_CHECKING:
@@ -70,18 +74,12 @@ class Source:
             return self.scored.find_score(member)
         return 1.0 if self.plain is not None and self.plain.has(member) else None
 
-    def pairs(self) -> Pairs:
-        """Return all members with their unweighted scores."""
-        if self.scored is not None:
-            return self.scored.slice(0, self.count)
-        return [] if self.plain is None else [(member, 1.0) for member in self.plain.members()]
-
-    def batch(self, cursor: int) -> tuple[int, Pairs]:
-        """Return the next cursor (0 at the end) and some of `pairs`."""
+    def portion(self, cursor: int, count: int = ELEMENTS_AT_ONCE) -> tuple[int, Pairs]:
+        """Return the next cursor (0 at the end) and about `count` members with their unweighted scores."""
         if self.plain is not None:
-            cursor, members = self.plain.scan(cursor, _BATCH_MEMBERS)
+            cursor, members = self.plain.portion(cursor, count)
             return cursor, [(member, 1.0) for member in members]
-        past = min(cursor + _BATCH_MEMBERS, self.count)
+        past = min(cursor + count, self.count)
         pairs = [] if self.scored is None else self.scored.slice(cursor, past)
         return past if past < self.count else 0, pairs
 
@@ -107,11 +105,27 @@ class Combination:
             return max(one, other)
         return _zero_if_nan(one + other)
 
-    def union(self) -> Pairs:
+    def union(self, result: ScoredResult) -> None:
+        if sum(source.count for source in self.sources) < ELEMENTS_AT_ONCE:
+            result.extend(self._short_union())
+            return
+        table = ElementTable()
+        for source in self._by_size():
+            cursor = 0
+            while True:
+                cursor, pairs = source.portion(cursor)
+                for member, score in pairs:
+                    weighted, known = _zero_if_nan(self.weigh(score, source)), table.score(member)
+                    table.put(member, weighted if known is None else self.join(known, weighted))
+                if cursor == 0:
+                    break
+        result.adopt(table)
+
+    def _short_union(self) -> Pairs:
         # Most pairs reach the result unchanged. With the type Any, compiled code does not rebuild them.
         joined: dict[bytes, Any] = {}
         for source in self._by_size():
-            pairs: list[Any] = source.pairs()
+            pairs: list[Any] = source.portion(0)[1]
             if source.weight != 1.0 or self.aggregate == COUNT:
                 pairs = [(pair[0], _zero_if_nan(self.weigh(pair[1], source))) for pair in pairs]
             for pair in pairs:
@@ -120,21 +134,24 @@ class Combination:
                     joined[pair[0]] = (pair[0], self.join(known[1], pair[1]))
         return list(joined.values())
 
-    def intersection(self, limit: int) -> Pairs:
-        """Return the members common to all sources, up to `limit` if that is not 0."""
+    def intersection(self, result: ScoredResult | None, limit: int = 0) -> int:
+        """Count the members common to all sources. Either add them to `result`, or stop at `limit`."""
         ordered = self._by_size()
-        found: Pairs = []
-        cursor = 0
+        cursor = count = 0
         while True:
-            cursor, pairs = ordered[0].batch(cursor) if limit else (0, ordered[0].pairs())
+            cursor, pairs = ordered[0].portion(cursor, _BATCH_MEMBERS if limit else ELEMENTS_AT_ONCE)
+            found: Pairs = []
             for member, score in pairs:
                 total = self._score_in_all(ordered, member, score)
                 if total is not None:
                     found.append((member, total))
-                    if len(found) == limit:
-                        return found
+                    count += 1
+                    if count == limit:
+                        return count
+            if result is not None:
+                result.extend(found)
             if cursor == 0:
-                return found
+                return count
 
     def _score_in_all(self, ordered: list[Source], member: bytes, first_score: float) -> float | None:
         total = _zero_if_nan(self.weigh(first_score, ordered[0]))
@@ -145,21 +162,51 @@ class Combination:
             total = self.join(total, self.weigh(score, ordered[index]))
         return total
 
-    def difference(self) -> Pairs:
-        """Return the members of the first source that are in no other source."""
-        left = dict(self.sources[0].pairs())
-        for source in self.sources[1:]:
-            # Iterate over the smaller side, so that many sources or a large source do not multiply the work.
-            if source.count <= len(left):
-                gone = [member for member, _ in source.pairs() if member in left]
-            else:
-                gone = [member for member in left if source.find_score(member) is not None]
-            for member in gone:
-                left.pop(member, None)
-        return list(left.items())
+    def difference(self, result: ScoredResult) -> None:
+        """Add the members of the first source that are in no other source."""
+        first, others = self.sources[0], self.sources[1:]
+        if first.count > ELEMENTS_AT_ONCE and len(others) > 2:
+            # Otherwise each portion would visit each of many small sources.
+            shared = _shared_members(first, [source for source in others if source.count < first.count])
+            others = [shared, *[source for source in others if source.count >= first.count]]
+        cursor = 0
+        while True:
+            cursor, pairs = first.portion(cursor)
+            result.extend(_without(pairs, others))
+            if cursor == 0:
+                return
 
     def _by_size(self) -> list[Source]:
         return sorted(self.sources, key=_COUNT_OF)
+
+
+def _shared_members(first: Source, others: list[Source]) -> Source:
+    """Return the members of `first` that are in any other source."""
+    shared = MemberSet()
+    table = shared.unpack()
+    for source in others:
+        cursor = 0
+        while True:
+            cursor, pairs = source.portion(cursor)
+            for member, _ in pairs:
+                if first.find_score(member) is not None:
+                    table.put(member, PRESENT)
+            if cursor == 0:
+                break
+    return Source(None, shared)
+
+
+def _without(pairs: Pairs, sources: list[Source]) -> Pairs:
+    left = dict(pairs)
+    for source in sources:
+        # Iterate over the smaller side, so that many sources or a large source do not multiply the work.
+        if source.count <= len(left):
+            gone = [member for member, _ in source.portion(0, source.count)[1] if member in left]
+        else:
+            gone = [member for member in left if source.find_score(member) is not None]
+        for member in gone:
+            left.pop(member, None)
+    return list(left.items())
 
 
 def _zero_if_nan(score: float) -> float:
@@ -218,19 +265,36 @@ def _aggregate(arguments: Arguments) -> int:
 
 def _combine(ctx: Session, argv: list[bytes], kind: int) -> Reply:
     combination = _parse(ctx, argv, 1, kind, True)
-    return members_reply(ctx, sorted_pairs(_result(combination, kind)), combination.has_scores)
+    result = _result(combination, kind)
+    pairs = result.take()
+    if not result.count and sum(len(member) for member, _ in pairs) <= UNCHECKED_BYTES:
+        return members_reply(ctx, pairs, combination.has_scores)
+    reply = CheckedReply(ctx)
+    while pairs:
+        for member, score in pairs:
+            if combination.has_scores:
+                reply.add_pair(member, score, len(member))
+            else:
+                reply.add_text(member)
+        pairs = result.take()
+    return reply.as_array()
 
 
 def _combine_and_store(ctx: Session, argv: list[bytes], kind: int, event: bytes) -> Reply:
     combination = _parse(ctx, argv, 2, kind, False)
-    created = sorted_set_of(_result(combination, kind), ctx.state.limits)
+    created = _result(combination, kind).as_sorted_set(ctx.state.limits)
     return store(ctx, argv[1], created, event, combination.aggregate == COUNT)
 
 
-def _result(combination: Combination, kind: int) -> Pairs:
+def _result(combination: Combination, kind: int) -> ScoredResult:
+    result = ScoredResult()
     if kind == UNION:
-        return combination.union()
-    return combination.intersection(0) if kind == INTERSECTION else combination.difference()
+        combination.union(result)
+    elif kind == INTERSECTION:
+        combination.intersection(result)
+    else:
+        combination.difference(result)
+    return result
 
 
 @command(
@@ -339,4 +403,4 @@ def zintercard(ctx: Session, argv: list[bytes]) -> Reply:
         if not arguments.skip_with_value(b"LIMIT"):
             raise arguments.syntax_error()
         limit = arguments.natural(NEGATIVE_LIMIT)
-    return len(combination.intersection(limit))
+    return combination.intersection(None, limit)

@@ -29,7 +29,6 @@ from redoubt.command_table.declare import (
 )
 from redoubt.commands.arguments import SYNTAX_ERROR, integer, is_keyword, loose_number
 from redoubt.commands.sorted_sets.sorted_set import (
-    Pairs,
     readable_sorted_set,
     remove_ranks,
     writable_sorted_set,
@@ -38,7 +37,9 @@ from redoubt.commands.sorted_sets.sorted_set_reply import (
     WITHOUT_SCORES,
     range_reply,
 )
-from redoubt.data.types.sorted_set import Bound, SortedSet, sorted_set_of
+from redoubt.data.types.element_table import ELEMENTS_AT_ONCE
+from redoubt.data.types.scored_result import ScoredResult
+from redoubt.data.types.sorted_set import Bound, SortedSet
 from redoubt.persist.value_types.sorted_set import zadd_commands
 from redoubt.resp.replies import CommandError, Reply
 
@@ -263,11 +264,12 @@ def zrangestore(ctx: Session, argv: list[bytes]) -> Reply:
     query.parse_options(argv, 5, False, True)
     query.parse_bounds(argv[3], argv[4])
     found = readable_sorted_set(ctx, argv[2])
-    pairs: Pairs = []
+    result = ScoredResult()
     if found is not None:
         first, past = query.ranks(found)
-        pairs = found.slice(first, past)
-    return store(ctx, argv[1], sorted_set_of(pairs, ctx.state.limits), b"zrangestore")
+        for start in range(first, past, ELEMENTS_AT_ONCE):
+            result.extend(found.slice(start, min(start + ELEMENTS_AT_ONCE, past)))
+    return store(ctx, argv[1], result.as_sorted_set(ctx.state.limits), b"zrangestore")
 
 
 def store(ctx: Session, key: bytes, created: SortedSet, event: bytes, propagates_result: bool = False) -> int:
@@ -276,7 +278,11 @@ def store(ctx: Session, key: bytes, created: SortedSet, event: bytes, propagates
     `propagates_result` replaces the command with DEL and ZADD, for an option that older replicas lack.
     """
     size = created.count()
-    commands = zadd_commands(key, created.slice(0, size)) if propagates_result else []
+    commands: list[list[bytes]] = []
+    if propagates_result:
+        for first in range(0, size, ELEMENTS_AT_ONCE):
+            commands.extend(zadd_commands(key, created.slice(first, min(first + ELEMENTS_AT_ONCE, size))))
+        ctx.require_growth(created.size_bytes())  # for the replication stream
     ctx.begin_writing()
     if size:
         ctx.overwrite(key, created)

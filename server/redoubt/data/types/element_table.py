@@ -37,6 +37,8 @@ PRESENT: Final = b""
 # Draw distinct elements one by one only up to this fraction (1/3) of the table. Beyond that, retrying
 # duplicates is slower than sampling from a list of all elements.
 SHARE_DRAWN_MAX: Final = 3
+# An element takes several times its stored size as objects, so commands process this many at a time.
+ELEMENTS_AT_ONCE: Final = 4096
 # Bound once, because compiled code would otherwise look up these functions on every call.
 _put: Final = put
 _discard: Final = discard
@@ -81,25 +83,36 @@ class ElementTable(Table):
                 view.after_split(self.origin_of_last())
         return True
 
+    def copy(self) -> ElementTable:
+        """Return a table with the same elements. Long names and values are shared."""
+        clone = ElementTable(self.has_values)
+        while clone.bucket_count() < self.bucket_count():
+            clone.split()
+        for bucket, original in zip(clone.buckets, self.buckets, strict=True):
+            bucket.values = original.values.shallow_copy()
+        clone.key_count = self.key_count
+        clone.element_bytes = self.element_bytes
+        return clone
+
     def fill(self, names: list[bytes]) -> None:
-        """Add distinct names to a new table without values."""
-        while KEYS_PER_BUCKET * len(self.buckets) < len(names):
+        """Add distinct, new names to a table that has no values and no views."""
+        while KEYS_PER_BUCKET * len(self.buckets) < self.key_count + len(names):
             self.split()
         for name in names:
             self.bucket_of(name).values[name] = PRESENT
             self.element_bytes += size_of_key(name)
-        self.key_count = len(names)
+        self.key_count += len(names)
 
-    def fill_scores(self, pairs: list[tuple[bytes, float]]) -> None:
-        """Add distinct members with their scores to a new table."""
-        while KEYS_PER_BUCKET * len(self.buckets) < len(pairs):
+    def fill_scores(self, pairs: list[tuple[bytes, float]], total: int) -> None:
+        """Add some of `total` members with their scores to a table that has no views."""
+        while KEYS_PER_BUCKET * self.bucket_count() < total:
             self.split()
-        self.element_bytes = size_of(0.0) * len(pairs)
+        score_bytes = size_of(0.0)
         for member, score in pairs:
-            self.bucket_of(member).values[member] = score
-            self.element_bytes += size_of_key(member)
-        # A listpack that was loaded without deep validation can repeat a member.
-        self.key_count = sum([len(bucket.values) for bucket in self.buckets])
+            # A listpack that was loaded without deep validation can repeat a member.
+            if _put(self.bucket_of(member).values, member, score, None, False) is None:
+                self.key_count += 1
+                self.element_bytes += size_of_key(member) + score_bytes
 
     def remove(self, name: bytes) -> bool:
         """Remove an element and return whether it existed."""
@@ -142,6 +155,15 @@ class ElementTable(Table):
         for bucket in self.buckets:
             _append_keys(bucket.values, None, found)
         return found
+
+    def portion(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
+        """Like `scan_some`, but faster, for a table that does not change between the calls."""
+        buckets = self.buckets
+        found: list[bytes] = []
+        while cursor < len(buckets) and len(found) < count:
+            _append_keys(buckets[cursor].values, None, found)
+            cursor += 1
+        return cursor % len(buckets), found
 
     def random_name(self, random: Random) -> bytes:
         """Return a uniformly random name, by the same method as `random_key`. The table must not be empty."""

@@ -97,11 +97,7 @@ class Hash(Structure):
         clone = Hash(self.packed)
         clone.is_packed_table = self.is_packed_table
         if self.table is not None:
-            table = ElementTable()
-            for bucket in self.table.buckets:
-                for field, value in bucket.values.items():
-                    table.put(field, value)
-            clone.table = table
+            clone.table = self.table.copy()
         if self.deadlines is not None:
             clone.deadlines = self.deadlines.copy()
         return clone

@@ -21,7 +21,7 @@ from redoubt.data.storage.hash_table import Table
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes
 from redoubt.data.types.digest import OBJECT_SET, Digest
-from redoubt.data.types.element_table import PRESENT, ElementTable
+from redoubt.data.types.element_table import ELEMENTS_AT_ONCE, PRESENT, ElementTable
 from redoubt.data.types.sampling import distinct_indexes
 from redoubt.data.types.snapshot_views import TableView
 from redoubt.data.types.value import (
@@ -85,8 +85,7 @@ class MemberSet(Structure):
     def copy(self) -> Structure:
         clone = MemberSet(self.form, self.packed)
         if self.table is not None:
-            clone.table = ElementTable(has_values=False)
-            clone.table.fill(self.table.names())
+            clone.table = self.table.copy()
         return clone
 
     def count(self) -> int:
@@ -221,6 +220,10 @@ class MemberSet(Structure):
         if self.form == FORM_PACKED:
             return _texts(self.packed)
         return _integers_at(self.packed, 0, self.count())
+
+    def portion(self, cursor: int, count: int = ELEMENTS_AT_ONCE) -> tuple[int, list[bytes]]:
+        """Return the next cursor (0 at the end) and about `count` members. The set must not change."""
+        return (0, self.members()) if self.table is None else self.table.portion(cursor, count)
 
     def random_member(self, random: Random) -> bytes:
         """Return a uniformly random member. The set must not be empty."""

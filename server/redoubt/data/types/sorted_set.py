@@ -25,15 +25,13 @@ from redoubt.data.storage.hash_table import Table
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes
 from redoubt.data.types.digest import OBJECT_SORTED_SET, Digest
-from redoubt.data.types.element_table import ElementTable
+from redoubt.data.types.element_table import ELEMENTS_AT_ONCE, ElementTable
 from redoubt.data.types.rank_view import RankView
 from redoubt.data.types.value import INLINE_MAX, INLINE_SORTED_SET, STRUCTURE_BYTES, SnapshotView, Structure
 
 PAIR: Final = 2
 # Pops usually come in series, so prefetch the table entries of this many members at once.
 POPS_FETCHED: Final = 16
-# A removed member takes several times its stored size as objects, so a long range is removed in parts.
-REMOVED_AT_ONCE: Final = 4096
 
 # A member follows its score, so it is usually the last argument.
 LAST_ARGUMENT: Final = -1
@@ -104,8 +102,13 @@ class SortedSet(Structure):
 
     def copy(self) -> SortedSet:
         clone = SortedSet(self.packed)
-        if self.table is not None:
-            clone.fill_table(self.slice(0, self.count()))
+        if self.table is not None and self.score_index is not None:
+            count = self.score_index.count
+            clone.table = self.table.copy()
+            clone.score_index = ScoreIndex()
+            for first in range(0, count, ELEMENTS_AT_ONCE):
+                for member, score in self.slice(first, min(first + ELEMENTS_AT_ONCE, count)):
+                    _index_add(clone.score_index, score, member)
         return clone
 
     def count(self) -> int:
@@ -217,7 +220,7 @@ class SortedSet(Structure):
             self.packed = _packed_cut(self.packed, first, past)
             return
         while past > first:
-            start = max(first, past - REMOVED_AT_ONCE)
+            start = max(first, past - ELEMENTS_AT_ONCE)
             for member, score in self.score_index.cut(start, past):
                 self.table.remove(member)
                 self._notify_removed(member, score)
@@ -337,7 +340,7 @@ class SortedSet(Structure):
     def fill_table(self, ordered: list[tuple[bytes, float]]) -> None:
         """Replace the listpack with a table and a score index of sorted pairs."""
         table = ElementTable()
-        table.fill_scores(ordered)
+        table.fill_scores(ordered, len(ordered))
         score_index = ScoreIndex()
         score_index.build(ordered)
         self.table = table

@@ -115,3 +115,17 @@ def test_elements_are_numbers_as_c_reads_them(words: list[bytes], sorted_words: 
 )
 def test_the_keys_of_a_call_are_found_behind_other_options(line: str, keys: list[str]) -> None:
     assert sort_keys(line.encode().split()) == [key.encode() for key in keys]
+
+
+def test_a_large_result_is_propagated_as_the_command_unless_it_depends_on_patterns() -> None:
+    recorded = filled()
+    recorded.client.ask("RPUSH", "l", b"x" * 300_000)
+    assert recorded.propagates("SORT l ALPHA STORE old") == ["SORT l ALPHA STORE old"]
+    assert recorded.propagates("SORT l BY w* STORE d") == [f"RPUSH d {'x' * 300_000} 3 2 1"]
+
+
+@pytest.mark.parametrize(("order", "expected"), [("ASC", b"2 3 1"), ("DESC", b"3 1 2")])
+def test_equal_text_weights_keep_their_order(order: str, expected: bytes) -> None:
+    recorded = filled()
+    recorded.ask("MSET w1 b w2 a w3 b")
+    assert recorded.ask(f"SORT l BY w* ALPHA {order}") == expected.split()

@@ -47,7 +47,7 @@ class ScoreIndex:
             self.members.append([member for member, _ in row])
 
     def add(self, score: float, member: bytes) -> None:
-        """Insert an entry that is not in the index."""
+        """Insert an entry. Equal entries become neighbors."""
         if not self.scores:
             self.count = 1
             self.scores.append([score])

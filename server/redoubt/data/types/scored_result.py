@@ -1,0 +1,94 @@
+"""Collects and orders the members and scores that a command computes, such as ZUNIONSTORE or SORT.
+
+A member and its score take about 120 bytes more as objects than in a `ScoreIndex`. A result of up to one
+portion therefore stays a list, and a longer result moves into an index. That index becomes part of the new
+sorted set, or shrinks while the command reads the result.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from mypy_extensions import mypyc_attr
+
+from redoubt.data.native.sorted_sets.score_index import ScoreIndex
+from redoubt.data.storage.limits import Limits
+from redoubt.data.types.element_table import ELEMENTS_AT_ONCE, ElementTable
+from redoubt.data.types.sorted_set import SortedSet, sorted_pairs, sorted_set_of
+
+_index_add: Final = ScoreIndex.add
+
+
+@mypyc_attr(acyclic=True)
+class ScoredResult:
+    """Pairs in the order of a sorted set. Members may repeat, unless the result becomes a sorted set."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        # The pairs of a result without an index.
+        self._pairs: list[tuple[bytes, float]] = []
+        self._is_sorted = True
+        self._index: ScoreIndex | None = None
+        # The same members as in the index, if the command has built a table anyway.
+        self._table: ElementTable | None = None
+
+    def extend(self, pairs: list[tuple[bytes, float]]) -> None:
+        """Add up to about one portion, in any order."""
+        self.count += len(pairs)
+        self._pairs.extend(pairs)
+        self._is_sorted = False
+        if self._index is None:
+            if self.count <= ELEMENTS_AT_ONCE:
+                return
+            self._index = ScoreIndex()
+        for member, score in self._pairs:
+            _index_add(self._index, score, member)
+        self._pairs = []
+
+    def adopt(self, table: ElementTable) -> None:
+        """Fill an empty result from a table of members and scores, and take ownership of the table."""
+        for bucket in table.buckets:
+            self.extend(list(bucket.values.items()))
+        self._table = table
+
+    def limit(self, count: int, keeps_lowest: bool) -> None:
+        """Keep only `count` pairs at one end."""
+        while self.count > count:
+            self.take(not keeps_lowest, self.count - count)
+
+    def take(self, is_lowest: bool = True, count: int = ELEMENTS_AT_ONCE) -> list[tuple[bytes, float]]:
+        """Remove up to `count` pairs from one end, and at most one portion. Return them, outermost first."""
+        count = min(count, self.count, ELEMENTS_AT_ONCE)
+        first = 0 if is_lowest else self.count - count
+        self.count -= count
+        self._table = None
+        if self._index is not None:
+            taken = self._index.cut(first, first + count)
+        else:
+            pairs = self._pairs if self._is_sorted else sorted_pairs(self._pairs)
+            self._is_sorted = True
+            taken = pairs[first : first + count] if self.count else pairs
+            self._pairs = pairs[count:] if is_lowest else pairs[:first]
+        if not is_lowest:
+            taken.reverse()
+        return taken
+
+    def as_sorted_set(self, limits: Limits) -> SortedSet:
+        """Return the result as a sorted set. Do not use the result afterwards."""
+        index = self._index
+        if index is None:
+            return sorted_set_of(self._pairs, limits)
+        if self.count <= limits.zset_members:
+            return sorted_set_of(index.pairs(0, self.count), limits)
+        made = SortedSet()
+        made.score_index = index
+        made.table = _table_of(index) if self._table is None else self._table
+        return made
+
+
+def _table_of(index: ScoreIndex) -> ElementTable:
+    table = ElementTable()
+    count = index.count
+    for first in range(0, count, ELEMENTS_AT_ONCE):
+        table.fill_scores(index.pairs(first, min(first + ELEMENTS_AT_ONCE, count)), count)
+    return table
