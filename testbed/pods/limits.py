@@ -92,6 +92,7 @@ class Limit:
     def __init__(self, limit_bytes: int, cgroup_parent: Path | None) -> None:
         self.limit_bytes = limit_bytes
         self._cgroup = None if cgroup_parent is None else Cgroup(cgroup_parent, limit_bytes)
+        self.sample_s = SAMPLE_S
         self._is_exceeded = False
         self._process: subprocess.Popen[bytes] | None = None
         self._peak_bytes = 0
@@ -155,7 +156,7 @@ class Limit:
             if self._sample() >= self.limit_bytes and self._cgroup is None:
                 self._is_exceeded = True
                 process.kill()
-            time.sleep(SAMPLE_S)
+            time.sleep(self.sample_s)
 
     def _sample(self) -> int:
         """Update the peak. Return the unreclaimable memory, or 0 if the process has exited."""

@@ -16,8 +16,8 @@ from campaigns.memory.parity.workloads import Match, Workload
 
 # Building a value takes longer than most workloads, so several workloads share a value.
 CASES_PER_SOURCE: Final = 6
-# Redis refuses a range of more than a million array elements, and a workload asks for half of the elements.
-ELEMENTS_MAX: Final = 1_900_000
+# The CPU time of a case follows the number of elements. Only longer elements reach the largest sizes.
+ELEMENTS_MAX: Final = 300_000
 
 
 class Form(StrEnum):

@@ -15,7 +15,7 @@ from typing import Final
 from campaigns.memory.parity.cases import FIXED_CASES, Case, Choices, draw
 from campaigns.memory.parity.requests import request_of
 from campaigns.memory.parity.side import AboveMaxmemory, Side
-from campaigns.memory.parity.sources import FIRST
+from campaigns.memory.parity.sources import FIRST, Source
 from campaigns.memory.parity.verdict import DISCONNECTED, Contents, Data, Outcome, failure_of
 from campaigns.memory.parity.workloads import WORKLOADS
 from campaigns.memory.round import Round
@@ -62,7 +62,8 @@ def parity(round: Round) -> None:
 def run_cases(profile: PodProfile, cases: Iterable[Case]) -> Iterator[Result]:
     """Yield the result of each case. A shard that fails is replaced."""
     reference = replace(profile.for_reference(REFERENCE), overrides=REFERENCE_OVERRIDES)
-    with closing(Side(reference)) as redis, closing(Side(profile)) as redoubt:
+    built: dict[tuple[Source, bytes], int] = {}
+    with closing(Side(reference, built)) as redis, closing(Side(profile, built)) as redoubt:
         for case in cases:
             yield _run_case(redis, redoubt, case)
 

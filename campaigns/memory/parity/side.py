@@ -15,18 +15,21 @@ from campaigns.memory.parity import fingerprints
 from campaigns.memory.parity.cases import Case
 from campaigns.memory.parity.sources import FIRST, KEYS, SECOND, Kind, Source, pipelines
 from campaigns.memory.parity.verdict import DISCONNECTED, Data, Outcome
-from testbed.pods.client import Violation, encode
+from testbed.pods.client import HEAD_BYTES, Violation, encode
 from testbed.pods.member import Member
 from testbed.pods.profile import PodProfile
 from testbed.pods.shard import Shard, running_shard, wait_until
 
 FILLER: Final = Random(0).randbytes(4000)
-FILLER_TTL_S: Final = 1_000_000
+FILLER_WRITE: Final = b"*4\r\n$5\r\nSETEX\r\n$%d\r\n%b\r\n$7\r\n1000000\r\n$4000\r\n%b\r\n"
 # The filler changes in steps of 0.6% of maxmemory at 256Mi.
 FILLER_STEP: Final = 250
 # Above maxmemory, both servers refuse every write without an eviction policy.
 NOEVICTION_LEVEL_MAX: Final = 0.99
 BUILD_LEVEL_MAX: Final = 0.9
+PAGES_PER_WRITE: Final = 8
+# The kernel's peak RSS covers the time between two samples.
+SAMPLE_S: Final = 0.5
 CATCH_UP_MS_MAX: Final = 60_000
 ERROR: Final = re.compile(rb"\r\n-([A-Z]{3,} [ -~]*)\r\n")
 ERROR_CHARACTERS_MAX: Final = 200
@@ -39,8 +42,10 @@ class AboveMaxmemory(Violation):
 class Side:
     """A shard that starts at first use, and keeps its filler and its unchanged values between cases."""
 
-    def __init__(self, profile: PodProfile) -> None:
+    def __init__(self, profile: PodProfile, built: dict[tuple[Source, bytes], int]) -> None:
+        """Both sides share `built`, which has the fingerprint of each value as it was first built."""
         self.profile = profile
+        self._built = built
         self._stack = ExitStack()
         self._shard: Shard | None = None
         self._filler_steps = 0
@@ -52,6 +57,9 @@ class Side:
     def shard(self) -> Shard:
         if self._shard is None:
             self._shard = self._stack.enter_context(running_shard(self.profile))
+            if self.profile.cgroup_parent is not None:
+                for member in self._shard.members:
+                    member.limit.sample_s = SAMPLE_S
         return self._shard
 
     def close(self) -> None:
@@ -94,7 +102,7 @@ class Side:
         try:
             with closing(self.shard.master.connect()) as client:
                 raw = client.exchange(request)
-            found = ERROR.search(b"\r\n" + raw)
+            found = ERROR.match(b"\r\n" + raw[:HEAD_BYTES]) or ERROR.search(raw)
             error = found[1].decode()[:ERROR_CHARACTERS_MAX] if found else ""
         except ConnectionError:
             raw, error = b"", DISCONNECTED
@@ -133,10 +141,13 @@ class Side:
                 self._write(encode("SET", "filler", FILLER) * FILLER_STEP)
 
     def _build(self, source: Source, key: bytes) -> None:
-        for pipeline in pipelines(source, key):
+        pages = pipelines(source, key)
+        for at in range(0, len(pages), PAGES_PER_WRITE):
             self._shrink(BUILD_LEVEL_MAX)
-            self._write(pipeline)
-        self._intact[key] = fingerprints.of_key(self.shard.master.client, key, source)
+            self._write(b"".join(pages[at : at + PAGES_PER_WRITE]))
+        if (source, key) not in self._built:
+            self._built[source, key] = fingerprints.of_key(self.shard.master.client, key, source)
+        self._intact[key] = self._built[source, key]
 
     def _fill(self, level: float) -> None:
         """Bring the shard to a share of maxmemory, or to the point where the shard evicts."""
@@ -145,7 +156,7 @@ class Side:
         evicted = master.counter("evicted_keys")
         while master.fullness() < level and master.counter("evicted_keys") == evicted:
             self._filler_steps += 1
-            self._write(b"".join([encode("SETEX", key, FILLER_TTL_S, FILLER) for key in self._last_filler()]))
+            self._write(b"".join([FILLER_WRITE % (len(key), key, FILLER) for key in self._last_filler()]))
 
     def _shrink(self, level: float) -> None:
         while self._filler_steps and self.shard.master.fullness() > level:
