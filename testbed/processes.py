@@ -2,6 +2,7 @@
 
 `server_process` starts Redoubt and `redis_process` starts a reference server, each on a free port with a
 temporary directory. `Connection` uses no client library, so a test sees exactly what the server sends.
+`testbed.pods` runs a `ServerProcess` with the configuration of a Pod.
 """
 
 from __future__ import annotations
@@ -32,7 +33,6 @@ WAIT_MS_MAX = 60_000  # The timeout argument of a command such as WAIT or MIGRAT
 # Polling starts fast and slows down, so that a long wait costs little CPU.
 POLL_S_MIN = 0.005
 POLL_S_MAX = 0.2
-START_POLL_S = 0.01
 
 
 def as_bytes(word: bytes | str | int) -> bytes:
@@ -86,6 +86,7 @@ class ServerProcess:
     """A real server process with its own directory. Tests, benchmarks and campaigns share this class."""
 
     start_timeout_s = PROCESS_TIMEOUT_S
+    start_poll_s = 0.02
 
     def __init__(
         self, command: Sequence[str], words: Sequence[str] = (), port: int = 0, starts: bool = True
@@ -95,12 +96,8 @@ class ServerProcess:
         self.directory = tempfile.mkdtemp(prefix="redoubt-test-")
         self.command = [*command, "--port", str(self.port), "--save", "", "--dir", self.directory, *words]
         self.log_path = os.path.join(self.directory, "log")
-        try:
-            if starts:
-                self.start()
-        except BaseException:  # The caller gets no object to clean up.
-            self.clean()
-            raise
+        if starts:
+            self.start_or_clean()
 
     def __enter__(self) -> Self:
         return self
@@ -115,7 +112,15 @@ class ServerProcess:
         while not self.answers():
             if self.process.poll() is not None or time.monotonic() > deadline:
                 raise StartFailure(self.log())
-            time.sleep(START_POLL_S)
+            time.sleep(self.start_poll_s)
+
+    def start_or_clean(self) -> None:
+        """Start the process from a constructor, whose caller gets no object to clean up after a failure."""
+        try:
+            self.start()
+        except BaseException:
+            self.clean()
+            raise
 
     def spawn(self) -> None:
         """Start the process without waiting."""

@@ -17,7 +17,7 @@ from redoubt_operator.resource.directives import MEMORY_LIMIT
 from testbed.pods.certificates import client_context, write_certificates
 from testbed.pods.client import Client, Violation
 from testbed.pods.limits import Limit
-from testbed.pods.profile import PASSWORD, PASSWORD_FILES, PodProfile
+from testbed.pods.profile import PASSWORD_FILES, PodProfile
 from testbed.ports import BUS_OFFSET, free_port
 from testbed.processes import ServerProcess, StartFailure
 
@@ -33,9 +33,10 @@ class Member(ServerProcess):
 
     start_timeout_s = START_TIMEOUT_S
 
-    def __init__(self, name: str, profile: PodProfile, port: int = 0) -> None:
+    def __init__(self, name: str, profile: PodProfile, port: int = 0, host: str = HOST) -> None:
         super().__init__(profile.command, port=port, starts=False)
         self.name = name
+        self.host = host
         self.profile = profile
         self.data = Path(self.directory, "data")
         self.limit = Limit(profile.limit_bytes, profile.cgroup_parent)
@@ -56,11 +57,12 @@ class Member(ServerProcess):
 
     def connect(self) -> Client:
         """Open an authenticated connection that can also read from a replica."""
-        client = Client(self.port)
+        client = Client(self.port, self.host)
         try:
             if self.profile.has_tls:
                 client.socket = client_context().wrap_socket(client.socket, server_hostname="localhost")
-            client.must("AUTH", "default", PASSWORD)
+            if self.profile.password:
+                client.must("AUTH", self.profile.password)
             client.ask("READONLY")
         except BaseException:
             client.close()
@@ -157,7 +159,7 @@ class Member(ServerProcess):
     def _local_directives(self) -> dict[str, str]:
         found = self.profile.directives()
         password = Path(self.directory, "password")
-        password.write_text(PASSWORD)
+        password.write_text(self.profile.password)
         local = {
             "port": str(self.port),
             "tls-port": str(self.port),
@@ -173,7 +175,7 @@ class Member(ServerProcess):
             found |= write_certificates(Path(self.directory))
         if not self.profile.is_reference:
             found |= self.limit.directives()
-        return {**found, "bind": HOST, "cluster-announce-ip": HOST, **self.profile.overrides}
+        return {**found, "bind": self.host, "cluster-announce-ip": self.host, **self.profile.overrides}
 
     def _try_start(self) -> bool:
         try:

@@ -27,6 +27,9 @@ PASSWORD: Final = "pod-password"
 # The name of the cluster, which is also the master name for Sentinel clients.
 NAME: Final = "mymaster"
 PASSWORD_FILES: Final = ("requirepass-file", "masterauth-file")
+# Overrides for a test whose subject is not failure detection. A busy machine can stall a server for longer
+# than the node timeout of a Pod.
+NO_FAILURE_DETECTION: Final = {"cluster-node-timeout": "60000"}
 REFERENCE_PROGRAMS: Final = ("redis-server", "valkey-server")
 REDOUBT_ONLY: Final = (
     *("await-role", "snapshot-mode", "metrics-port", "metrics-tls", MEMORY_LIMIT, LUA_LIMIT, PROTOCOL),
@@ -45,6 +48,8 @@ class PodProfile:
     """The cgroup below which the members run. None selects the fallback of `limits.py`."""
     overrides: Mapping[str, str] = field(default_factory=dict)
     """Directives that differ from a Pod."""
+    password: str = PASSWORD
+    """Empty for a third-party test suite that cannot authenticate."""
 
     @property
     def limit_bytes(self) -> int:
@@ -83,8 +88,10 @@ class PodProfile:
         found = directives(self.spec) | topology_directives(NAME, self.spec.topology)
         if self.has_tls:
             found |= phase_directives(self.spec.tls, self.spec.tls.phase_wanted)
+        if not self.password:
+            found = {name: value for name, value in found.items() if name not in PASSWORD_FILES}
         if self.is_reference:
-            found |= self.sized_directives() | {"requirepass": PASSWORD, "masterauth": PASSWORD}
+            found |= self.sized_directives() | {"requirepass": self.password, "masterauth": self.password}
             found["cluster-enabled"] = "yes" if self.has_cluster_bus else "no"
             return {name: value for name, value in found.items() if name not in REDOUBT_ONLY}
         return found | (self.spec.durability.directives() if self.spec.durability.is_synchronous else {})

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import shutil
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from itertools import combinations
 from typing import Final
@@ -26,9 +26,9 @@ WAIT_S_MAX: Final = 900.0
 
 
 @contextmanager
-def running_shard(profile: PodProfile, port: int = 0) -> Iterator[Shard]:
-    """Run a master that serves all slots on `port` or a free port, and its replica."""
-    with Member("server-0", profile, port) as master, Member("server-1", profile) as replica:
+def running_shard(profile: PodProfile, port: int = 0, replica_port: int = 0) -> Iterator[Shard]:
+    """Run a master that serves all slots, and its replica. The default ports are free ports."""
+    with Member("server-0", profile, port) as master, Member("server-1", profile, replica_port) as replica:
         master.start()
         replica.start()
         shard = Shard(master, replica)
@@ -37,11 +37,14 @@ def running_shard(profile: PodProfile, port: int = 0) -> Iterator[Shard]:
 
 
 @contextmanager
-def running_cluster(profile: PodProfile) -> Iterator[list[Shard]]:
+def running_cluster(profile: PodProfile, master_ports: Sequence[int] = ()) -> Iterator[list[Shard]]:
     """Run as many shards as the spec has, with equal shares of the slots and one replica each."""
     count = profile.spec.shards
+    ports = dict(enumerate(master_ports))
     with ExitStack() as stack:
-        members = [stack.enter_context(Member(f"server-{at}", profile)) for at in range(2 * count)]
+        members = [
+            stack.enter_context(Member(f"server-{at}", profile, ports.get(at, 0))) for at in range(2 * count)
+        ]
         for member in members:
             member.start()
         shards = [Shard(members[at], members[count + at]) for at in range(count)]

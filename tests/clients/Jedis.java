@@ -10,13 +10,15 @@ import redis.clients.jedis.exceptions.JedisConnectionException;
 public class Jedis {
   public static void main(String[] words) {
     var sentinel = new HostAndPort("127.0.0.1", Integer.parseInt(words[0]));
-    var database = DefaultJedisClientConfig.builder().database(3).build();
+    var password = System.getenv("REDIS_PASSWORD");
+    var login = DefaultJedisClientConfig.builder().password(password).build();
+    var database = DefaultJedisClientConfig.builder().password(password).database(3).build();
     var found = RedisSentinelClient.builder().sentinels(Set.of(sentinel)).masterName("mymaster");
-    try (var client = found.clientConfig(database).build()) {
+    try (var client = found.sentinelClientConfig(login).clientConfig(database).build()) {
       var before = client.getCurrentMaster();
       client.set("count", "0");
       var order = new Thread(() -> {
-        try (var operator = RedisClient.create("127.0.0.1", before.getPort())) {
+        try (var operator = RedisClient.builder().hostAndPort(before).clientConfig(login).build()) {
           operator.sendCommand(() -> "REDOUBT".getBytes(), "HANDOVER");
         }
       });

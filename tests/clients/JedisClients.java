@@ -1,6 +1,7 @@
 // Jedis, unmodified: java -cp JARS JedisClients.java PORT [cluster]; any answer that is not as expected ends it.
 import java.util.Map;
 import java.util.Set;
+import redis.clients.jedis.DefaultJedisClientConfig;
 import redis.clients.jedis.HostAndPort;
 import redis.clients.jedis.RedisClient;
 import redis.clients.jedis.RedisClusterClient;
@@ -13,9 +14,10 @@ public class JedisClients {
 
   public static void main(String[] words) {
     var address = new HostAndPort("127.0.0.1", Integer.parseInt(words[0]));
+    var login = DefaultJedisClientConfig.builder().password(System.getenv("REDIS_PASSWORD")).build();
     UnifiedJedis client = words.length > 1
-        ? RedisClusterClient.create(Set.of(address))
-        : RedisClient.create(address.getHost(), address.getPort());
+        ? RedisClusterClient.builder().nodes(Set.of(address)).clientConfig(login).build()
+        : RedisClient.builder().hostAndPort(address).clientConfig(login).build();
     try (client) {
       expect(client.set("java:text", "value"), "OK");
       expect(client.get("java:text"), "value");

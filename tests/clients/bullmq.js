@@ -7,10 +7,11 @@ const { FlowProducer, Queue, QueueEvents, Worker } = require("bullmq");
 const [port, kind] = process.argv.slice(2);
 // BullMQ keeps the keys of a queue in one slot by a hash tag in its prefix.
 const prefix = kind === "cluster" ? "{jobs}" : "jobs";
+const redisOptions = { password: process.env.REDIS_PASSWORD, maxRetriesPerRequest: null };
 const connect = () =>
   kind === "cluster"
-    ? new Cluster([{ host: "127.0.0.1", port: Number(port) }], { redisOptions: { maxRetriesPerRequest: null } })
-    : new Redis(Number(port), "127.0.0.1", { maxRetriesPerRequest: null });
+    ? new Cluster([{ host: "127.0.0.1", port: Number(port) }], { redisOptions })
+    : new Redis(Number(port), "127.0.0.1", redisOptions);
 
 function expect(found, wanted) {
   if (JSON.stringify(found) !== JSON.stringify(wanted)) {

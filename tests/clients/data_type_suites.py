@@ -10,15 +10,15 @@ skipped differ from the list in `TYPE_exceptions.txt`. A type without exceptions
 from __future__ import annotations
 
 import argparse
-import os
 import subprocess
 import sys
 from pathlib import Path
 from typing import Final
 
 from testbed.client_libraries import python_source_of, python_with
-from testbed.processes import ROOT, ServerProcess
-from tests.clients.redis_py_suite import REDIS_PY, TEST_PACKAGES, matches_list, outcomes
+from testbed.pods.shard import running_shard
+from testbed.processes import ROOT
+from tests.clients.redis_py_suite import REDIS_PY, TEST_PACKAGES, matches_list, outcomes, suite_profile
 
 FAKEREDIS: Final = "fakeredis==2.42.0"
 PACKAGES: Final = (*TEST_PACKAGES, REDIS_PY, FAKEREDIS, "ujson", "valkey", "jsonpath-ng", "pyprobables")
@@ -57,12 +57,8 @@ def main() -> int:
         inner = [sys.executable, "-m", __spec__.name, "--inside", *options.types]
         return subprocess.run(["unshare", "--map-root-user", "--net", *inner], cwd=ROOT).returncode
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    program = os.environ.get("REDOUBT_SERVER", str(Path(sys.executable).with_name("redoubt-server")))
-    server = ServerProcess([program], (), PORT)
-    try:
+    with running_shard(suite_profile("replicated"), PORT):
         failed = [data_type for data_type in options.types if not passes(data_type)]
-    finally:
-        server.clean()
     return int(bool(failed))
 
 

@@ -1,10 +1,11 @@
-// ioredis, unmodified: node ioredis.js alone PORT (one server), shards PORT (a cluster), sentinel PORT (one shard).
+// ioredis, unmodified: node ioredis.js replicated|shards|sentinel PORT
 // Called by test_ioredis.py with NODE_PATH set to where ioredis lies; any failed assertion ends it with code 1.
 "use strict";
 const assert = require("node:assert");
 const Redis = require("ioredis");
 
 const [kind, port] = [process.argv[2], Number(process.argv[3])];
+const password = process.env.REDIS_PASSWORD;
 
 async function both(client) {
   assert.equal(await client.set("k", "v", "EX", 100), "OK");
@@ -23,18 +24,18 @@ async function both(client) {
   await assert.rejects(client.incr("hash"), /WRONGTYPE/);
 }
 
-async function alone() {
-  const client = new Redis(port);
+async function replicated() {
+  const client = new Redis(port, { password });
   await client.flushall();
   await both(client);
   const replies = await client.pipeline(Array.from({ length: 1000 }, (_, n) => ["echo", String(n)])).exec();
   assert.deepEqual(replies.map(([, value]) => value), Array.from({ length: 1000 }, (_, n) => String(n)));
-  const subscriber = new Redis(port);
+  const subscriber = new Redis(port, { password });
   await subscriber.subscribe("news");
   const heard = new Promise((resolve) => subscriber.on("message", (...words) => resolve(words)));
   await client.publish("news", "hello");
   assert.deepEqual(await heard, ["news", "hello"]);
-  const waiter = new Redis(port);
+  const waiter = new Redis(port, { password });
   const popped = waiter.blpop("queue", 10);
   await client.rpush("queue", "job");
   assert.deepEqual(await popped, ["queue", "job"]);
@@ -47,7 +48,7 @@ async function alone() {
 }
 
 async function shards() {
-  const cluster = new Redis.Cluster([{ host: "127.0.0.1", port }]);
+  const cluster = new Redis.Cluster([{ host: "127.0.0.1", port }], { redisOptions: { password } });
   await Promise.all(cluster.nodes("master").map((node) => node.flushall()));
   await both(cluster);
   assert.equal(cluster.nodes("master").length, 3);
@@ -58,10 +59,11 @@ async function shards() {
 
 // One shard found by Sentinel's protocol at PORT: a switchover while it counts costs no error and no count.
 async function sentinel() {
-  const client = new Redis({ sentinels: [{ host: "127.0.0.1", port }], name: "mymaster", db: 3 });
+  const sentinels = [{ host: "127.0.0.1", port }];
+  const client = new Redis({ sentinels, sentinelPassword: password, password, name: "mymaster", db: 3 });
   await client.set("count", 0);
   const before = await client.info("server");
-  const operator = new Redis(Number(/tcp_port:(\d+)/.exec(before)[1]));
+  const operator = new Redis(Number(/tcp_port:(\d+)/.exec(before)[1]), { password });
   const done = operator.call("REDOUBT", "HANDOVER");
   for (let number = 1; number <= 500; number++) assert.equal(await client.incr("count"), number);
   assert.equal(await done, "OK");
@@ -70,7 +72,7 @@ async function sentinel() {
   for (const each of [client, operator]) each.disconnect();
 }
 
-({ alone, shards, sentinel })[kind]().then(
+({ replicated, shards, sentinel })[kind]().then(
   () => console.log("ioredis works"),
   (error) => { console.error(error); process.exit(1); },
 );

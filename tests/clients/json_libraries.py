@@ -3,7 +3,7 @@
 import os
 import sys
 
-URL = f"redis://127.0.0.1:{sys.argv[1]}"
+URL = f"redis://:{os.environ['REDIS_PASSWORD']}@127.0.0.1:{sys.argv[1]}"
 # Redis OM also opens a default connection, which must not reach another server.
 os.environ["REDIS_OM_URL"] = URL
 

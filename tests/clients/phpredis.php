@@ -9,15 +9,17 @@ function expect(mixed $found, mixed $wanted): void
     }
 }
 
-[$port, $kind] = [(int) $argv[1], $argv[2] ?? 'alone'];
+[$port, $kind] = [(int) $argv[1], $argv[2] ?? 'replicated'];
+$password = getenv('REDIS_PASSWORD');
 if ($kind === 'cluster') {
-    $client = new RedisCluster(null, ["127.0.0.1:$port"]);
+    $client = new RedisCluster(null, ["127.0.0.1:$port"], 0, 0, false, $password);
 } else {
     if ($kind === 'sentinel') {
-        $port = (int) (new RedisSentinel('127.0.0.1', $port))->getMasterAddrByName('mymaster')[1];
+        $port = (int) (new RedisSentinel('127.0.0.1', $port, 0, null, 0, 0, $password))->getMasterAddrByName('mymaster')[1];
     }
     $client = new Redis();
     $client->connect('127.0.0.1', $port);
+    $client->auth($password);
     $client->select(4);
 }
 

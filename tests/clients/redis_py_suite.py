@@ -13,14 +13,18 @@ import argparse
 import os
 import subprocess
 import sys
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 from xml.etree import ElementTree
 
 from testbed.client_libraries import python_source_of, python_with
-from testbed.process_cluster import AT_ONCE, HOST
+from testbed.pods.profile import NO_FAILURE_DETECTION, PodProfile, pod_profile
+from testbed.pods.shard import running_shard
+from testbed.process_cluster import HOST
 from testbed.processes import ROOT, ServerProcess
 from testbed.reference_servers import reference_program
 
@@ -31,7 +35,7 @@ SERVERS: Final = (REFERENCE, "redoubt")
 MASTER_PORT: Final = 6379
 REPLICA_PORT: Final = 6380
 SENTINEL_PORTS: Final = (26379, 26380, 26381)
-DIRECTIVES: Final = (*AT_ONCE, "--enable-debug-command", "yes", "--enable-module-command", "yes")
+DIRECTIVES: Final = {"enable-debug-command": "yes", "enable-module-command": "yes"}
 MARKERS: Final = "not (onlycluster or redismod or ssl or cp_integration or multidb_integration)"
 # These tests need modules, a cluster or external services, or they use only mocks.
 LEFT_OUT: Final = (
@@ -70,8 +74,9 @@ def run_suite(python: str, source: Path, program: list[str], report: Path) -> No
     command += ["-m", MARKERS, f"--junitxml={report}", "--ignore=tests/maint_notifications"]
     command += [f"--ignore-glob=*/test_{name}*" for name in LEFT_OUT]
     with ExitStack() as stack:
-        for port, words in ((MASTER_PORT, ()), (REPLICA_PORT, ("--replicaof", HOST, str(MASTER_PORT)))):
-            stack.callback(ServerProcess(program, (*DIRECTIVES, *words), port).clean)
+        stack.enter_context(
+            running_shard(suite_profile("replicated", program, DIRECTIVES), MASTER_PORT, REPLICA_PORT)
+        )
         place = Path(stack.enter_context(TemporaryDirectory()))
         for port in SENTINEL_PORTS:
             config = place / f"{port}.conf"
@@ -79,6 +84,15 @@ def run_suite(python: str, source: Path, program: list[str], report: Path) -> No
             sentinel = ServerProcess([reference_program(REFERENCE), str(config)], ("--sentinel",), port)
             stack.callback(sentinel.clean)
         subprocess.run([*command, "tests"], cwd=source, check=False)
+
+
+def suite_profile(
+    sample: str, program: Sequence[str] = (), overrides: Mapping[str, str] | None = None
+) -> PodProfile:
+    """Return a Pod profile without a password, because the suites do not authenticate."""
+    return replace(
+        pod_profile(sample, program, overrides={**NO_FAILURE_DETECTION, **(overrides or {})}), password=""
+    )
 
 
 def compare() -> int:

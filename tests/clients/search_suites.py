@@ -1,4 +1,4 @@
-"""Runs the tests of the libraries that use search against Redoubt, standalone and on 3 shards.
+"""Runs the tests of the libraries that use search against Redoubt, in both topologies.
 
     python -m tests.clients.search_suites [LIBRARY ...] [--topology standalone] [-k EXPRESSION]
 
@@ -23,9 +23,9 @@ from pathlib import Path
 from typing import Final
 
 from testbed.client_libraries import python_source_of, python_with
-from testbed.process_cluster import cluster
-from testbed.processes import ROOT, server_process
-from tests.clients.redis_py_suite import matches_list, outcomes
+from testbed.pods.shard import running_cluster, running_shard
+from testbed.processes import ROOT
+from tests.clients.redis_py_suite import matches_list, outcomes, suite_profile
 from tests.clients.search.suite import (
     EMBEDDING_PACKAGES,
     SHARD_PORTS,
@@ -102,9 +102,8 @@ def passes(name: str, suite: Suite, run: Run, keywords: str) -> bool:
 
 def servers(run: Run) -> AbstractContextManager[object]:
     if run.topology == STANDALONE:
-        return server_process(port=run.port)
-    ports = iter(SHARD_PORTS)
-    return cluster(len(SHARD_PORTS), start=lambda *words: server_process(*words, port=next(ports)))
+        return running_shard(suite_profile("replicated"), run.port)
+    return running_cluster(suite_profile("cluster"), SHARD_PORTS)
 
 
 def run_pytest(suite: Suite, run: Run, keywords: str, report: Path) -> None:

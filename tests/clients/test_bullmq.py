@@ -1,4 +1,4 @@
-"""BullMQ, unmodified, on one server, on three shards, and on a shard that is a single Redis to clients."""
+"""BullMQ, unmodified, on each topology."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ PROGRAM = Path(__file__).resolve().parent / "bullmq.js"
 
 
 @pytest.mark.process
-@pytest.mark.parametrize("where", ["alone", "shards", "replicated"])
+@pytest.mark.parametrize("where", ["shards", "replicated"])
 def test_bullmq_runs_jobs_of_every_kind(words: list[str]) -> None:
     done = subprocess.run(
         ["node", str(PROGRAM), *words],

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from redis import Redis
 
+from testbed.pods.profile import PASSWORD
 from testbed.processes import WAIT_S_MAX, ServerProcess
 from tests.clients.packages import python_of_clients
 
@@ -18,9 +19,10 @@ PLACE = Path(__file__).resolve().parent
 RUN_SECONDS_MAX = 200
 
 CACHELIB = """
-import sys
+import os, sys
 from cachelib import RedisCache
-cache = RedisCache(host="127.0.0.1", port=int(sys.argv[1]), default_timeout=100, key_prefix="app:")
+port, password = int(sys.argv[1]), os.environ["REDIS_PASSWORD"]
+cache = RedisCache(host="127.0.0.1", port=port, password=password, default_timeout=100, key_prefix="app:")
 assert cache.set("user", {"name": "Zoë", "tags": {1, 2}})
 assert cache.get("user") == {"name": "Zoë", "tags": {1, 2}}
 assert cache.add("user", 1) is False and cache.add("other", 1) is True
@@ -33,10 +35,14 @@ print("cache works")
 """
 
 
-@pytest.mark.parametrize("where", ["alone", "replicated"])
+@pytest.mark.parametrize("where", ["replicated"])
 def test_celery_runs_groups_chords_retries_and_delays(words: list[str], tmp_path: Path) -> None:
     python = python_of_clients()
-    environment = {**os.environ, "REDOUBT_URL": f"redis://127.0.0.1:{words[0]}", "PYTHONPATH": str(PLACE)}
+    environment = {
+        **os.environ,
+        "REDOUBT_URL": f"redis://:{PASSWORD}@127.0.0.1:{words[0]}",
+        "PYTHONPATH": str(PLACE),
+    }
     worker = subprocess.Popen(
         [python, "-m", "celery", "-A", "celery_tasks", "worker", "--pool", "threads", "--concurrency", "4",
          "--loglevel", "WARNING", "--hostname", "redoubt-test"],
@@ -57,9 +63,9 @@ def test_celery_runs_groups_chords_retries_and_delays(words: list[str], tmp_path
     assert done.stdout == "all tasks done\n", done.stderr + log
 
 
-def test_cachelib_keeps_values(alone: ServerProcess, redis: Redis) -> None:
+def test_cachelib_keeps_values(replicated: ServerProcess, redis: Redis) -> None:
     done = subprocess.run(
-        [python_of_clients(), "-c", CACHELIB, str(alone.port)],
+        [python_of_clients(), "-c", CACHELIB, str(replicated.port)],
         capture_output=True,
         text=True,
         timeout=WAIT_S_MAX,

@@ -12,13 +12,17 @@ import socket
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
 from random import SystemRandom
 
 import pytest
 
+from testbed.pods.member import Member
+from testbed.pods.profile import pod_profile
+from testbed.pods.shard import serve_all_slots
 from testbed.ports import free_port
-from testbed.processes import PROCESS_TIMEOUT_S, Connection, ServerProcess, server_command
+from testbed.processes import PROCESS_TIMEOUT_S
 from tests.clients.packages import modules_of_clients
 
 pytestmark = pytest.mark.process
@@ -27,26 +31,6 @@ PAGE = Path(__file__).resolve().parents[2] / "docs" / "how-to/connect.md"
 README = PAGE.parents[2] / "README.md"
 PASSWORD = "not: a/word"
 PORT = 6379
-
-
-class PodProcess(ServerProcess):
-    """One master with all slots, on an address of its own."""
-
-    def __init__(self, address: str, port: int) -> None:
-        self.address = address
-        alone = ("--bind", address, "--requirepass", PASSWORD)
-        cluster = ("--cluster-enabled", "yes", "--cluster-port", str(free_port()))
-        words = (*alone, *cluster, "--cluster-announce-ip", address)
-        super().__init__(server_command(), words, port)
-
-    def connect(self) -> Connection:
-        return Connection(self.port, self.address)
-
-    def answers(self) -> bool:
-        try:
-            return bool(self.connect().ask("PING"))
-        except OSError:
-            return False
 
 
 def usable_port(address: str) -> int:
@@ -60,18 +44,15 @@ def usable_port(address: str) -> int:
 
 
 @pytest.fixture(scope="module")
-def pod() -> Iterator[PodProcess]:
+def pod() -> Iterator[Member]:
     # 127.10 to 127.127 may belong to devclusters.
     numbers = [SystemRandom().randint(1, 250) for _ in range(2)]
     address = f"127.200.{numbers[0]}.{numbers[1]}"
-    server = PodProcess(address, usable_port(address))
-    try:
-        connection = server.connect()
-        assert connection.ask("AUTH", PASSWORD).text == b"OK"
-        assert connection.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383).text == b"OK"
+    profile = replace(pod_profile(overrides={"cluster-port": str(free_port())}), password=PASSWORD)
+    with Member("server-0", profile, usable_port(address), address) as server:
+        server.start()
+        serve_all_slots(server)
         yield server
-    finally:
-        server.clean()
 
 
 def with_port(code: str, port: int) -> str:
@@ -103,9 +84,9 @@ def without_cluster_support(library: str) -> str:
     return re.sub(r"RedisCluster\(\n.*?^\)", lambda _: found[1], names + snippet(library), flags=re.M | re.S)
 
 
-def run(library: str, code: str, pod: PodProcess) -> str:
+def run(library: str, code: str, pod: Member) -> str:
     """Return what a program of the library prints; fails if it says anything of an error."""
-    environment = {**os.environ, "REDIS_HOST": pod.address, "REDIS_PASSWORD": PASSWORD}
+    environment = {**os.environ, "REDIS_HOST": pod.host, "REDIS_PASSWORD": PASSWORD}
     code = code if pod.port == PORT else with_port(code, pod.port)
     command = [sys.executable, "-c"]
     if library == "ioredis":
@@ -120,13 +101,13 @@ def run(library: str, code: str, pod: PodProcess) -> str:
 
 @pytest.mark.parametrize("form", [snippet, without_cluster_support])
 @pytest.mark.parametrize("library", ["redis-py", "ioredis"])
-def test_the_snippet_writes_and_reads(library: str, form: Callable[[str], str], pod: PodProcess) -> None:
+def test_the_snippet_writes_and_reads(library: str, form: Callable[[str], str], pod: Member) -> None:
     assert run(library, form(library), pod) == "hello\n"
 
 
-def test_the_application_of_the_readme_writes(pod: PodProcess) -> None:
+def test_the_application_of_the_readme_writes(pod: Member) -> None:
     """It names the Service; here that is an address."""
     found = re.search(r"^```python\n(.*?)^```$", README.read_text(), re.MULTILINE | re.DOTALL)
     assert found is not None and 'host="demo"' in found[1]
-    code = found[1].replace('host="demo"', f'host="{pod.address}"')
+    code = found[1].replace('host="demo"', f'host="{pod.host}"')
     assert run("redis-py", code + 'print(client.get("greeting"))', pod) == "b'hello'\n"

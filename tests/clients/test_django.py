@@ -1,4 +1,4 @@
-"""Django's cache, unmodified, on one server and on a shard that is a single Redis to clients."""
+"""Django's cache, unmodified, on the Replicated topology."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from testbed.pods.profile import PASSWORD
 from testbed.processes import WAIT_S_MAX
 from tests.clients.packages import python_of_clients
 
@@ -14,8 +15,8 @@ PROGRAM = Path(__file__).resolve().parent / "django_cache.py"
 
 
 @pytest.mark.process
-@pytest.mark.parametrize("where", ["alone", "replicated"])
+@pytest.mark.parametrize("where", ["replicated"])
 def test_django_keeps_values_in_a_database_of_its_own(words: list[str]) -> None:
-    command = [python_of_clients(), str(PROGRAM), f"redis://127.0.0.1:{words[0]}/2"]
+    command = [python_of_clients(), str(PROGRAM), f"redis://:{PASSWORD}@127.0.0.1:{words[0]}/2"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_S_MAX)
     assert done.stdout == "the cache works\n", done.stderr

@@ -1,4 +1,4 @@
-"""ioredis of Node.js, unmodified: one server, three shards, one shard with a switchover; see `ioredis.js`."""
+"""ioredis of Node.js, unmodified: on each topology, and through a switchover. See `ioredis.js`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from redis import Redis
 from redis.cluster import RedisCluster
 
 from testbed.processes import WAIT_S_MAX, ServerProcess
@@ -30,12 +29,8 @@ def run(kind: str, port: int) -> None:
     assert done.stdout == "ioredis works\n", done.stderr
 
 
-def test_ioredis_on_one_server(alone: ServerProcess, redis: Redis) -> None:
-    run("alone", alone.port)
-
-
 def test_ioredis_on_one_shard_that_is_a_single_redis(replicated: ServerProcess) -> None:
-    run("alone", replicated.port)
+    run("replicated", replicated.port)
 
 
 def test_ioredis_on_three_shards(shards: list[ServerProcess], cluster: RedisCluster) -> None:

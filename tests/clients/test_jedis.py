@@ -22,7 +22,7 @@ def run(program: str, *words: str) -> None:
     assert done.stdout == "Jedis works\n", done.stderr
 
 
-@pytest.mark.parametrize("where", ["alone", "shards", "replicated"])
+@pytest.mark.parametrize("where", ["shards", "replicated"])
 def test_jedis_on_each_topology(words: list[str]) -> None:
     run("JedisClients.java", *words)
 

@@ -1,4 +1,4 @@
-"""Redis OM and LangChain's cache, unmodified, on one server and on a cluster."""
+"""Redis OM and LangChain's cache, unmodified, on each topology."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ PROGRAM = Path(__file__).with_name("json_libraries.py")
 
 @pytest.mark.proof
 @pytest.mark.process
-@pytest.mark.parametrize("where", ["alone", "shards"])
+@pytest.mark.parametrize("where", ["replicated", "shards"])
 def test_models_and_cached_answers_are_stored_as_json(words: list[str]) -> None:
     command = [python_of_json_clients(), str(PROGRAM), *words]
     done = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_S_MAX)

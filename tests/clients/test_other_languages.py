@@ -11,7 +11,7 @@ from devcluster.golang import build_module
 from testbed.processes import WAIT_S_MAX
 from testbed.utilities import program
 
-WHERE = ["alone", "shards", "replicated", "sentinel"]
+WHERE = ["shards", "replicated", "sentinel"]
 pytestmark = [pytest.mark.process, pytest.mark.parametrize("where", WHERE)]
 
 PLACE = Path(__file__).resolve().parent

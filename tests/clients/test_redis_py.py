@@ -1,4 +1,4 @@
-"""redis-py unmodified: blocking and asyncio, alone and clustered, locks, pipelines, tracking, streams."""
+"""redis-py unmodified: blocking and asyncio, both topologies, locks, pipelines, tracking, streams."""
 
 from __future__ import annotations
 
@@ -15,14 +15,17 @@ from redis.cache import CacheConfig
 from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import LockError, NoScriptError
 
+from testbed.pods.profile import PASSWORD
 from testbed.processes import PROCESS_TIMEOUT_S, ServerProcess
 
 pytestmark = pytest.mark.process
 
 
-def test_each_data_type_in_both_protocols(alone: ServerProcess, redis: Redis) -> None:
+def test_each_data_type_in_both_protocols(replicated: ServerProcess, redis: Redis) -> None:
     for protocol in (2, 3):
-        with Redis(port=alone.port, protocol=protocol, decode_responses=True) as client:
+        with Redis(
+            port=replicated.port, password=PASSWORD, protocol=protocol, decode_responses=True
+        ) as client:
             client.flushall()
             assert client.set("text", "v", ex=100, get=True) is None
             assert client.getex("text", persist=True) == "v"
@@ -48,7 +51,7 @@ def test_each_data_type_in_both_protocols(alone: ServerProcess, redis: Redis) ->
             assert set(client.scan_iter(count=2)) == set(client.keys())
 
 
-def test_transaction_is_given_up_when_a_watched_key_changes(alone: ServerProcess, redis: Redis) -> None:
+def test_transaction_is_given_up_when_a_watched_key_changes(replicated: ServerProcess, redis: Redis) -> None:
     redis.set("stock", 5)
     with redis.pipeline() as pipe:
         pipe.watch("stock")
@@ -75,12 +78,15 @@ def test_error_inside_a_transaction_leaves_the_others(redis: Redis) -> None:
     assert [replies[0], replies[2], isinstance(replies[1], ResponseError)] == [True, True, True]
 
 
-def test_lock_is_held_by_one_and_freed_for_the_next(alone: ServerProcess, redis: Redis) -> None:
+def test_lock_is_held_by_one_and_freed_for_the_next(replicated: ServerProcess, redis: Redis) -> None:
     held: list[int] = []
     inside: list[int] = []
 
     def work(number: int) -> None:
-        with Redis(port=alone.port) as own, own.lock("lock", timeout=600, sleep=0.005):
+        with (
+            Redis(port=replicated.port, password=PASSWORD) as own,
+            own.lock("lock", timeout=600, sleep=0.005),
+        ):
             inside.append(number)
             held.append(len(inside))
             time.sleep(0.002)
@@ -113,9 +119,11 @@ def test_script_is_loaded_when_it_is_not_known(redis: Redis) -> None:
     assert compare(keys=["k"], args=["mine"]) == 1
 
 
-def test_tracked_key_is_announced_when_another_client_changes_it(alone: ServerProcess, redis: Redis) -> None:
+def test_tracked_key_is_announced_when_another_client_changes_it(
+    replicated: ServerProcess, redis: Redis
+) -> None:
     heard: list[Any] = []
-    with Redis(port=alone.port, protocol=3, single_connection_client=True) as client:
+    with Redis(port=replicated.port, password=PASSWORD, protocol=3, single_connection_client=True) as client:
         client.connection._parser.set_invalidation_push_handler(heard.append)
         assert client.client_tracking_on()
         redis.mset({"k": "old", "other": "old"})
@@ -133,9 +141,13 @@ def test_tracked_key_is_announced_when_another_client_changes_it(alone: ServerPr
     assert len(heard) == 1
 
 
-def test_cache_of_the_library_forgets_what_another_client_changes(alone: ServerProcess, redis: Redis) -> None:
+def test_cache_of_the_library_forgets_what_another_client_changes(
+    replicated: ServerProcess, redis: Redis
+) -> None:
     redis.mset({"k": "old", "other": "old"})
-    with Redis(port=alone.port, protocol=3, decode_responses=True, cache_config=CacheConfig()) as client:
+    with Redis(
+        port=replicated.port, password=PASSWORD, protocol=3, decode_responses=True, cache_config=CacheConfig()
+    ) as client:
         cache = client.get_cache()
         assert cache is not None
         assert client.mget("k", "other") == ["old", "old"]
@@ -156,7 +168,9 @@ def test_cache_of_the_cluster_client(shards: list[ServerProcess], cluster: Redis
     cluster.mset_nonatomic(dict.fromkeys(names, "old"))
     nodes = [ClusterNode("127.0.0.1", shard.port) for shard in shards]
     config = CacheConfig()
-    with RedisCluster(startup_nodes=nodes, protocol=3, decode_responses=True, cache_config=config) as client:
+    with RedisCluster(
+        startup_nodes=nodes, password=PASSWORD, protocol=3, decode_responses=True, cache_config=config
+    ) as client:
         assert {client.get(name) for name in names} == {"old"}
         cluster.mset_nonatomic(dict.fromkeys(names, "new"))
         deadline = time.monotonic() + PROCESS_TIMEOUT_S
@@ -178,9 +192,9 @@ def test_consumer_group_shares_a_stream(redis: Redis) -> None:
     assert [entry_id for entry_id, _ in claimed[1]] == ids[15:]
 
 
-def test_asyncio_client(alone: ServerProcess) -> None:
+def test_asyncio_client(replicated: ServerProcess) -> None:
     async def use() -> None:
-        client = AsyncRedis(port=alone.port, decode_responses=True)
+        client = AsyncRedis(port=replicated.port, password=PASSWORD, decode_responses=True)
         try:
             await client.flushall()
             assert await asyncio.gather(*[client.incr("n") for _ in range(100)]) != []
@@ -209,7 +223,7 @@ def test_asyncio_client(alone: ServerProcess) -> None:
 
 def test_asyncio_cluster_client(shards: list[ServerProcess]) -> None:
     async def use() -> None:
-        client = AsyncCluster(host="127.0.0.1", port=shards[0].port, decode_responses=True)
+        client = AsyncCluster(host="127.0.0.1", port=shards[0].port, password=PASSWORD, decode_responses=True)
         try:
             # Without this redis-py 8.1 sends commands that wait for the map to random nodes; at each fifth
             # MOVED closes connections that others are opening. So it does with redis-server: in 2 of 60

@@ -8,17 +8,17 @@ import pytest
 import redis
 from redis.exceptions import LockNotOwnedError, NoScriptError, ResponseError
 
-from testbed.preloaded import server_process
+from testbed.pods.profile import PASSWORD
+from testbed.processes import ServerProcess
 
 pytestmark = pytest.mark.process
 
 
 @pytest.fixture
-def client() -> Iterator[redis.Redis]:
-    with server_process() as server:
-        connection = redis.Redis(port=server.port)
+def client(replicated: ServerProcess) -> Iterator[redis.Redis]:
+    with redis.Redis(port=replicated.port, password=PASSWORD) as connection:
+        connection.flushall()
         yield connection
-        connection.close()
 
 
 def test_a_lock_is_taken_extended_and_released_by_its_owner_only(client: redis.Redis) -> None:

@@ -1,4 +1,4 @@
-"""What people come for, as they would write it with redis-py: on one server, and on three shards."""
+"""What people come for, as they would write it with redis-py, on each topology."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import pytest
 from redis import ConnectionPool, Redis
 from redis.cluster import RedisCluster
 
+from testbed.pods.profile import PASSWORD
 from testbed.processes import PROCESS_TIMEOUT_S, ServerProcess
 
 # People use SETEX, whatever the library says.
@@ -119,8 +120,8 @@ def in_threads(count: int, work: Any) -> None:
     assert errors == []
 
 
-def test_pool_is_shared_by_threads(alone: ServerProcess, redis: Redis) -> None:
-    with ConnectionPool(port=alone.port, max_connections=20) as pool:
+def test_pool_is_shared_by_threads(replicated: ServerProcess, redis: Redis) -> None:
+    with ConnectionPool(port=replicated.port, password=PASSWORD, max_connections=20) as pool:
 
         def work(number: int) -> None:
             own = Redis(connection_pool=pool)

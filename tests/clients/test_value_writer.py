@@ -8,6 +8,7 @@ import pytest
 from redis.cluster import ClusterNode, RedisCluster
 
 from campaigns.workloads.value_writer import KINDS, ValueWriter
+from testbed.pods.profile import PASSWORD
 from testbed.processes import ServerProcess
 
 pytestmark = pytest.mark.process
@@ -16,7 +17,9 @@ pytestmark = pytest.mark.process
 @pytest.fixture
 def binary(shards: list[ServerProcess]) -> Iterator[RedisCluster]:
     """redis-py with its default settings."""
-    with RedisCluster(startup_nodes=[ClusterNode("127.0.0.1", node.port) for node in shards]) as client:
+    with RedisCluster(
+        startup_nodes=[ClusterNode("127.0.0.1", node.port) for node in shards], password=PASSWORD
+    ) as client:
         client.flushall(target_nodes=RedisCluster.PRIMARIES)
         yield client
 
@@ -40,7 +43,7 @@ def test_a_key_with_another_time_to_live_is_missing(binary: RedisCluster, change
 
 def test_a_writer_names_the_values_that_lack_something(binary: RedisCluster, shards) -> None:
     nodes = [ClusterNode("127.0.0.1", node.port) for node in shards]
-    with ValueWriter(RedisCluster(startup_nodes=nodes), prefix="value") as writer:
+    with ValueWriter(RedisCluster(startup_nodes=nodes, password=PASSWORD), prefix="value") as writer:
         while len(writer.acknowledged) < 5 * len(KINDS):
             assert writer.is_alive()
     assert (writer.errors, writer.incomplete(binary)) == ([], [])

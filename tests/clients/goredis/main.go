@@ -28,11 +28,13 @@ func main() {
 	ctx, end := context.WithTimeout(context.Background(), 30*time.Second)
 	defer end()
 	address := "127.0.0.1:" + os.Args[1]
-	var client redis.UniversalClient = redis.NewClient(&redis.Options{Addr: address})
+	password := os.Getenv("REDIS_PASSWORD")
+	var client redis.UniversalClient = redis.NewClient(&redis.Options{Addr: address, Password: password})
 	if len(os.Args) > 2 && os.Args[2] == "cluster" {
-		client = redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{address}})
+		client = redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{address}, Password: password})
 	} else if len(os.Args) > 2 {
 		found := &redis.FailoverOptions{MasterName: "mymaster", SentinelAddrs: []string{address}, DB: 5}
+		found.Password, found.SentinelPassword = password, password
 		client = redis.NewFailoverClient(found)
 	}
 	defer client.Close()
