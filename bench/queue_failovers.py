@@ -15,7 +15,7 @@ from random import Random
 from bench.support.campaign_runner import campaign_parser
 from bench.support.platforms import platform, read_options
 from bench.support.report import Report, where
-from campaigns.queue_failovers import running_queue
+from campaigns.queue_failovers import SPEC, running_queue
 from devcluster.deployment import Deployment
 
 
@@ -25,10 +25,12 @@ def main() -> int:
     report.say(f"seed {options.seed}")
     with ExitStack() as resources:
         deployment = Deployment(platform(resources), "queue")
+        deployment.apply(**SPEC)
+        deployment.wait_ready()
         with running_queue(deployment, Random(options.seed)) as failovers:
             for number in range(options.rounds):
                 report.say(failovers.run(number))
-            lost = failovers.lost_jobs()
+            lost = failovers.drain().lost
         deployment.delete()
     report.say(f"acknowledged jobs lost: {len(lost)}")
     report.close()

@@ -1,4 +1,4 @@
-"""Fail over a synchronous shard repeatedly under a BullMQ queue. Every acknowledged job must complete.
+"""Fail over a shard repeatedly under a BullMQ queue. Every acknowledged job must complete.
 
 The rounds take turns: kill the master, kill the master while a replica is partitioned, and partition the
 master. On a platform without network faults, every round kills the master.
@@ -14,10 +14,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from random import Random
-from typing import Final
+from typing import Final, NamedTuple
 
 from devcluster.deployment import THREE_SHARDS, TIMEOUT_S, Deployment
 from devcluster.faults import Fault
+from redoubt_operator.model.names import PORT_CLIENT, member_host
 from testbed.client_libraries import node_path_with
 from testbed.utilities import program
 
@@ -25,6 +26,15 @@ SPEC: Final = {**THREE_SHARDS, "replicasPerShard": 2, "durability": {"mode": "Sy
 PACKAGES: Final = ("bullmq@5.81.6", "ioredis@5.11.1")
 SCRIPT: Final = Path(__file__).parent / "workloads" / "job_queue.js"
 PREFIX: Final = "{b}"  # Slot 3300, in shard 0.
+# These jobs take about 1 MB.
+BACKLOG_BATCH: Final = 48
+
+
+class Outcome(NamedTuple):
+    """The acknowledged jobs that never completed, and the distinct errors that BullMQ reported."""
+
+    lost: list[str]
+    errors: list[str]
 
 
 class QueueFailovers:
@@ -48,10 +58,22 @@ class QueueFailovers:
         self._deployment.wait_settled()
         return f"round {number}: {fault}, {self._wait_for_jobs()} jobs acknowledged so far"
 
-    def lost_jobs(self) -> list[str]:
-        """Drain the queue, and return the acknowledged jobs that never completed."""
+    def fill(self, share: float) -> None:
+        """Add waiting jobs up to this share of maxmemory. The worker pauses until the next round."""
+        while self.fullness() < share:
+            self._wait_for_jobs(str(BACKLOG_BATCH))
+
+    def fullness(self) -> float:
+        """Return the share of maxmemory that the master of the queue uses."""
+        pod = self._deployment.master_of(0)
+        with self._deployment.client(pod["status"]["podIP"]) as client:
+            memory = client.info("memory")
+        return float((memory["used_memory"] - memory["mem_not_counted_for_evict"]) / memory["maxmemory"])
+
+    def drain(self) -> Outcome:
+        """Stop the producer, and wait until the worker has emptied the queue."""
         output, _ = self._client.communicate(timeout=TIMEOUT_S)
-        return list(json.loads(output))
+        return Outcome(**json.loads(output))
 
     def _inject(self, number: int, master: str) -> str:
         namespace = self._deployment.namespace
@@ -74,27 +96,34 @@ class QueueFailovers:
     def _master(self) -> str:
         return str(self._deployment.status("shards")[0]["master"])
 
-    def _wait_for_jobs(self) -> int:
+    def _wait_for_jobs(self, request: str = "") -> int:
         """Wait until the queue has acknowledged more jobs, and return their total number."""
         assert self._client.stdout is not None
-        print(file=self._client.stdin, flush=True)
+        print(request, file=self._client.stdin, flush=True)
         if not select.select([self._client.stdout], [], [], TIMEOUT_S)[0]:
             raise TimeoutError(f"the queue acknowledged too few jobs in {TIMEOUT_S} s")
         return int(self._client.stdout.readline())
 
 
 @contextmanager
-def running_queue(deployment: Deployment, random: Random) -> Iterator[QueueFailovers]:
-    """Create the cluster and start BullMQ."""
-    deployment.apply(**SPEC)
-    deployment.wait_ready()
-    command = [
-        program("node"),
-        str(SCRIPT),
-        PREFIX,
-        *(f"{host}:{port}" for host, port in deployment.addresses()),
+def running_queue(
+    deployment: Deployment, random: Random, login: tuple[str, str] | None = None
+) -> Iterator[QueueFailovers]:
+    """Start BullMQ on a ready cluster. `login` is an ACL user and its password."""
+    username, password = login or (deployment.username, deployment.password)
+    ips = {pod["metadata"]["name"]: pod["status"]["podIP"] for pod in deployment.pods()}
+    hosts = [
+        member_host(pod, deployment.name, deployment.namespace) if deployment.ca_file else ip
+        for pod, ip in ips.items()
     ]
-    environment = os.environ | {"NODE_PATH": node_path_with(*PACKAGES), "REDIS_PASSWORD": deployment.password}
+    command = [program("node"), str(SCRIPT), PREFIX, *(f"{host}:{PORT_CLIENT}" for host in hosts)]
+    environment = os.environ | {
+        "NODE_PATH": node_path_with(*PACKAGES),
+        "REDIS_USERNAME": username,
+        "REDIS_PASSWORD": password,
+        "REDIS_CA_FILE": str(deployment.ca_file or ""),
+        "POD_IPS": json.dumps(ips),
+    }
     pipe = subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, env=environment) as client:
         try:

@@ -85,6 +85,7 @@ class Deployment:
         self.platform = platform
         self.name = name
         self.namespace = namespace
+        self.username = "default"
         self._password = ""
         self.ca_file: Path | None = None  # The CA that signed the members' certificate. None disables TLS.
 
@@ -258,6 +259,10 @@ class Deployment:
             self._password = self.read_secret(reference)["password"].decode()
         return self._password
 
+    def log_in_as(self, username: str, password: str) -> None:
+        """Make `client` and `cluster_client` authenticate as an ACL user."""
+        self.username, self._password = username, password
+
     def forget_password(self) -> None:
         """Drop the cached password after a rotation."""
         self._password = ""
@@ -292,12 +297,15 @@ class Deployment:
     def client(self, host: str, port: int = CLIENT_PORT, timeout_s: float = 30) -> redis.Redis:
         """Connect to one member."""
         options = {"password": self.password, "socket_timeout": timeout_s, "protocol": 2, **self.tls_options}
-        return redis.Redis(host=host, port=port, username="default", **options)
+        return redis.Redis(host=host, port=port, username=self.username, **options)
 
     def cluster_client(self) -> RedisCluster:
         """Return a redis-py cluster client with default settings."""
         nodes = [ClusterNode(host, port) for host, port in self.addresses()]
-        return RedisCluster(startup_nodes=nodes, password=self.password, **self.tls_options)
+        username = None if self.username == "default" else self.username
+        return RedisCluster(
+            startup_nodes=nodes, username=username, password=self.password, **self.tls_options
+        )
 
     def member_status(self, host: str) -> dict[str, str]:
         """Ask one member for REDOUBT STATUS."""
