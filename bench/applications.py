@@ -1,9 +1,10 @@
 """Compare the server CPU time of real applications with Redis 8.8 and Valkey 9.1.
 
     python -m bench.applications [--applications bullmq,celery,django,stream] [--count N] [--rounds N]
-                                 [--build compiled] [--commands] [--write docs/reference/benchmarks.md]
+                                 [--build compiled] [--mode pod-replicated] [--commands]
+                                 [--write docs/reference/benchmarks.md]
 
-Each round starts three standalone servers and one instance of the application for each server. The instances
+Each round starts three masters and one instance of the application for each server. The instances
 work in alternating bursts, so that noise affects all servers. Each result is the median over the rounds.
 A lost or repeated job, a wrong result or an error reply ends the run.
 """
@@ -24,7 +25,7 @@ from pathlib import Path
 from typing import Final
 
 from bench.support.application_runner import APPLICATIONS, Application, install, running_application
-from bench.support.masters import STANDALONE, Master, programs, running_masters
+from bench.support.masters import POD_REPLICATED, STANDALONE, Master, programs, running_masters
 from bench.support.report import (
     MEASURED_WITH,
     WRITE_HELP,
@@ -43,7 +44,8 @@ SECTION: Final = "Applications"
 CPU_RATIO_MAX: Final = 1.1
 # The warm-up opens connections, loads scripts and fills caches. Its size is this fraction of the count.
 WARM_UP_SHARE: Final = 0.1
-OWN_COMMANDS: Final = ("config|resetstat", "info")
+# The benchmark and the replica send these commands.
+OWN_COMMANDS: Final = ("config|resetstat", "info", "auth", "readonly", "replconf")
 COMMAND_STATISTICS: Final = re.compile(r"^cmdstat_(\S+):calls=(\d+),usec=(\d+)", re.M)
 
 
@@ -68,12 +70,12 @@ def main() -> None:
     servers = programs(options.build)
     for application in applications:
         install(application)
-    source = describe_run(STANDALONE, f"{options.rounds} rounds", machine())
+    source = describe_run(options.mode, f"{options.rounds} rounds", machine())
     results: dict[Application, Results] = {one: {name: [] for name in servers} for one in applications}
     # Each round covers all applications, so a minute of noise spoils only one round of any application.
     for number in range(1, options.rounds + 1):
         for application in results:
-            measured = measure_round(application, servers, options.count or application.count)
+            measured = measure_round(application, servers, options.count or application.count, options.mode)
             for name, measurement in measured.items():
                 results[application][name].append(measurement)
             each = ", ".join(f"{display_name(name)} {cpu_us([one]):.1f}" for name, one in measured.items())
@@ -101,6 +103,12 @@ def parse_options() -> argparse.Namespace:
         "--build", choices=list(BUILDS), default="compiled", help="Redoubt build. Default: %(default)s."
     )
     parser.add_argument(
+        "--mode",
+        choices=(STANDALONE, POD_REPLICATED),
+        default=STANDALONE,
+        help="Configuration of the servers. Default: %(default)s.",
+    )
+    parser.add_argument(
         "--commands", action="store_true", help="Also print the calls and the time of each command."
     )
     parser.add_argument("--write", type=Path, help=WRITE_HELP)
@@ -113,17 +121,20 @@ def parse_options() -> argparse.Namespace:
 
 
 def measure_round(
-    application: Application, servers: Mapping[str, list[str]], count: int
+    application: Application, servers: Mapping[str, list[str]], count: int, mode: str
 ) -> dict[str, Measurement]:
     """Start the servers and the application, and measure `count` units of work on each server."""
     cpus = sorted(os.sched_getaffinity(0))
     with ExitStack() as stack:
         with pinned_to(cpus[0]):
-            masters = stack.enter_context(running_masters(servers, STANDALONE))
+            masters = stack.enter_context(running_masters(servers, mode))
+        for master in masters:
+            if master.replica is not None:
+                os.sched_setaffinity(master.replica.process.pid, cpus[-1:])
         stack.enter_context(pinned_to(*cpus[1:] or cpus))
         instances = {
             master: stack.enter_context(
-                running_application(application, display_name(master.name), master.port)
+                running_application(application, display_name(master.name), master.port, master.password)
             )
             for master in masters
         }
@@ -142,6 +153,8 @@ def measure_round(
             read_statistics(master, measured[master.name])
         for instance in instances.values():
             instance.verify()
+        for master in masters:
+            master.check_replica(full_syncs=0)  # The statistics were reset after the first full sync.
     return measured
 
 

@@ -102,8 +102,8 @@ def measure(command: list[str], options: argparse.Namespace, report: Report, col
         took_s = time.perf_counter() - began_s
         traffic.stop()
     finally:
-        replica.stop()
-        master.stop()
+        replica.clean()
+        master.clean()
     quiet_ms = sorted(took * 1000 for due, took in traffic.latencies if due < began_s)
     during_ms = sorted(took * 1000 for due, took in traffic.latencies if began_s <= due < began_s + took_s)
     ratio = percentile(during_ms, 0.99) / percentile(quiet_ms, 0.99)

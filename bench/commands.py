@@ -1,6 +1,6 @@
 """Compare the server CPU time of every data command with Redis 8.8 and Valkey 9.1.
 
-    python -m bench.commands [--families hashes,lists] [--rows REGEX] [--mode standalone|operator]
+    python -m bench.commands [--families hashes,lists] [--rows REGEX] [--mode standalone|operator|pod-cluster]
                              [--rounds N] [--build compiled] [--json] [--write docs/reference/benchmarks.md]
 
 The rows are in bench/support/command_rows/. For each row, the three servers take turns at short bursts, so
@@ -28,7 +28,16 @@ from bench.support.command_rows.catalog import FAMILIES
 from bench.support.command_rows.replies import RowFailure, comparable
 from bench.support.command_rows.row import Row
 from bench.support.command_rows.runner import END_REPLY, END_REQUEST, Requests, RowRun, ask, prepared
-from bench.support.masters import MODES, REFERENCES, STANDALONE, Master, pinned, programs, running_masters
+from bench.support.masters import (
+    MODES,
+    POD_CLUSTER,
+    REFERENCES,
+    STANDALONE,
+    Master,
+    pinned,
+    programs,
+    running_masters,
+)
 from bench.support.report import (
     MEASURED_WITH,
     WRITE_HELP,
@@ -49,7 +58,11 @@ RATIO_GOAL: Final = 0.75
 # The manual lists this many of the slowest rows. The terminal shows all rows.
 PUBLISHED_ROWS: Final = 10
 RECEIVE_BYTES: Final = 1 << 20
-TITLES: Final = {"standalone": "CPU time per command", "operator": "CPU time per command under the operator"}
+TITLES: Final = {
+    "standalone": "CPU time per command",
+    "operator": "CPU time per command under the operator",
+    POD_CLUSTER: "CPU time per command in a Pod",
+}
 
 # The CPU time per operation in microseconds of each burst in one round, by server.
 Round = dict[str, list[float]]
@@ -107,7 +120,9 @@ def parse_options() -> argparse.Namespace:
     )
     parser.add_argument("--families", help=f"Comma-separated command families: {', '.join(FAMILIES)}.")
     parser.add_argument("--rows", default="", help="Regular expression to search for in row names.")
-    parser.add_argument("--mode", choices=MODES, help="Server configuration. Default: both.")
+    parser.add_argument(
+        "--mode", choices=list(TITLES), help="Server configuration. Default: standalone and operator."
+    )
     parser.add_argument(
         "--rounds", type=int, default=5, help="Number of rounds. The median counts. Default: 5."
     )

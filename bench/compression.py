@@ -115,7 +115,7 @@ def table(options: argparse.Namespace) -> str:
             print(rows[-1], file=sys.stderr, flush=True)
     finally:
         for server in servers.values():
-            server.stop()
+            server.clean()
     costs = [f"{name} {what} %" for name in ("lz4", "zstd") for what in ("saving", "SET cost", "GET cost")]
     head = "| " + " | ".join(["Values", "SET/s", "GET/s", *costs]) + " |"
     source = f"{MEASURED_WITH} {describe_run('compiled', machine())}."

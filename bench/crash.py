@@ -38,7 +38,10 @@ def main() -> None:
     failures = 0
     for policy in options.policies.split(","):
         crashes = CrashRounds(command, policy, random.Random(options.seed))
-        crashes.run(options.rounds)
+        try:
+            crashes.run(options.rounds)
+        finally:
+            crashes.clean()
         failures += crashes.partial_transactions + crashes.invalid
         failures += crashes.lost if crashes.oldest_lost_s > LOST_S_MAX[policy] else 0
         lost = f"{crashes.lost} of {crashes.acknowledged:,}"
@@ -47,7 +50,6 @@ def main() -> None:
         report.figure(f"Acknowledged writes lost with `appendfsync {policy}`", lost)
         invalid = f"invalid AOFs: {crashes.invalid} of {crashes.checked}"
         report.say(f"partial transactions: {crashes.partial_transactions}, {invalid}")
-        crashes.clean()
     report.close()
     raise SystemExit(1 if failures else 0)
 

@@ -103,7 +103,7 @@ def main() -> None:
             try:
                 report.figure(case, waits(server, made, deletion), column=name)
             finally:
-                server.stop()
+                server.clean()
     report.close()
 
 

@@ -183,7 +183,7 @@ def table(options: argparse.Namespace) -> str:
                     rows[policy, each] += " | " + cell(found[each][0], found[reference][0])
     finally:
         for server in servers.values():
-            server.stop()
+            server.clean()
     head = "| Policy | " + " | ".join(TRACES) + " |"
     lines = table_of(head, [f"{row} |" for (_, each), row in rows.items() if each in ours])
     return "\n".join([*lines, "", f"{MEASURED_WITH} {describe_run(machine())}."])

@@ -182,7 +182,7 @@ def run(name: str, command: list[str], rate: float, seconds: float, data: list[b
             return drive(server.port, rate, seconds, data, scraper)
     finally:
         os.sched_setaffinity(0, cores)
-        server.stop()
+        server.clean()
 
 
 def reference_rate(command: list[str]) -> float:
@@ -191,7 +191,7 @@ def reference_rate(command: list[str]) -> float:
     try:
         return max(measure(server, KEYS_FORM["set"], 1, 100_000).rate for _ in range(2))
     finally:
-        server.stop()
+        server.clean()
 
 
 def compare_unpipelined(options: argparse.Namespace) -> None:

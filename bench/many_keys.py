@@ -18,7 +18,7 @@ from statistics import median
 from typing import Final
 
 from bench.deletions import strings
-from bench.persistence import POLL_SECONDS, START_SECONDS_MAX, Process
+from bench.persistence import START_SECONDS_MAX, Process
 from bench.support.report import BUILDS_HELP, WRITE_HELP, Report
 from bench.support.servers import commands, cpu_time_us
 from bench.support.workloads import CHUNK, RANDOM, Batch, batches, fill
@@ -51,7 +51,7 @@ def syncing_s(master: Process, replica: Process) -> float:
     while replica.client.info("replication")["master_link_status"] != "up":
         if time.perf_counter() - began_s > START_SECONDS_MAX:
             raise SystemExit(f"no full sync within {START_SECONDS_MAX} s")
-        time.sleep(10 * POLL_SECONDS)
+        time.sleep(replica.start_poll_s)
     seconds = time.perf_counter() - began_s
     assert replica.client.dbsize() == master.client.dbsize()
     return seconds
@@ -63,12 +63,12 @@ def measure(command: list[str], filling: list[Batch], keys: int) -> list[float]:
 
         def start(file: Path | None = None) -> Process:
             server = Process(command, file)
-            stack.callback(server.stop)
+            stack.callback(server.clean)
             return server
 
         master = start()
         computed_us = [storing_us(master, filling) / keys, reading_us(master, keys)]
-        waited_s = [master.save_s(), start(master.directory / "dump.rdb").load_s()]
+        waited_s = [master.save_s(), start(master.rdb_file).load_s()]
         waited_s.append(syncing_s(master, start()))
     return [*computed_us, *(seconds * 1e6 / keys for seconds in waited_s)]
 

@@ -128,7 +128,7 @@ def growth(server: Server, filling: list[Batch]) -> tuple[int, int, float]:
             server.cpu_us() - before_us,
         )
     finally:
-        server.stop()
+        server.clean()
 
 
 def main() -> None:

@@ -17,7 +17,6 @@ import random
 import re
 import shutil
 import statistics
-import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -30,12 +29,11 @@ from bench.memory import user
 from bench.support.report import BUILDS_HELP, WRITE_HELP, Report
 from bench.support.servers import commands
 from bench.support.workloads import Words, batches, chunks, fill
-from testbed.ports import free_port
+from testbed.processes import ServerProcess
 
 TITLE: Final = "RDB load and save speed"
 GOAL: Final = 0.3
 START_SECONDS_MAX: Final = 600
-POLL_SECONDS: Final = 0.002
 WORDS: Final = [b"alpha", b"beta", b"gamma", b"delta", b"epsilon", b"zeta", b"eta", b"theta"]
 
 
@@ -127,37 +125,24 @@ KINDS: Final[dict[str, tuple[Callable[[int], Iterator[Words]], int]]] = {
 LOADED: Final = re.compile(r"DB loaded from disk: (?:([\d.]+) seconds|\d+ keys in (\d+) ms)")
 
 
-class Process:
+class Process(ServerProcess):
     """A server with its own directory, optionally started from an RDB file."""
 
-    def __init__(self, command: list[str], file: Path | None = None) -> None:
-        self.directory = Path(tempfile.mkdtemp(prefix="redoubt-bench-"))
-        if file is not None:
-            shutil.copy(file, self.directory / "dump.rdb")
-            (self.directory / "dump.rdb").read_bytes()  # Warm the page cache for every server.
-        self.port = free_port()
-        words = ["--port", str(self.port), "--bind", "127.0.0.1", "--save", "", "--dir", str(self.directory)]
-        began = time.perf_counter()
-        with open(self.directory / "log", "wb") as log:
-            self.process = subprocess.Popen([*command, *words], stdout=log, stderr=log)
-        self.client = redis.Redis(port=self.port, socket_timeout=START_SECONDS_MAX)
-        while not self.is_ready():
-            if time.perf_counter() - began > START_SECONDS_MAX or self.process.poll() is not None:
-                reported = (self.directory / "log").read_text(errors="replace")
-                self.stop()
-                raise SystemExit(f"{command[0]} did not start. Its log:\n{reported}")
-            time.sleep(POLL_SECONDS)
+    start_timeout_s = START_SECONDS_MAX
 
-    def is_ready(self) -> bool:
-        """Return whether the server replies and has finished loading."""
-        try:
-            return bool(self.client.info("persistence")["loading"] == 0)
-        except (redis.ConnectionError, redis.ResponseError):
-            return False
+    def __init__(self, command: list[str], file: Path | None = None) -> None:
+        super().__init__(command, ("--bind", "127.0.0.1"), starts=False)
+        self.rdb_file = Path(self.directory, "dump.rdb")
+        self.client = redis.Redis(port=self.port, socket_timeout=START_SECONDS_MAX)
+        if file is not None:
+            shutil.copy(file, self.rdb_file)
+            self.rdb_file.read_bytes()  # Warm the page cache for every server.
+        self.start_or_clean()
+        self.client.ping()  # A measurement must not include the handshake.
 
     def load_s(self) -> float:
         """Return the load time from the server's log."""
-        reported = LOADED.search((self.directory / "log").read_text(errors="replace"))
+        reported = LOADED.search(self.log())
         assert reported, "a server that has loaded a file says so"
         return max(float(reported[1]) if reported[1] else int(reported[2]) / 1000, 1e-3)
 
@@ -167,12 +152,9 @@ class Process:
         self.client.save()
         return time.perf_counter() - began
 
-    def stop(self) -> None:
-        """Kill the server and remove its directory."""
+    def clean(self) -> None:
         self.client.close()
-        self.process.kill()
-        self.process.wait()
-        shutil.rmtree(self.directory)
+        super().clean()
 
 
 def file_of(command: list[str], made: Callable[[int], Iterator[Words]], count: int, target: Path) -> int:
@@ -181,10 +163,10 @@ def file_of(command: list[str], made: Callable[[int], Iterator[Words]], count: i
     try:
         fill(server.port, batches(made(count)))
         server.client.save()
-        shutil.copy(server.directory / "dump.rdb", target)
+        shutil.copy(server.rdb_file, target)
         return int(server.client.dbsize())
     finally:
-        server.stop()
+        server.clean()
 
 
 class Times:
@@ -205,7 +187,7 @@ def measure(servers: dict[str, list[str]], file: Path, rounds: int) -> dict[str,
                 times[name].loads_s.append(server.load_s())
                 times[name].saves_s.append(server.save_s())
             finally:
-                server.stop()
+                server.clean()
     return times
 
 

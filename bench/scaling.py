@@ -53,7 +53,7 @@ def start_shards(count: int, stack: ExitStack) -> list[Server]:
     servers: list[Server] = []
     for first, last in spread_evenly(count):
         servers.append(Server("compiled", command, is_cluster=False))
-        stack.callback(servers[-1].stop)
+        stack.callback(servers[-1].clean)
         servers[-1].ask("CLUSTER", "ADDSLOTSRANGE", str(first), str(last))
         servers[-1].ask("CLUSTER", "MEET", "127.0.0.1", str(servers[0].port))
     for server in servers:

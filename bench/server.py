@@ -149,7 +149,7 @@ def run(options: argparse.Namespace, programs: dict[str, list[str]]) -> Figures:
             print(f"round {turn + 1} of {options.rounds}, {time.monotonic() - began:.0f} s", file=sys.stderr)
     finally:
         for server in servers:
-            server.stop()
+            server.clean()
     return figures
 
 

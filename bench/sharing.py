@@ -90,7 +90,7 @@ def main() -> None:
 def start(stack: ExitStack, name: str, command: list[str], overrides: dict[str, str] | None = None) -> Server:
     """Start a server with the users and keys of this benchmark."""
     server = Server(name, command, is_cluster=False, overrides=overrides)
-    stack.callback(server.stop)
+    stack.callback(server.clean)
     for user in ("light", "free", "limited"):
         server.ask("ACL", "SETUSER", user, "on", f">{PASSWORD}", "~*", "&*", "+@all")
     server.ask("SET", "small", "value")

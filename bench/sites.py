@@ -70,7 +70,7 @@ def measure(options: argparse.Namespace) -> str:
 
 def add_replica(stack: ExitStack, command: list[str], master: Server) -> Server:
     replica = Server("replica", command, False, overrides={"cluster-enabled": "yes"})
-    stack.callback(replica.stop)
+    stack.callback(replica.clean)
     replica.ask("CLUSTER", "MEET", "127.0.0.1", str(master.port))
     replica.wait_for("OK", "CLUSTER", "REPLICATE", master.ask("CLUSTER", "MYID").strip())
     replica.wait_for("master_link_status:up", "INFO", "replication")

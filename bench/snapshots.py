@@ -148,7 +148,7 @@ def measure(command: list[str], options: argparse.Namespace) -> Outcome:
         outcome.copied_bytes = info["rdb_last_cow_size"]
         return outcome
     finally:
-        server.stop()
+        server.clean()
 
 
 def send(port: int, sets: list[Words]) -> None:

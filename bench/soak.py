@@ -1,7 +1,7 @@
-"""Run the soak test: random commands and misbehaving clients against one server.
+"""Run the soak test: random commands and misbehaving clients against a master.
 
     python -m bench.soak [--minutes 30] [--interpreted] [--seed 1] [--write docs/reference/benchmarks.md]
-                         [--value-compression lz4]
+                         [--value-compression lz4] [--standalone]
 
 `campaigns/soak.py` describes the workload and the checks. The exit code is 1 if a check fails.
 """
@@ -17,8 +17,8 @@ from pathlib import Path
 from typing import Final
 
 from bench.support.report import WRITE_HELP, Report
-from bench.support.servers import ROOT, Server
-from campaigns.soak import DIRECTIVES, CommandGenerator, Soak
+from bench.support.servers import ROOT
+from campaigns.soak import CommandGenerator, Soak, running_servers
 
 TITLE: Final = "Soak test"
 
@@ -31,21 +31,16 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=1, help="Random seed. The same seed repeats a run.")
     parser.add_argument("--interpreted", action="store_true", help="Run the interpreted server.")
     parser.add_argument("--value-compression", default="no", help="Value of the value-compression directive.")
+    parser.add_argument("--standalone", action="store_true", help="Run one server without the Pod profile.")
     parser.add_argument("--write", type=Path, help=WRITE_HELP)
     options = parser.parse_args()
     report = Report(TITLE, options.write, "interpreted" if options.interpreted else "compiled")
     build = ".venv" if options.interpreted else ".venv-compiled"
-    command = [str(ROOT / build / "bin/redoubt-server"), *DIRECTIVES]
-    command += ["--value-compression", options.value_compression]
-    server = Server("redoubt", command, is_cluster=False)
-    soak = Soak(
-        server.process, server.port, CommandGenerator(options.seed), time.monotonic() + options.minutes * 60
-    )
-    try:
+    command = [str(ROOT / build / "bin/redoubt-server")]
+    with running_servers(command, options.value_compression, options.standalone) as servers:
+        soak = Soak(servers, CommandGenerator(options.seed), time.monotonic() + options.minutes * 60)
         asyncio.run(soak.run(options.minutes * 60 / 15))
-        soak.check(Path(server.directory, "log").read_text(errors="replace"))
-    finally:
-        server.stop()
+        soak.check()
     report.say(f"{len(soak.generator.commands)} commands and subcommands in COMMAND DOCS")
     report.say(", ".join(f"{count:,} {name}" for name, count in soak.counts.items()))
     report.figure("Connect and PING, excluding CPU wait", "", f"{soak.longest_ping_s:.2f} s")

@@ -64,10 +64,10 @@ def start_shard(stack: ExitStack, command: list[str], replicas: int, directives:
     """Start a master with synced replicas, and return the master."""
     directives = {"cluster-enabled": "yes", "repl-diskless-sync-delay": "0", **directives}
     master = Server("master", command, True, overrides=directives)
-    stack.callback(master.stop)
+    stack.callback(master.clean)
     for _ in range(replicas):
         replica = Server("replica", command, False, overrides=directives)
-        stack.callback(replica.stop)
+        stack.callback(replica.clean)
         replica.ask("CLUSTER", "MEET", "127.0.0.1", str(master.port))
         replica.wait_for("OK", "CLUSTER", "REPLICATE", master.ask("CLUSTER", "MYID").strip())
         replica.wait_for("master_link_status:up", "INFO", "replication")

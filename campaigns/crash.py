@@ -7,28 +7,26 @@ accepted, so acknowledged writes must survive and transactions must be complete.
 The exception is `appendfsync everysec`. As in Redis, a write then waits for a running fsync for up to two
 seconds, and can be lost. `redis-check-aof` validates the files after every tenth round.
 
+The server has the Pod profile without a replica, so that only the AOF can restore a write.
+
 `tests/redoubt/persist/test_power_loss.py` covers power failures on a simulated disk.
 """
 
 from __future__ import annotations
 
 import random
-import shutil
-import socket
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 from typing import Final
 
-from testbed.ports import free_port
+from testbed.pods.client import Client
+from testbed.pods.member import Member
+from testbed.pods.profile import pod_profile
+from testbed.pods.shard import resume_as_master, serve_all_slots
 
 WRITERS: Final = 4
-START_TIMEOUT_S: Final = 60.0
-# A connection attempt that takes longer indicates a stalled machine, not a slow start.
-TRY_S_MAX: Final = 1.0
-TRIES_MAX: Final = 10
 # The maximum age of a lost write. The server delays writes by up to a second, and a tick can be late.
 LOST_S_MAX: Final = {"always": 0.0, "everysec": 1.25, "no": 0.0}
 # redis-check-aof reads all AOF files, which takes longer than a round.
@@ -38,9 +36,9 @@ ROUNDS_PER_CHECK: Final = 10
 class Writer(threading.Thread):
     """A client that increments a counter and records the acknowledgements."""
 
-    def __init__(self, port: int, name: str, begin: int) -> None:
+    def __init__(self, client: Client, name: str, begin: int) -> None:
         super().__init__(daemon=True)
-        self.port = port
+        self.client = client
         self.key = name
         self.sent = self.acknowledged = self.begin = begin
         self.acknowledged_s: list[float] = []
@@ -48,7 +46,7 @@ class Writer(threading.Thread):
     def run(self) -> None:
         """Write until the connection closes."""
         try:
-            with socket.create_connection(("127.0.0.1", self.port), timeout=5) as link:
+            with self.client.socket as link:
                 while True:
                     number = self.sent + 1
                     single = b"SET %s %d\r\n" % (self.key.encode(), number)
@@ -75,72 +73,52 @@ class CrashRounds:
     def __init__(self, command: list[str], policy: str, rng: random.Random) -> None:
         self.policy = policy
         self.rng = rng
-        self.directory = tempfile.mkdtemp(prefix="redoubt-crash-")
-        self.port = free_port()
-        words = ["--port", str(self.port), "--dir", self.directory, "--save", "", "--appendonly", "yes"]
-        words += ["--appendfsync", policy, "--auto-aof-rewrite-min-size", "100000"]
-        self.command = [*command, *words]
+        persistence = {"mode": "aof", "fsync": policy}
+        config = {"auto-aof-rewrite-min-size": "100000"}
+        self.server = Member(
+            "server-0", pod_profile("replicated", command, persistence=persistence, config=config)
+        )
+        self._has_slots = False
         self.counts = [0] * WRITERS
         self.acknowledged = self.lost = self.partial_transactions = self.checked = self.invalid = 0
         self.oldest_lost_s = 0.0
 
-    def start(self) -> subprocess.Popen[bytes]:
-        """Start the server, and wait until it has loaded its data."""
-        with open(f"{self.directory}/log", "ab") as log:
-            process = subprocess.Popen(self.command, stdout=log, stderr=log)
-        waited_s, tried_s = 0.0, time.monotonic()
-        while self.ask("GET x") is None:
-            time.sleep(0.01)
-            waited_s += min(time.monotonic() - tried_s, TRY_S_MAX)
-            tried_s = time.monotonic()
-            if process.poll() is not None or waited_s > START_TIMEOUT_S:
-                process.kill()
-                raise SystemExit(f"The server did not restart. See {self.directory}/log")
-        return process
-
-    def ask(self, line: str) -> bytes | None:
-        """Return the reply to one command, or None while the server is loading or unreachable."""
-        try:
-            with socket.create_connection(("127.0.0.1", self.port), timeout=5) as link:
-                link.sendall(line.encode() + b"\r\n")
-                reply = link.recv(4096)
-        except OSError:
-            return None
-        return None if not reply or reply.startswith(b"-LOADING") else reply
+    def start(self) -> None:
+        """Start the server, and wait until it serves its data."""
+        self.server.start()
+        (resume_as_master if self._has_slots else serve_all_slots)(self.server)
+        self._has_slots = True
 
     def number(self, key: str) -> int:
         """Return the stored value of a counter."""
-        reply = None
-        for _ in range(TRIES_MAX):  # A missing reply is not a loss, because the machine may be busy.
-            reply = reply or self.ask(f"GET {key}")
-        assert reply is not None, f"the server does not answer, see {self.directory}/log"
-        lines = reply.split(b"\r\n")
-        return int(lines[1]) if len(lines) > 2 else 0
+        return int(self.server.client.must("GET", key) or 0)
 
     def run(self, rounds: int) -> None:
         """Write, kill, restart and compare. The next round kills the restarted server."""
-        process = self.start()
+        self.start()
         for number in range(1, rounds + 1):
-            writers = [Writer(self.port, f"counter{one}", self.counts[one]) for one in range(WRITERS)]
+            writers = [
+                Writer(self.server.connect(), f"counter{one}", self.counts[one]) for one in range(WRITERS)
+            ]
             for writer in writers:
                 writer.start()
             time.sleep(self.rng.uniform(0.02, 0.4))
             if self.rng.random() < 0.3:
-                self.ask("BGREWRITEAOF")
+                self.server.client.ask("BGREWRITEAOF")
                 time.sleep(self.rng.uniform(0, 0.05))
             killed_s = time.monotonic()
-            kill(process)
+            self.server.kill()
             for writer in writers:
                 writer.join()
-            process = self.start()
+            self.start()
             self.compare(writers, killed_s)
             if number % ROUNDS_PER_CHECK == 0:
-                kill(process)
+                self.server.kill()
                 self.check_files()
-                process = self.start()
+                self.start()
             so_far = f"{self.acknowledged:,} acknowledged, {self.lost} lost ({self.oldest_lost_s:.2f} s)"
             print(f"\r{self.policy}: {number} of {rounds}, {so_far}", end="", file=sys.stderr, flush=True)
-        kill(process)
+        self.server.kill()
         print(file=sys.stderr)
 
     def compare(self, writers: list[Writer], killed_s: float) -> None:
@@ -159,7 +137,7 @@ class CrashRounds:
 
     def check_files(self) -> None:
         """Run redis-check-aof on the files as the last load left them."""
-        manifest = f"{self.directory}/appendonlydir/appendonly.aof.manifest"
+        manifest = f"{self.server.data}/appendonlydir/appendonly.aof.manifest"
         result = subprocess.run(["redis-check-aof", manifest], capture_output=True, text=True, check=False)
         self.checked += 1
         if result.returncode or "All AOF files and manifest are valid" not in result.stdout:
@@ -167,11 +145,5 @@ class CrashRounds:
             print(f"\nredis-check-aof: {result.stdout[-1000:]}{result.stderr}", file=sys.stderr)
 
     def clean(self) -> None:
-        """Remove the data directory."""
-        shutil.rmtree(self.directory)
-
-
-def kill(process: subprocess.Popen[bytes]) -> None:
-    """Kill a server with SIGKILL, so that no shutdown code runs."""
-    process.kill()
-    process.wait()
+        """Remove the server and its data."""
+        self.server.clean()

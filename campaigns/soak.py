@@ -1,4 +1,4 @@
-"""Run one server under random commands and misbehaving clients, and check for crashes and leaks.
+"""Run a master under random commands and misbehaving clients, and check for crashes and leaks.
 
 - Command clients send pipelines of random commands in RESP2, RESP3 and MULTI. Half of the commands come from
   templates, and half from the server's own COMMAND DOCS. One pipeline in twenty ends with a connection reset.
@@ -22,13 +22,17 @@ import random
 import socket
 import statistics
 import struct
-import subprocess
 import time
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final
 
 from redoubt.resp.decoder import NEED_MORE, ReplyDecoder
-from redoubt.resp.replies import ProtocolError, encode_command
+from redoubt.resp.replies import OK, ProtocolError, encode_command
+from testbed.pods.member import Member
+from testbed.pods.profile import pod_profile
+from testbed.pods.shard import running_shard
+from testbed.processes import ServerProcess
 
 COMMAND_CLIENTS: Final = 6
 MALFORMED_CLIENTS: Final = 2
@@ -48,13 +52,22 @@ CYCLIC_MAX: Final = 5_000
 # The RSS comparison needs this many samples.
 SAMPLES_MIN: Final = 6
 GROWTH_MAX: Final = 1.10
-# Limits that a soak reaches: 256 MB of data, strings of 1 MB and 8 MB of output for a subscriber.
-DIRECTIVES: Final = [
-    "--maxmemory", "256mb", "--maxmemory-policy", "allkeys-lru", "--maxmemory-clients", "25%",
-    "--proto-max-bulk-len", "1mb", "--slowlog-log-slower-than", "100000",
-    "--client-output-buffer-limit", "pubsub 8mb 4mb 10", "--client-query-buffer-limit", "8mb",
-    "--timeout", "60", "--notify-keyspace-events", "KEA",
-]  # fmt: skip
+# The operator derives a maxmemory of 256 MiB from this limit.
+LIMIT_BYTES: Final = 388 << 20
+STANDALONE_MEMORY: Final = (
+    "--maxmemory",
+    "256mb",
+    "--maxmemory-policy",
+    "allkeys-lru",
+    "--maxmemory-clients",
+    "25%",
+)
+# Limits that a soak reaches: strings of 1 MB and 8 MB of output for a subscriber.
+DIRECTIVES: Final = (
+    b"proto-max-bulk-len", b"1mb", b"slowlog-log-slower-than", b"100000",
+    b"client-output-buffer-limit", b"pubsub 8mb 4mb 10", b"client-query-buffer-limit", b"8mb",
+    b"timeout", b"60", b"notify-keyspace-events", b"KEA",
+)  # fmt: skip
 # Commands that would stop the server, replace its data, pause all clients or lock them out.
 EXCLUDED: Final = {
     b"shutdown", b"debug", b"replicaof", b"slaveof", b"failover", b"migrate", b"config", b"cluster",
@@ -82,6 +95,23 @@ INFO|MEMORY USAGE k|SLOWLOG GET 5|LATENCY HISTOGRAM|COMMAND COUNT|DBSIZE|RANDOMK
 """
 NUMBERS: Final = b"0 1 -1 2 7 100 -100 1000 0.05 1.5 -inf 1099511627776".split()
 CHANNEL: Final = b"flooded"
+
+
+@contextlib.contextmanager
+def running_servers(
+    command: list[str], compression: str = "no", is_standalone: bool = False
+) -> Iterator[Sequence[ServerProcess]]:
+    """Run a master and its replica with the Pod profile, or one standalone server."""
+    if is_standalone:
+        words = ("--bind", "127.0.0.1", *STANDALONE_MEMORY, "--value-compression", compression)
+        with ServerProcess(command, words) as server:
+            yield [server]
+        return
+    memory, config = {"evictionPolicy": "allkeys-lru"}, {"value-compression": compression}
+    with running_shard(
+        pod_profile("replicated", command, LIMIT_BYTES, memory=memory, config=config)
+    ) as shard:
+        yield shard.members
 
 
 class CommandGenerator:
@@ -176,11 +206,11 @@ def tokens_of(entry: Any) -> list[bytes]:
 class Soak:
     """One run: the clients, the observer and their results."""
 
-    def __init__(
-        self, process: subprocess.Popen[bytes], port: int, generator: CommandGenerator, until_s: float
-    ) -> None:
-        self.process = process
-        self.port = port
+    def __init__(self, servers: Sequence[ServerProcess], generator: CommandGenerator, until_s: float) -> None:
+        self.servers = servers
+        self.process = servers[0].process
+        self.port = servers[0].port
+        self.login = [b"AUTH", servers[0].profile.password.encode()] if isinstance(servers[0], Member) else []
         self.generator = generator
         self.rng = random.Random(generator.rng.random())
         self.until_s = until_s
@@ -202,7 +232,13 @@ class Soak:
         return time.monotonic() < self.until_s and not self.failures
 
     async def connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        return await asyncio.open_connection("127.0.0.1", self.port, limit=1 << 20)
+        reader, writer = await asyncio.open_connection("127.0.0.1", self.port, limit=1 << 20)
+        if self.login:
+            writer.write(encode_command(self.login))
+            if (replies := await self.read(reader, ReplyDecoder(), 1, ANSWER_S_MAX)) != [OK]:
+                writer.close()
+                raise ConnectionError(f"AUTH failed: {replies}")
+        return reader, writer
 
     async def ask(self, *words: bytes) -> Any:
         """Run one command on a new connection."""
@@ -258,6 +294,10 @@ class Soak:
         decoder.line_bytes_max = MONITORED_BYTES_MAX
         for _ in range(self.rng.randrange(1, 40)):
             calls = [self.generator.call() for _ in range(self.rng.choice([1, 1, 5, 16, 50]))]
+            # RESET ends the authentication.
+            for at in reversed(range(len(calls))):
+                if self.login and calls[at][0].upper() == b"RESET":
+                    calls.insert(at + 1, self.login)
             writer.write(b"".join(encode_command(call) for call in calls))
             self.counts["commands"] += len(calls)
             if self.rng.random() < 0.05:
@@ -368,6 +408,8 @@ class Soak:
 
     async def run(self, interval_s: float) -> None:
         """Run all clients until the time is over."""
+        configured = await self.ask(b"CONFIG", b"SET", *DIRECTIVES)
+        assert configured == OK, configured
         self.generator.learn(await self.ask(b"COMMAND", b"DOCS"))
         work = (
             [self.send_commands] * COMMAND_CLIENTS
@@ -397,8 +439,10 @@ class Soak:
         """Return the number of blocks that the server's Python allocator holds."""
         return int((await self.ask(b"MEMORY", b"MALLOC-STATS")).split(b"allocated blocks: ")[1].split()[0])
 
-    def check(self, log: str) -> None:
-        """Check the server's log and the memory samples, and add to `failures`."""
+    def check(self) -> None:
+        """Check the servers, their logs and the memory samples, and add to `failures`."""
+        self.failures += filter(None, (one.fault() for one in self.servers if isinstance(one, Member)))
+        log = "".join(server.log() for server in self.servers)
         for mark in ("Traceback", "Internal error"):
             if mark in log:
                 place = log.index(mark)

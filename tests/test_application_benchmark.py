@@ -14,7 +14,7 @@ from bench import applications
 from bench.applications import Measurement
 from bench.support import application_runner
 from bench.support.application_runner import APPLICATIONS, running_application
-from bench.support.masters import STANDALONE, running_master
+from bench.support.masters import POD_REPLICATED, STANDALONE, running_master
 from testbed.processes import server_command
 
 STREAM = APPLICATIONS["stream"]
@@ -27,7 +27,9 @@ def project_python(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.process
 def test_a_round_counts_neither_the_warm_up_nor_the_final_check() -> None:
-    [measured] = applications.measure_round(STREAM, {"interpreted": server_command()}, 210).values()
+    [measured] = applications.measure_round(
+        STREAM, {"interpreted": server_command()}, 210, POD_REPLICATED
+    ).values()
     assert measured.units == measured.calls["xadd"] == measured.calls["xack"] == 210
     assert set(measured.calls) == {"xadd", "xreadgroup", "xack"}
 
@@ -36,7 +38,7 @@ def test_a_round_counts_neither_the_warm_up_nor_the_final_check() -> None:
 def test_an_error_reply_or_a_wrong_result_ends_the_run() -> None:
     with (
         running_master("interpreted", server_command(), STANDALONE) as master,
-        running_application(STREAM, master.name, master.port) as instance,
+        running_application(STREAM, master.name, master.port, master.password) as instance,
         closing(master.connect()) as connection,
     ):
         instance.run_burst(3)

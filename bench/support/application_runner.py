@@ -90,7 +90,9 @@ def install(application: Application) -> tuple[list[str], dict[str, str]]:
 
 
 @contextmanager
-def running_application(application: Application, server: str, port: int) -> Iterator[RunningApplication]:
+def running_application(
+    application: Application, server: str, port: int, password: str
+) -> Iterator[RunningApplication]:
     """Run an application against a port of 127.0.0.1. Kill the application and its workers on exit."""
     command, variables = install(application)
     with tempfile.TemporaryDirectory(prefix="redoubt-bench-") as directory:
@@ -104,7 +106,7 @@ def running_application(application: Application, server: str, port: int) -> Ite
                 stderr=errors,
                 cwd=directory,
                 # An inherited variable such as CELERY_BROKER_URL would select another server.
-                env={"PATH": os.environ["PATH"], **variables},
+                env={"PATH": os.environ["PATH"], "REDIS_PASSWORD": password, **variables},
                 process_group=0,
             )
         with process:

@@ -6,6 +6,9 @@
 In the operator's configuration, the master serves all slots in cluster mode, writes an AOF and has one
 replica of the same program. The directives come from the operator's own code, except for `POD_ONLY` and
 `NO_SNAPSHOTS`. The servers listen on loopback and need no password.
+
+The Pod modes use the whole Pod profile (`testbed.pods`), which adds the password, the hard memory limit, the
+buffer sizes and managed mode. Only `NO_SNAPSHOTS` differs from a Pod.
 """
 
 from __future__ import annotations
@@ -20,16 +23,23 @@ from typing import Final
 
 from bench.support.servers import BUILDS, NEWEST_REDIS, Server, peers
 from redoubt_operator.resource.directives import directives
-from redoubt_operator.resource.spec import ClusterSpec, read_spec
-from testbed.processes import WAIT_MS_MAX, Connection
+from redoubt_operator.resource.spec import ClusterSpec
+from testbed.pods.limits import find_cgroup_parent
+from testbed.pods.member import Member
+from testbed.pods.profile import REDOUBT_ONLY, PodProfile, sample_spec
+from testbed.pods.shard import running_shard
+from testbed.processes import WAIT_MS_MAX, Connection, ServerProcess, until
 
 STANDALONE: Final = "standalone"
 OPERATOR: Final = "operator"
 MODES: Final = (STANDALONE, OPERATOR)
+POD_CLUSTER: Final = "pod-cluster"
+POD_REPLICATED: Final = "pod-replicated"
+POD_SAMPLES: Final = {POD_CLUSTER: "cluster", POD_REPLICATED: "replicated"}
 # The reference servers. A ratio compares Redoubt with the faster one.
 REFERENCES: Final = (NEWEST_REDIS, "valkey-9")
 
-SPEC: Final = {"persistence": {"mode": "aof"}, "resources": {"limits": {"memory": "2Gi"}}}
+LIMIT_BYTES: Final = 2 << 30
 # These directives need the ports, volumes and Secret of a Pod, or an operator that assigns the role.
 POD_ONLY: Final = (
     "port",
@@ -42,7 +52,6 @@ POD_ONLY: Final = (
     "requirepass-file",
     "masterauth-file",
 )
-REDOUBT_ONLY: Final = ("snapshot-mode",)
 # Redis writes snapshots in a child process and Redoubt in the master, so only Redoubt would be charged.
 NO_SNAPSHOTS: Final = {"save": "", "auto-aof-rewrite-percentage": "0"}
 # A runaway server fails instead of exhausting the machine's memory.
@@ -55,15 +64,17 @@ IDLE_POLL_S: Final = 0.0001
 class Master:
     """A running master. `replica` is None in standalone mode."""
 
-    def __init__(self, server: Server, replica: Server | None) -> None:
-        self.name = server.name
+    def __init__(self, name: str, server: ServerProcess, replica: ServerProcess | None) -> None:
+        self.name = name
+        self.password = server.profile.password if isinstance(server, Member) else ""
         self.port = server.port
         self.pid = server.process.pid
         self.replica = replica
+        self._server = server
 
     def connect(self) -> Connection:
         """Open a new connection. The caller closes the connection."""
-        return Connection(self.port)
+        return self._server.connect()
 
     def cpu_ns(self) -> int:
         """Return the CPU time of all threads of the master in nanoseconds, including threads that ended.
@@ -79,14 +90,14 @@ class Master:
         # clock_getcpuclockid(3) computes the same ID. Python has no binding for that function.
         return time.clock_gettime_ns(~self.pid << 3 | 2)
 
-    def check_replica(self) -> None:
-        """Exit unless the replica is online and has needed no second full sync."""
+    def check_replica(self, full_syncs: int = 1) -> None:
+        """Exit unless the replica is online and INFO counts this many full syncs."""
         if self.replica is None:
             return
         with closing(self.connect()) as connection:
             connection.ask("SET", "bench:replicated", "1", "PX", "1")
             is_online = connection.ask("WAIT", 1, WAIT_MS_MAX) == 1
-            if not is_online or b"sync_full:1\r\n" not in connection.ask("INFO", "stats"):
+            if not is_online or b"sync_full:%d\r\n" % full_syncs not in connection.ask("INFO", "stats"):
                 raise SystemExit(f"{self.name} lost its replica during the measurement. Run again.")
 
 
@@ -113,17 +124,28 @@ def running_master(
 
         def start(has_slots: bool, overrides: Mapping[str, str]) -> Server:
             server = Server(name, command, has_slots, overrides={**overrides, **(settings or {})})
-            stack.callback(server.stop)
+            stack.callback(server.clean)
             resource.prlimit(server.process.pid, resource.RLIMIT_DATA, (DATA_BYTES_MAX, DATA_BYTES_MAX))
             return server
 
         if mode == STANDALONE:
-            yield Master(start(False, {}), None)
+            yield Master(name, start(False, {}), None)
+            return
+        if mode in POD_SAMPLES:
+            spec, overrides = _spec(POD_SAMPLES[mode]), {**NO_SNAPSHOTS, **(settings or {})}
+            shard = stack.enter_context(
+                running_shard(PodProfile(tuple(command), spec, find_cgroup_parent(), overrides))
+            )
+            until(
+                lambda: shard.replica.client.info("persistence")["aof_rewrite_in_progress"] == "0",
+                "the replica's AOF",
+            )
+            yield Master(name, *shard.members)
             return
         overrides = operator_directives(is_redoubt=name not in REFERENCES)
         server, replica = start(True, overrides), start(False, overrides)
         attach(replica, server)
-        yield Master(server, replica)
+        yield Master(name, server, replica)
 
 
 @contextmanager
@@ -142,9 +164,8 @@ def pinned(masters: list[Master]) -> Iterator[None]:
 
 
 def operator_directives(is_redoubt: bool) -> dict[str, str]:
-    """Return the directives that the operator writes for `SPEC`, adapted to a process on loopback."""
-    spec = read_spec(SPEC)
-    assert isinstance(spec, ClusterSpec), spec
+    """Return the directives that the operator writes, adapted to a process on loopback."""
+    spec = _spec("cluster")
     omitted = POD_ONLY if is_redoubt else POD_ONLY + REDOUBT_ONLY
     return {name: value for name, value in directives(spec).items() if name not in omitted} | NO_SNAPSHOTS
 
@@ -156,3 +177,7 @@ def attach(replica: Server, master: Server) -> None:
     replica.wait_for("master_link_status:up", "INFO", "replication")
     replica.wait_for("aof_rewrite_in_progress:0", "INFO", "persistence")
     master.wait_for("state=online", "INFO", "replication")
+
+
+def _spec(sample: str) -> ClusterSpec:
+    return sample_spec(sample, LIMIT_BYTES, persistence={"mode": "aof"})

@@ -44,7 +44,7 @@ class ProcessCluster:
 
     def stop(self) -> None:
         for server in self._servers:
-            server.stop()
+            server.clean()
 
     def client(self) -> RedisCluster:
         """Return a redis-py cluster client with default settings."""

@@ -10,7 +10,6 @@ import os
 import shutil
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Mapping
 from pathlib import Path
@@ -18,6 +17,7 @@ from typing import Final
 
 from bench.support.self_signed import self_signed
 from testbed.ports import free_port
+from testbed.processes import ServerProcess
 from testbed.reference_servers import DEFAULT, reference_program
 
 ROOT: Final = Path(__file__).resolve().parents[2]
@@ -34,8 +34,11 @@ NEWEST_REDIS: Final = "redis-8.8"
 PEERS: Final = (INSTALLED, "redis-8.0", NEWEST_REDIS, "valkey-8.1", "valkey-9")
 
 
-class Server:
-    """A server under test on a free port. Call `stop` to remove it."""
+class Server(ServerProcess):
+    """A server under test on a free port. Call `clean` to remove the server."""
+
+    start_timeout_s = START_S_MAX
+    start_poll_s = 0.05  # Frequent probes would add to the CPU time of a start.
 
     def __init__(
         self,
@@ -46,12 +49,10 @@ class Server:
         overrides: Mapping[str, str] | None = None,
     ) -> None:
         """is_cluster: serve all slots in cluster mode. overrides: directives that replace the defaults."""
+        super().__init__(command, starts=False)
         self.name = name
-        self.port = free_port()
-        self.directory = tempfile.mkdtemp(prefix="redoubt-bench-")
         self.reached_by = ["-p", str(self.port)]
-        arguments = ["--port", str(self.port), "--save", "", "--appendonly", "no", "--dir", self.directory]
-        arguments += ["--bind", "127.0.0.1"]
+        arguments = ["--appendonly", "no", "--bind", "127.0.0.1"]
         if is_cluster:
             arguments += ["--cluster-enabled", "yes"]
         if has_tls:
@@ -59,9 +60,8 @@ class Server:
             directives = {"tls-port": self.reached_by[-1], **self_signed(self.directory)}
             arguments += [word for name, value in directives.items() for word in (f"--{name}", value)]
         arguments += [word for key, value in (overrides or {}).items() for word in (f"--{key}", value)]
-        self.log = open(os.path.join(self.directory, "log"), "wb")  # noqa: SIM115
-        self.process = subprocess.Popen([*command, *arguments], stdout=self.log, stderr=self.log)
-        self.wait()
+        self.command += arguments
+        self.start_or_clean()
         if is_cluster:
             self.ask("CLUSTER", "ADDSLOTSRANGE", "0", "16383")
             self.wait_for("cluster_state:ok", "CLUSTER", "INFO")
@@ -70,10 +70,6 @@ class Server:
         """Run one command through redis-cli."""
         command = [_cli(), "-p", str(self.port), *words]
         return subprocess.run(command, capture_output=True, text=True, check=False).stdout
-
-    def wait(self) -> None:
-        """Wait until the server answers."""
-        self.wait_for("PONG", "PING")
 
     def wait_for(self, text: str, *words: str) -> None:
         """Repeat a command until its reply contains `text`."""
@@ -87,13 +83,6 @@ class Server:
     def cpu_us(self) -> float:
         """Return the server's CPU time in microseconds."""
         return cpu_time_us(self.process.pid)
-
-    def stop(self) -> None:
-        """Kill the server and remove its directory."""
-        self.process.kill()
-        self.process.wait()
-        self.log.close()
-        shutil.rmtree(self.directory)
 
 
 def cpu_time_us(pid: int) -> float:

@@ -9,14 +9,10 @@ from __future__ import annotations
 
 import math
 import re
-import socket
 import subprocess
-import sys
-import tempfile
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from pathlib import Path
 from random import Random
 from typing import Final, NamedTuple
 
@@ -27,9 +23,9 @@ from devcluster.deployment import Deployment
 from devcluster.workloads.dataset import BATCH
 from redoubt.toolkit.transfer.formatting import time_text
 from testbed.archive_store import ArchiveStore, source_of
+from testbed.processes import server_process
 
 LATE_S: Final = 1.0
-START_LIMIT_S: Final = 120
 FINDINGS_MAX: Final = 5
 HOST: Final = "127.0.0.1"
 REFUSAL: Final = re.compile(r"[A-Z][A-Za-z]+: \S.*")
@@ -133,23 +129,5 @@ class Restores:
     @contextmanager
     def _target(self) -> Iterator[int]:
         """Run an empty standalone server and yield its port."""
-        with socket.create_server((HOST, 0)) as free:
-            port = free.getsockname()[1]
-        with tempfile.TemporaryDirectory() as directory:
-            options = ("--bind", HOST, "--port", str(port), "--dir", directory, "--maxmemory", "1gb")
-            program = Path(sys.executable).with_name("redoubt-server")
-            server = subprocess.Popen([program, *options], stdout=subprocess.DEVNULL)
-            try:
-                self._deployment.wait_until(lambda: _answers(port), START_LIMIT_S, "the target answers")
-                yield port
-            finally:
-                server.kill()
-                server.wait()
-
-
-def _answers(port: int) -> bool:
-    try:
-        with redis.Redis(HOST, port) as client:
-            return bool(client.ping())
-    except redis.exceptions.RedisError:
-        return False
+        with server_process("--bind", HOST, "--maxmemory", "1gb") as server:
+            yield server.port

@@ -8,7 +8,7 @@ const { Queue, Worker } = require("bullmq");
 
 // Only a lost job or a hung server reaches this timeout.
 const TIMEOUT_MS = 120_000;
-const connection = { host: "127.0.0.1", port: Number(process.argv[2]) };
+const connection = { host: "127.0.0.1", port: Number(process.argv[2]), password: process.env.REDIS_PASSWORD };
 
 // Returns the same order as `bursts.py`.
 function order(number) {

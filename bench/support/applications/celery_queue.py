@@ -6,6 +6,7 @@ in a file in the working directory, so that counting executions costs the server
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -16,7 +17,7 @@ from celery import Celery  # type: ignore[import-not-found]
 from bench.support.applications.bursts import TIMEOUT_S, expect, order, run_bursts
 
 EXECUTIONS: Final = Path("executions")
-URL: Final = f"redis://127.0.0.1:{sys.argv[1]}/0"
+URL: Final = f"redis://:{os.environ['REDIS_PASSWORD']}@127.0.0.1:{sys.argv[1]}/0"
 
 
 def invoice(placed: dict[str, Any]) -> dict[str, int]:

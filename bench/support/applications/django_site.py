@@ -7,6 +7,7 @@ view of the cart. Django's test client sends the requests through the middleware
 from __future__ import annotations
 
 import hashlib
+import os
 import sys
 from functools import partial
 from typing import Any, Final
@@ -107,7 +108,7 @@ def burst(numbers: range) -> None:
 
 
 def main() -> None:
-    location = f"redis://127.0.0.1:{sys.argv[1]}"
+    location = f"redis://:{os.environ['REDIS_PASSWORD']}@127.0.0.1:{sys.argv[1]}"
     settings.configure(
         SECRET_KEY="benchmark",
         ALLOWED_HOSTS=["testserver"],

@@ -7,6 +7,7 @@ blocks in XREADGROUP.
 from __future__ import annotations
 
 import json
+import os
 import queue
 import sys
 import threading
@@ -29,7 +30,7 @@ acknowledged: queue.SimpleQueue[int | Exception] = queue.SimpleQueue()
 
 
 def connect() -> Any:
-    return Redis(host="127.0.0.1", port=int(sys.argv[1]))
+    return Redis(host="127.0.0.1", port=int(sys.argv[1]), password=os.environ["REDIS_PASSWORD"])
 
 
 def event(number: int) -> dict[bytes, bytes]:

@@ -1,4 +1,7 @@
-"""Run this interpreter's server as a process on loopback, for `bench.training`."""
+"""Run this interpreter's server as a process on loopback, for `bench.training`.
+
+The build runs this module from the source distribution, which does not contain `testbed` and its launcher.
+"""
 
 from __future__ import annotations
 

@@ -14,7 +14,6 @@ from typing import Any, Final
 from bench.support.workloads import Words, encoded
 from redoubt.resp.replies import ErrorReply
 from testbed import debian
-from testbed.ports import free_port
 from testbed.processes import ServerProcess
 from testbed.reference_servers import DEFAULT, reference_program
 
@@ -93,13 +92,8 @@ class Node:
 
 @contextmanager
 def running(command: list[str], *directives: str) -> Iterator[Node]:
-    # ServerProcess puts the source tree on PYTHONPATH, where the sources would hide a compiled build.
-    command = ["env", "-u", "PYTHONPATH", *command]
-    server = ServerProcess(command, ("--bind", "127.0.0.1", *directives), free_port())
-    try:
+    with ServerProcess(command, ("--bind", "127.0.0.1", *directives)) as server:
         yield Node(server)
-    finally:
-        server.clean()
 
 
 @contextmanager

@@ -89,7 +89,7 @@ def measure(name: str, start: list[str], count_max: int, report: Report) -> None
     with ExitStack() as stack:
         for count in (count_max // 10, count_max):
             servers[count] = Server(name, start, is_cluster=False)
-            stack.callback(servers[count].stop)
+            stack.callback(servers[count].clean)
             for what, text in backfill(servers[count], count).items():
                 report.figure(what, text, column=name)
         for kind, query in QUERIES.items():
