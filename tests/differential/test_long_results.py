@@ -1,4 +1,4 @@
-"""Results that are built in several portions equal those of Redis."""
+"""Results and bulk changes that take several portions equal those of Redis."""
 
 from __future__ import annotations
 
@@ -88,3 +88,38 @@ def test_a_long_stored_result_is_equal(connections, line):
 
     expected, found = map(outcome, connections)
     assert expected[0] > 0 and found == expected
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "XTRIM out MAXLEN 7 DELREF",
+        "XTRIM out MAXLEN ~ 7 LIMIT 5000 DELREF",
+        "XTRIM out MINID 8600 ACKED",
+        "XGROUP DELCONSUMER out group reader",
+    ],
+)
+def test_a_bulk_change_of_a_stream_is_equal(connections, line):
+    def outcome(one):
+        if not one.ask("EXISTS", "stream"):
+            one.ask("EVAL", "for i = 1, ARGV[1] do redis.call('XADD', 'stream', i, 'f', 1) end", 0, COUNT)
+            one.ask("XGROUP", "CREATE", "stream", "group", 0)
+            one.ask("XREADGROUP", "GROUP", "group", "reader", "STREAMS", "stream", ">")
+            one.ask("XACK", "stream", "group", *range(1, COUNT, 2))
+        lines = ("COPY stream out REPLACE", line, "XPENDING out group", "XRANGE out - +")
+        return [one.ask(*each.split()) for each in lines]
+
+    expected, found = map(outcome, connections)
+    assert expected[1] > ELEMENTS_AT_ONCE and found == expected
+
+
+def test_long_list_elements_and_a_shrinking_ring_are_equal(connections):
+    long = "x" * 200_000
+    script = (
+        f"RPUSH l a b c d e; LSET l 1 {long}; LINSERT l AFTER {long} f; LINSERT l BEFORE {long} g; "
+        f"LINSERT l BEFORE e {long}1; LSET l 0 {long}2; LSET l 2 h; LRANGE l 0 -1; LINDEX l -2; "
+        f"ARRING ring 300 {' '.join(map(str, range(400)))}; ARRING ring 250 x; ARSCAN ring 0 999"
+    )
+    for line in script.split(";"):
+        expected, found = (one.ask(*line.split()) for one in connections)
+        assert found == expected and not isinstance(found, ErrorReply)

@@ -117,9 +117,13 @@ class TrimOptions:
             if count:
                 effects.add([b"XTRIM", key, *exact_trim(trim, stream)])
             return count
-        removed = trim.apply_by_entry(stream, self.policy == ONLY_ACKNOWLEDGED)
-        if not removed:
-            return 0
+        while removed := trim.apply_by_entry(stream, self.policy == ONLY_ACKNOWLEDGED):
+            self._record_removal(key, stream, removed, effects)
+            if not trim.nodes_left:
+                break
+        return trim.removed_count
+
+    def _record_removal(self, key: bytes, stream: Stream, removed: list[int], effects: StreamEffects) -> None:
         if self.policy == DELETE_REFERENCES:
             delete_references(key, stream, removed, effects)
         if stream.length == 0 or stream.first_id > removed[-1]:
@@ -129,7 +133,6 @@ class TrimOptions:
             effects.add_deletions(key, removed)
             last_id, max_deleted_id = id_text(stream.last_id), id_text(stream.max_deleted_id)
             effects.add([b"XSETID", key, last_id, b"MAXDELETEDID", max_deleted_id])
-        return len(removed)
 
 
 def exact_trim(trim: Trim, stream: Stream) -> list[bytes]:

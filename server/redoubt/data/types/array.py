@@ -14,7 +14,7 @@ from redoubt.data.types.digest import Digest
 from redoubt.data.types.value import STRUCTURE_BYTES, SnapshotView, Structure
 
 INDEX_MAX: Final = 0xFFFF_FFFF_FFFF_FFFE
-# The number of elements in one step of a snapshot.
+# The number of elements in one step of a snapshot or a bulk change.
 BATCH_ELEMENTS: Final = 64
 # An array of up to this size is copied for a snapshot.
 COPIED_BYTES_MAX: Final = 8192
@@ -47,9 +47,12 @@ class SparseArray(Structure):
     def delete(self, first: int, last: int) -> int:
         """Delete an ascending, inclusive range. Return the number of deleted elements."""
         if self.views is not None:
-            for index, _ in self.slots.scan(first, last, self.count()):
-                for view in self.views:
-                    view.before_change(index)
+            start = first
+            while start <= last and (batch := self.slots.scan(start, last, BATCH_ELEMENTS)):
+                for index, _ in batch:
+                    for view in self.views:
+                        view.before_change(index)
+                start = batch[-1][0] + 1
         return self.slots.delete(first, last)
 
     def latest(self, newest: int, count: int) -> list[bytes | None]:
@@ -75,14 +78,24 @@ class SparseArray(Structure):
         length = self.slots.length()
         if size == length or (size > length and not 0 < self.cursor < length):
             return
-        kept: list[bytes] = []
-        for value in self.latest((self.cursor - 1) % length, min(size, self.count())):
-            if value is None:
-                break
-            kept.append(value)
-        kept.reverse()
+        kept = self._latest_run(min(size, self.count()))
         self.delete(0, INDEX_MAX)
-        self.cursor = self.put_run(0, kept, 0)
+        self.cursor = 0
+        while kept.count:
+            values = [value for _, value in kept.scan(kept.count - 1, 0, BATCH_ELEMENTS)]
+            kept.drop_last(len(values))
+            self.cursor += self.put_run(self.cursor, values, 0)
+
+    def _latest_run(self, count: int) -> Slots:
+        """Return up to `count` values before the cursor, newest first, as far as no index is empty."""
+        run = Slots()
+        while run.count < count:
+            newest = (self.cursor - 1 - run.count) % self.slots.length()
+            for value in self.latest(newest, min(count - run.count, BATCH_ELEMENTS)):
+                if value is None:
+                    return run
+                run.put(run.count, value)
+        return run
 
     def type_name(self) -> bytes:
         return b"array"

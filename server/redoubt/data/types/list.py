@@ -42,6 +42,8 @@ CHUNK_BYTES: Final = 16
 LISTS_BYTES: Final = 176
 # As in Redis, a chunk has a byte limit even if list-max-listpack-size counts elements.
 SAFE_BYTES_MAX: Final = 8192
+# Twice the largest list-max-listpack-size. Only a long element makes a chunk exceed this size.
+OVERSIZED_BYTES: Final = 128 * 1024
 # Up to this many chunks, moving all slots is faster than a push, so a list keeps no spare slots.
 CHUNKS_MOVED_MAX: Final = 1024
 # A longer list gains one spare slot per this many chunks, and drops its spare slots at twice that number.
@@ -201,8 +203,7 @@ class TextList(Structure):
     def put(self, index: int, text: bytes, limits: Limits) -> None:
         """Replace the element at an index, which must exist."""
         chunk_index, offset = self._locate(index)
-        chunk = _with_text(plain(self.chunks[chunk_index]), offset, text, True)
-        self._replace_or_split(chunk_index, chunk, self.counts[chunk_index], limits)
+        self._place(chunk_index, plain(self.chunks[chunk_index]), offset, text, True, limits)
 
     def slice(self, first: int, past: int) -> list[bytes]:
         """Return the elements in the range [first, past), which must be within the list."""
@@ -238,8 +239,9 @@ class TextList(Structure):
             chunk, count = plain(self.chunks[chunk_index]), self.counts[chunk_index]
             offsets = _matches(chunk, pivot, True, count, 1)
             if offsets:
-                chunk = _with_text(chunk, offsets[0] if is_before else offsets[0] + 1, text, False)
-                self._replace_or_split(chunk_index, chunk, count + 1, limits)
+                self._place(
+                    chunk_index, chunk, offsets[0] if is_before else offsets[0] + 1, text, False, limits
+                )
                 self.total += 1
                 return True
         return False
@@ -449,6 +451,27 @@ class TextList(Structure):
         chunk = self.chunks[chunk_index]
         if is_compressed(chunk):
             self._replace(chunk_index, plain(chunk), self.counts[chunk_index])
+
+    def _place(
+        self, chunk_index: int, chunk: bytes, offset: int, text: bytes, replaces: bool, limits: Limits
+    ) -> None:
+        """Insert or replace an element of a plain chunk. The caller updates `total`."""
+        count = self.counts[chunk_index]
+        if len(chunk) + len(text) <= OVERSIZED_BYTES:
+            changed = _with_text(chunk, offset, text, replaces)
+            self._replace_or_split(chunk_index, changed, count if replaces else count + 1, limits)
+            return
+        # Joining and then splitting would copy a long element three times.
+        past = offset + 1 if replaces else offset
+        parts = [(_build([text]), 1)]
+        if offset:
+            parts.insert(0, (chunk if offset == count else _build(_texts_at(chunk, 0, offset)), offset))
+        if past < count:
+            parts.append((_build(_texts_at(chunk, past, count - past)) if past else chunk, count - past))
+        self._replace(chunk_index, parts[0][0], parts[0][1])
+        for number in range(1, len(parts)):
+            self._insert(chunk_index + number, parts[number][0], parts[number][1], limits.list_depth)
+        self._compress(chunk_index)
 
     def _replace_or_split(self, chunk_index: int, chunk: bytes, count: int, limits: Limits) -> None:
         """Replace a chunk. Split the new chunk around disputed elements, or in two if it is too large."""

@@ -18,6 +18,7 @@ from mypy_extensions import mypyc_attr
 from redoubt.data.encodings.integers import INTEGER_MAX
 from redoubt.data.encodings.stream_id import ID_BYTES, ID_MAX
 from redoubt.data.storage.sizes import PACKED, size_of_bytes
+from redoubt.data.types.element_table import ELEMENTS_AT_ONCE
 from redoubt.data.types.pending_entries import IdMap, Pending
 
 # The value of `entries_read` if the count is unknown.
@@ -93,9 +94,12 @@ class Group:
         consumer = self.consumers.pop(name, None)
         if consumer is None:
             return -1
-        for entry_id, pending in consumer.pending.slice(0, ID_MAX, 0):
-            self.pending.remove(entry_id)
-            self._remove_time_key(self._by_time, entry_id, pending)
+        first_id = 0
+        while portion := consumer.pending.slice(first_id, ID_MAX, ELEMENTS_AT_ONCE):
+            for entry_id, pending in portion:
+                self.pending.remove(entry_id)
+                self._remove_time_key(self._by_time, entry_id, pending)
+            first_id = portion[-1][0] + 1
         count = consumer.pending.total
         self.group_sizes.size_bytes -= CONSUMER_BYTES + size_of_bytes(name) + PENDING_BYTES * count
         return count

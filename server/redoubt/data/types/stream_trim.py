@@ -18,6 +18,7 @@ from mypy_extensions import mypyc_attr
 from redoubt.data.encodings import stream_node
 from redoubt.data.encodings.stream_id import ID_MAX
 from redoubt.data.native.listpacks import stream_ops
+from redoubt.data.types.element_table import ELEMENTS_AT_ONCE
 from redoubt.data.types.stream import Stream
 
 # How a deletion treats the consumer groups' references to an entry.
@@ -38,6 +39,9 @@ class Trim:
         self.is_approximate = is_approximate
         # The maximum number of entries to remove. 0 means unlimited.
         self.limit = 0
+        # The progress of `apply_by_entry`. `nodes_left` is 0 unless the trim has to continue.
+        self.removed_count = 0
+        self.nodes_left = 0
 
     def apply(self, stream: Stream) -> int:
         """Trim the stream and return the number of removed entries. Call `Keyspace.begin_change` first."""
@@ -56,15 +60,19 @@ class Trim:
         return length_before - stream.length
 
     def apply_by_entry(self, stream: Stream, keeps_referenced: bool) -> list[int]:
-        """Trim the stream for DELREF or ACKED, and return the removed IDs."""
+        """Trim the stream for DELREF or ACKED, and return the removed IDs. Repeat while `nodes_left`."""
         removed: list[int] = []
-        length_before = stream.length
+        length_before = stream.length + self.removed_count
         # No entry after this ID can be acknowledged by all groups.
         last_id = ID_MAX
         if keeps_referenced and stream.groups:
             last_id = min([group.last_id for group in stream.groups.values()])
-        node_index = stream.first_node
+        node_index = len(stream.packs) - self.nodes_left if self.nodes_left else stream.first_node
+        self.nodes_left = 0
         while self._may_visit(stream, node_index, length_before) and stream.node_ids[node_index] <= last_id:
+            if len(removed) >= ELEMENTS_AT_ONCE:
+                self.nodes_left = len(stream.packs) - node_index
+                break
             is_whole = self._takes_whole(stream, node_index)
             self._trim_node(stream, node_index, keeps_referenced, removed)
             if not is_whole:
@@ -75,6 +83,7 @@ class Trim:
                 following = len(stream.packs) - node_index - 1
                 stream.remove_nodes(node_index, node_index + 1)
                 node_index = len(stream.packs) - following
+        self.removed_count += len(removed)
         if removed:
             stream.find_first()
         return removed

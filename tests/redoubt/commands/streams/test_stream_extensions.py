@@ -228,3 +228,18 @@ def test_a_blocked_claim_is_served_when_an_entry_is_released_or_becomes_idle() -
     assert replies[0][0][1][0][0] == b"1-1"
     assert recorded.propagation.lines[-1].startswith("XCLAIM s g bob 0 1-1 ")
     assert recorded.harness.node.state.blocking.claiming == {}
+
+
+@pytest.mark.parametrize("policy", ["DELREF", "ACKED"])
+def test_a_trim_in_several_portions_is_repeated_by_its_propagated_commands(policy: str) -> None:
+    master, replica = Recorded(), Recorded()
+    for number in range(1, 4500):
+        master.ask(f"XADD s {number} f v")
+    for line in ("XGROUP CREATE s g $", "XCLAIM s g bob 0 4300 4400 FORCE"):
+        master.ask(line)
+    replica.client.ask("RESTORE", "s", 0, master.ask("DUMP s"))
+    for line in master.propagates(f"XTRIM s MAXLEN 5 {policy}"):
+        replica.ask(line)
+    assert master.ask("XLEN s") == 5
+    for line in ("XRANGE s - +", "XPENDING s g"):
+        assert replica.ask(line) == master.ask(line)
