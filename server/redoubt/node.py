@@ -15,6 +15,7 @@ from random import Random
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import audit, authentication, blocking, pauses, tracking, user_limits
+from redoubt.clients.connection_memory import set_tls_bytes
 from redoubt.clients.key_waits import KeyWaitListener
 from redoubt.clients.keyspace_events import KeyspaceEvents
 from redoubt.clients.limits import ClientLimits
@@ -189,6 +190,14 @@ class Node(LifecycleHook):
             state.cluster.serve_as_sentinel(session)
         return session
 
+    def tls_resized(self, link: Link, size_bytes: int) -> None:
+        """Account for a connection's TLS state, which grows only before the first command."""
+        if isinstance(link, Session) and not link.is_closed:
+            has_grown = size_bytes > link.tls_bytes
+            set_tls_bytes(link, size_bytes)
+            if has_grown:
+                self.clients.reserve.admit_again(link)
+
     def certificate_verified(self, link: Link, names: list[bytes], uris: list[bytes]) -> None:
         """Log a client in by its verified TLS certificate. `names` follow `tls-auth-clients-user`."""
         if isinstance(link, Session):
@@ -218,6 +227,12 @@ class Node(LifecycleHook):
             self.clients.check_output(link, now_ms)
             self.governor.note(link.unsent_bytes)
 
+    def check_memory(self, now_ms: int) -> None:
+        """Act on memory that has grown outside the node, such as the kernel's socket queues."""
+        self.state.now_ms = now_ms
+        self.state.process.measure_cgroup()
+        self.governor.check()
+
     def drained(self, link: Link, now_ms: int) -> None:
         self.state.now_ms = now_ms
         if not link.is_closed:
@@ -233,6 +248,7 @@ class Node(LifecycleHook):
         link.is_closed = True
         if isinstance(link, Session):
             self.clients.reserve.forget(link)
+            set_tls_bytes(link, 0)
         link.owner.closed(link, now_ms)
 
     def tick(self, now_ms: int) -> None:

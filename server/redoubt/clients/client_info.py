@@ -44,6 +44,7 @@ def client_line(session: Session) -> bytes:
     queued_bytes = 0 if transaction is None else transaction.size_bytes
     subscriptions = session.subscriptions
     listening = [0, 0, 0] if subscriptions is None else [len(names) for names in subscriptions.names]
+    total_bytes = session.occupied_bytes() + session.tls_bytes + session.state.process.socket_bytes(session)
     now_ms = session.state.now_ms
     fields = (
         f"id={session.session_id} addr={session.peer} laddr={session.local} fd=-1 "
@@ -53,7 +54,7 @@ def client_line(session: Session) -> bytes:
         f"multi={queued_count} watch={0 if session.watched is None else len(session.watched.keys)} "
         f"qbuf={input_bytes} qbuf-free=0 argv-mem={argument_bytes} multi-mem={queued_bytes} rbs=0 rbp=0 "
         f"obl=0 oll={len(session.out)} omem={unsent_bytes} "
-        f"tot-mem={session.occupied_bytes()} "
+        f"tot-mem={total_bytes} "
         f"events={'' if session.is_paused else 'r'}{'w' if unsent_bytes else ''} "
         f"cmd={session.row.name if session.row else 'NULL'} user={username} "
         f"redir={-1 if session.tracking is None else session.tracking.redirect_id} resp={session.resp} "

@@ -1,9 +1,10 @@
 """Accounts for client memory, and evicts the largest clients above maxmemory-clients.
 
-`state.client_bytes` is the sum of `Session.occupied_bytes`. A client is measured in each round of
-`redoubt.clients.limits`, after a partial write, and after a large input. INFO reports the sum without
-visiting the clients. The sum counts against maxmemory, or against the memory budget if there is a hard limit.
-Replication links are excluded, so that a lagging replica cannot cause key evictions on its master.
+`state.client_bytes` is the sum of `Session.occupied_bytes` and of the socket queues that the cgroup charges.
+A client is measured in each round of `redoubt.clients.limits`, after a partial write, and after a large
+input. INFO reports the sum without visiting the clients. The sum counts against maxmemory, or against the
+memory budget if there is a hard limit. Replication links are excluded, so that a lagging replica cannot cause
+key evictions on its master.
 
 Under a hard limit, maxmemory-clients does not apply to replies that a client is reading. Such replies often
 refer to stored values, which Redis 8.8 does not count either, and the memory budget has admitted the others.
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
 
 # A client with less pending input than this is measured only by the rounds.
 INPUT_BYTES_NOTED: Final = 16 * 1024
+# A connection may keep this much input that it has already run.
+IDLE_INPUT_BYTES_MAX: Final = 1024
 # Longer than a TCP retransmission or a client's pause for garbage collection.
 STALLED_MS: Final = 1000
 
@@ -45,10 +48,12 @@ class ClientMemory:
         if session.is_replica or session.is_master_link:
             set_share(session, 0, 0)
             return
+        _release_input(session)
         size = session.occupied_bytes()
         self.state.buffer_peaks.note(session.input_bytes(), session.unsent_bytes)
         if self.state.memory.limit_bytes:
-            set_share(session, size, size - _tolerated_bytes(session))
+            socket_bytes = self.state.process.socket_bytes(session)
+            set_share(session, size + socket_bytes, size - _tolerated_bytes(session))
         else:
             set_share(session, size, size)
 
@@ -56,6 +61,7 @@ class ClientMemory:
         """Measure a client after input if its input buffer is large or its last measurement was."""
         if not self.state.config.maxmemory_clients and not self.state.memory.limit_bytes:
             return
+        _release_input(session)
         if session.input_bytes() > INPUT_BYTES_NOTED or session.counted_bytes > INPUT_BYTES_NOTED:
             self.measure(session)
             self.evict()
@@ -120,6 +126,13 @@ def is_stalled(session: Session) -> bool:
 def is_listener(session: Session) -> bool:
     """Return whether a client's output is other clients' traffic instead of its own replies."""
     return session.subscriptions is not None or session.is_monitor
+
+
+def _release_input(session: Session) -> None:
+    """Free the last read of a client, which the parser would keep until the next one."""
+    parser = session.parser
+    if parser.position > IDLE_INPUT_BYTES_MAX and not parser.pending_bytes() and not session.is_master_link:
+        parser.feed(b"")
 
 
 def _tolerated_bytes(session: Session) -> int:

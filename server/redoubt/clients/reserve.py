@@ -8,17 +8,20 @@ Redis's error. A candidate takes a reserved connection only after it has logged 
 replicate or manage the server. Candidates have a limit of their own, and a new one displaces the oldest, so
 connections that never log in cannot keep the control plane out.
 
-A connection above the limit of a `default` user without a password is a candidate too.
+A connection above the limit of a `default` user without a password is a candidate too. So is a connection
+that does not fit in the hard memory limit (see `connection_memory`).
 
 `priority-subnets` and `maxclients-reserved` divide `maxclients` itself, as in Valkey 9.2.
 """
 
 from __future__ import annotations
 
+import logging
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import user_limits
+from redoubt.clients.connection_memory import fits_connection
 from redoubt.clients.control_sessions import is_control
 from redoubt.clients.replies import send_reply
 from redoubt.command_table.declare import Row, find
@@ -42,6 +45,9 @@ CANDIDATE_MS_MAX: Final = 2_000
 CANDIDATE_COMMANDS_MAX: Final = 64
 CANDIDATE_INPUT_BYTES_MAX: Final = 64 * 1024
 LOGIN_COMMANDS: Final = ("auth", "hello", "ping", "redoubt|nowait")
+WARNING_PERIOD_MS: Final = 60_000
+
+log = logging.getLogger("redoubt")
 
 
 class Reserve(LinkOwner):
@@ -54,6 +60,7 @@ class Reserve(LinkOwner):
         self.refused: dict[int, Session] = {}
         self.priority_ids: set[int] = set()  # the clients from `priority-subnets`
         self.subnets = [ip_network(text, strict=False) for text in state.config.priority_subnets]
+        self.next_warning_ms = 0
         state.config.on_change("priority-subnets", self.follow_subnets)
 
     def admit(self, ctx: Session, may_wait: bool) -> None:
@@ -69,6 +76,16 @@ class Reserve(LinkOwner):
             earlier = list(self.candidates.values())[:-1]
             silent = [one for one in earlier if not one.claims_reserve]
             self._refuse_candidate((silent or earlier)[0])
+
+    def admit_again(self, ctx: Session) -> None:
+        """Withdraw the admission of a client whose TLS handshake does not fit in the hard limit."""
+        is_admitted = ctx.session_id not in self.candidates and ctx.session_id not in self.refused
+        if is_admitted and not fits_connection(self.state):
+            if ctx.owner is self.state.client_owner:
+                self.forget(ctx)
+                self.admit(ctx, may_wait=True)
+            else:
+                self._refuse_candidate(ctx)  # The Sentinel port has no reserve.
 
     def refuse(self, ctx: Session, error: bytes) -> None:
         """Send an error to a new session, and close its connection."""
@@ -156,7 +173,7 @@ class Reserve(LinkOwner):
         """Turn a candidate into a client if the limits allow that. Return whether it did."""
         state, config = self.state, self.state.config
         clients = len(state.sessions) - len(self.candidates) - len(self.refused) - len(state.reserved_ids)
-        if clients >= config.maxclients or self._is_user_full(ctx):
+        if clients >= config.maxclients or self._is_user_full(ctx) or not fits_connection(state):
             return False
         if self._has_priority(ctx):
             self.priority_ids.add(ctx.session_id)
@@ -175,6 +192,18 @@ class Reserve(LinkOwner):
             self.refuse(ctx, b"-" + user_limits.TOO_MANY + b"\r\n")
         else:
             self.refuse(ctx, TOO_MANY)
+            self._warn_of_memory()
+
+    def _warn_of_memory(self) -> None:
+        """Log if memory is the cause of a refusal, because the client gets only the error of maxclients."""
+        state = self.state
+        if state.now_ms >= self.next_warning_ms and not fits_connection(state):
+            self.next_warning_ms = state.now_ms + WARNING_PERIOD_MS
+            log.warning(
+                "Refusing new clients: the memory limit (%d bytes) has no room for more than %d connections. "
+                "Raise the limit or use smaller connection pools.",
+                state.memory.limit_bytes, len(state.sessions),
+            )  # fmt: skip
 
     def _is_user_full(self, ctx: Session) -> bool:
         """Return whether the admitted clients of a candidate's user have reached the user's limit."""

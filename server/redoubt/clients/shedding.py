@@ -17,6 +17,10 @@ if TYPE_CHECKING:
 
 # Disconnecting a smaller client would gain nothing.
 LARGE_CLIENT_BYTES: Final = 32 * 1024
+# One message fills the socket queues of all subscribers, so even short queues add up.
+LISTENER_QUEUE_BYTES: Final = 4 * 1024
+# Subscribers share their waiting messages, so closing one is certain to free only its socket queue.
+LISTENER_GAIN_BYTES: Final = 128 * 1024
 # The rest of an interrupted pipeline is not the client's fault, and counts only beyond this total.
 DELAYED_BYTES_MAX: Final = 2 * 1024 * 1024
 # A watched key or a channel has entries in two tables. A pattern is also compiled.
@@ -29,7 +33,7 @@ RANK_RECEIVING_RESULT: Final = 0  # The reply to a write, such as a pop, can be 
 
 
 def shed_clients(state: ServerState, wanted_bytes: int, spares_waiting: bool, spared_id: int = 0) -> int:
-    """Close clients, by rank and then by size, until they have freed `wanted_bytes`. Return what they held.
+    """Close clients, by rank and then by size, until they have freed `wanted_bytes`. Return the amount.
 
     The memory is free on return. A command may call this, because the running client is never closed.
     """
@@ -39,8 +43,10 @@ def shed_clients(state: ServerState, wanted_bytes: int, spares_waiting: bool, sp
     for _, size, session_id in sorted(_large_clients(state, spares_waiting, spared_id), reverse=True):
         if freed_bytes >= wanted_bytes:
             break
-        freed_bytes += size
-        evict(state.sessions[session_id])
+        session = state.sessions[session_id]
+        is_shared = state.process.charges_sockets and is_listener(session)
+        freed_bytes += min(size, LISTENER_GAIN_BYTES) if is_shared else size
+        evict(session)
     return freed_bytes
 
 
@@ -61,10 +67,14 @@ def _large_clients(state: ServerState, spares_waiting: bool, spared_id: int) -> 
     spares_delayed = sum([_delayed_bytes(session) for session in state.sessions.values()]) < DELAYED_BYTES_MAX
     for session in state.sessions.values():
         size = session.occupied_bytes() + _registered_bytes(session)
-        if spares_delayed:
+        socket_bytes = state.process.socket_bytes(session)
+        if spares_delayed and _delayed_bytes(session):
             size -= _delayed_bytes(session)
+        else:
+            size += socket_bytes
+        is_large = size > LARGE_CLIENT_BYTES or (socket_bytes > LISTENER_QUEUE_BYTES and is_listener(session))
         is_spared = session.session_id == spared_id or (spares_waiting and is_waiting_to_write(session))
-        if size > LARGE_CLIENT_BYTES and may_be_evicted(session) and not is_spared:
+        if is_large and may_be_evicted(session) and not is_spared:
             rank = _rank(session)
             if rank != RANK_RECEIVING_RESULT or state.memory.is_critical:
                 clients.append((rank, size, session.session_id))

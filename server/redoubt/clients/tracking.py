@@ -72,7 +72,7 @@ def enable(ctx: Session, mode: TrackingMode) -> None:
 
 
 def disable(ctx: Session) -> None:
-    """Disable tracking. The client's entries leave the table when their keys change."""
+    """Disable tracking. The client's entries leave the table later (see `redoubt.state.key_readers`)."""
     mode = ctx.tracking
     if mode is None:
         return

@@ -29,6 +29,8 @@ class ProcessHook:
         self.executable = ""
         self.operating_system = ""
         self.memory_total_bytes = 0
+        # Whether the kernel's socket queues count toward the hard limit, as with cgroup v2.
+        self.charges_sockets = False
 
     def startup_bytes(self) -> int:
         """Return the part of the RSS that the process needs without data and clients."""
@@ -60,6 +62,13 @@ class ProcessHook:
 
     def govern(self, limit_bytes: int, counts_cgroup: bool) -> None:
         """Prepare for a hard limit, or for none. With `counts_cgroup`, the rest of the cgroup counts too."""
+
+    def measure_cgroup(self) -> None:
+        """Measure the rest of the cgroup now, instead of at the next `govern`."""
+
+    def socket_bytes(self, link: Link) -> int:
+        """Return the kernel's memory for a link that counts toward the hard limit, beyond `unsent_bytes`."""
+        return 0
 
     def guard(self, budget: MemoryBudget, ceiling_bytes: int) -> None:
         """Make allocations fail above this much unreclaimable memory while `budget.guard_state` is set."""

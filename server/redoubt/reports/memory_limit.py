@@ -61,6 +61,7 @@ def limit_fields(state: ServerState, real_bytes: int) -> Fields:
         ("memory_limit_refusals", statistics.limit_refusals),
         ("memory_limit_stopped_units", statistics.limit_stopped_units),
         ("memory_limit_wait_ms", statistics.limit_wait_ms),
+        ("mem_clients_tls", state.tls_bytes),
     ]
 
 

@@ -21,6 +21,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from redoubt.config.config import ConfigError
+from redoubt.hooks.memory import UNLIMITED_BYTES
 from redoubt.interfaces import (
     LANE_CLIENT,
     AppendFile,
@@ -68,6 +69,10 @@ log = logging.getLogger("redoubt")
 # scanned again, because the object graph is acyclic by construction. Scanning 30,000 containers takes 30 ms,
 # and a million take 96 ms.
 GC_THRESHOLDS: Final = (700, 1_000_000, 1_000_000)
+# One iteration can fill thousands of socket queues. Where they are charged, the cgroup is measured whenever
+# the output has reached this fraction (1/N) of the available memory, or the minimum.
+UNMEASURED_OUTPUT_SHARE: Final = 4
+UNMEASURED_OUTPUT_BYTES_MIN: Final = 1024 * 1024
 
 
 # Bound once, because each iteration makes one call.
@@ -84,6 +89,7 @@ class Runtime(Reactor):
         self.is_serving = False
         self.ticker = Ticker(loop, self.tick, lambda: self.statistics.commands_processed)
         self.tick_due_ms = 0
+        self.measure_at_output_bytes = UNLIMITED_BYTES
         self.own_files = OwnFiles()
         self.demand = huge_pages.Demand()
         self.network = Network(self)
@@ -238,9 +244,22 @@ class Runtime(Reactor):
                     handle = link.handle
                     if isinstance(handle, Stream):
                         handle.flush()
+                    if self.statistics.net_output_bytes > self.measure_at_output_bytes:
+                        self.node.check_memory(self.read_clock())
+                        self.plan_measurement()
         if self.network.paused:
             self.network.resume_reading()
         return is_held
+
+    def plan_measurement(self) -> None:
+        """Decide after how much output the socket queues could endanger the hard limit."""
+        state = self.node.state
+        self.measure_at_output_bytes = UNLIMITED_BYTES
+        if state.process.charges_sockets:
+            allowed = max(
+                state.memory.available_bytes() // UNMEASURED_OUTPUT_SHARE, UNMEASURED_OUTPUT_BYTES_MIN
+            )
+            self.measure_at_output_bytes = self.statistics.net_output_bytes + allowed
 
     def flush_stream(self) -> None:
         """Write this iteration's replication stream to the AOF, and queue it on the replicas' links."""
@@ -255,6 +274,7 @@ class Runtime(Reactor):
         now_ms = self.begin_iteration()
         if not self.node.is_between_ticks(now_ms):
             self.network.sample_backlogs()
+            self.plan_measurement()
         is_shutdown_aborted = self.node.shutdown is not None and self.node.shutdown.has_failed
         try:
             self.node.tick(now_ms)

@@ -70,6 +70,13 @@ class RunningProcess(ProcessHook):
 
     def govern(self, limit_bytes: int, counts_cgroup: bool) -> None:
         self._memory.govern(limit_bytes, counts_cgroup)
+        self.charges_sockets = self._memory.charges_sockets()
+
+    def measure_cgroup(self) -> None:
+        self._memory.measure_cgroup()
+
+    def socket_bytes(self, link: Link) -> int:
+        return link.handle.charged_bytes() if isinstance(link.handle, Stream) else 0
 
     def guard(self, budget: MemoryBudget, ceiling_bytes: int) -> None:
         self._memory.guard(budget, ceiling_bytes)

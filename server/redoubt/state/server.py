@@ -103,6 +103,7 @@ class ServerState:
         self.resumable: list[Session] = []
         self.client_bytes = 0  # the last measured memory of all clients except replication links
         self.limited_client_bytes = 0  # the part that maxmemory-clients applies to
+        self.tls_bytes = 0  # see redoubt.clients.connection_memory
         self.buffer_peaks = BufferPeaks()
         self.users = Users(config)
         self.accounts = Accounts()
@@ -402,7 +403,7 @@ class TrackingState:
 
     def __init__(self) -> None:
         self.clients: dict[int, Session] = {}
-        self.readers = KeyReaders()
+        self.readers = KeyReaders(self.clients)
         self.prefixes: dict[bytes, TrackedPrefix] = {}
         self.prefix_lengths: dict[int, int] = {}  # the number of prefixes of each length
         self.changed_prefixes: list[TrackedPrefix] = []  # in this iteration

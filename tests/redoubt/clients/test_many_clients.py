@@ -106,7 +106,7 @@ def test_a_deadline_that_is_set_again_is_due_once() -> None:
 
 
 def test_a_popular_key_keeps_each_reader_once() -> None:
-    readers = KeyReaders()
+    readers = KeyReaders(range(500))
     for reader in [*range(1, 500), *range(1, 500)]:
         readers.add(b"key", reader)
     assert readers.reader_count == 499
@@ -146,3 +146,24 @@ def test_info_reports_a_large_input_buffer_for_some_seconds() -> None:
     assert client.info("clients")["client_recent_max_input_buffer"] == "6000"
     harness.advance(8000)
     assert client.info("clients")["client_recent_max_input_buffer"] == "0"
+
+
+def test_a_popular_key_forgets_departed_readers_and_keeps_the_others() -> None:
+    clients: set[int] = set()
+    readers = KeyReaders(clients)
+    for reader in range(5000):
+        clients.add(reader)
+        readers.add(b"key", reader)
+        if reader % 100:
+            clients.remove(reader)
+    assert readers.reader_count < 250
+    assert clients <= set(readers.take(b"key")) and readers.reader_count == 0
+
+
+def test_the_size_of_the_tracking_table_includes_every_reader() -> None:
+    readers = KeyReaders(range(5000))
+    for reader in range(5000):
+        readers.add(b"key", reader)
+    assert readers.size_bytes() > 5000 * 50
+    readers.take(b"key")
+    assert 0 <= readers.size_bytes() < 5000

@@ -37,3 +37,29 @@ def test_the_limit_is_read_again_after_a_resize_and_the_page_cache_does_not_coun
 def test_without_a_cgroup_there_is_no_limit(tmp_path):
     with closing(Cgroup(str(tmp_path))) as cgroup:
         assert (cgroup.limit_bytes(), cgroup.unreclaimable_bytes()) == (0, 0)
+
+
+@pytest.mark.parametrize(
+    ("limits", "expected"),
+    [
+        ({"a/memory.max": 5000}, (5000, 300)),
+        ({"a/memory.max": 5000, "a/b/c/memory.max": 6000}, (5000, 300)),
+        ({"a/memory.max": 5000, "a/b/c/memory.max": 4000}, (4000, 100)),
+        ({"a/b/memory.max": 4000, "a/b/c/memory.max": 4000}, (4000, 200)),
+        ({"a/b/c/memory.high": 3000, "a/b/c/memory.max": 4000}, (3000, 100)),
+        ({"a/b/memory.high": 3000, "a/b/c/memory.max": 4000}, (3000, 200)),
+    ],
+)
+def test_the_lowest_limit_applies_with_the_memory_of_its_cgroup(tmp_path, limits, expected):
+    mount = tmp_path / "sys/fs/cgroup"
+    (mount / "a/b/c/without-controller").mkdir(parents=True)
+    (tmp_path / "proc/self").mkdir(parents=True)
+    (tmp_path / "proc/self/cgroup").write_text("0::/a/b/c/without-controller\n")
+    for path, size in (("a", 300), ("a/b", 200), ("a/b/c", 100)):
+        for name, text in (("stat", f"anon {size}"), ("max", "max"), ("high", "max")):
+            (mount / path / f"memory.{name}").write_text(text)
+    with closing(Cgroup(str(tmp_path))) as cgroup:
+        assert cgroup.is_version_2 and cgroup.limit_bytes() == 0
+        for name, limit in limits.items():
+            (mount / name).write_text(str(limit))
+        assert (cgroup.limit_bytes(), cgroup.unreclaimable_bytes()) == expected

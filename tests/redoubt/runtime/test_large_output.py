@@ -31,6 +31,9 @@ class SocketsOnly(ProcessHook):
     def drop_connection(self, link):
         self.real.drop_connection(link)
 
+    def socket_bytes(self, link):
+        return self.real.socket_bytes(link)
+
 
 class Reader:
     """A client of a runtime in this process. Its blocking calls run in a thread."""

@@ -16,6 +16,7 @@ import redis
 
 from redoubt.resp.decoder import NEED_MORE
 from redoubt.resp.replies import OK, PONG, ErrorReply
+from redoubt.runtime.tls.session import IDLE_SESSION_BYTES
 from testbed.ports import free_port
 from testbed.processes import (
     PROCESS_TIMEOUT_S,
@@ -64,6 +65,19 @@ def test_idle_connections_do_not_keep_the_memory_of_their_largest_exchange(
     assert server.resident_kib() - before_kib < 400 * len(clients)
     for client in clients:
         client.close()
+
+
+def test_a_pool_keeps_no_buffers_and_its_tls_state_is_reported(ca: Authority) -> None:
+    port = free_port()
+    with server_process("--tls-port", str(port), "--memory-limit", "1gb", *ca.directives()) as limited:
+        clients = [ca.connect(port) for _ in range(100)]
+        before_kib = limited.resident_kib()
+        for client in clients:
+            assert client.ask("ECHO", LONG[:40_000]) == LONG[:40_000]
+        assert limited.resident_kib() - before_kib < 30 * len(clients)
+        assert b"mem_clients_tls:%d\r" % (100 * IDLE_SESSION_BYTES) in clients[0].ask("INFO", "memory")
+        for client in clients:
+            client.close()
 
 
 def test_a_command_in_single_bytes_is_understood(ca: Authority, server: ServerProcess, tls_port: int) -> None:

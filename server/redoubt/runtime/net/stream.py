@@ -19,6 +19,7 @@ from redoubt.clients.user_limits import is_rate_limited
 from redoubt.command_table.gates import GATE_HUNG_UP
 from redoubt.interfaces import LANE_CLIENT, LANE_REPLICA, Link
 from redoubt.resp.bulks import take_joined
+from redoubt.runtime.net import kernel_queues
 from redoubt.runtime.net.hangups import Hangups
 from redoubt.runtime.net.output_queue import OutputQueue, total_bytes
 from redoubt.runtime.net.poller import Poller
@@ -137,6 +138,8 @@ class Stream(Receiver):
             link = self.reactor.node.accepted(self.kind, peer, local, now_ms)
             self.link = link
             link.handle = self
+            if link.lane == LANE_CLIENT and self.is_charged():
+                kernel_queues.bound_queues(self.descriptor)
         else:
             link = self.link
             link.handle = self
@@ -205,6 +208,8 @@ class Stream(Receiver):
         if (is_import or link.lane != LANE_CLIENT) and not self.has_priority and self.descriptor >= 0:
             self.has_priority = True
             self.network.priority.add(self.descriptor, link, self.data_received)
+            if self.is_charged():
+                kernel_queues.unbound_send_queue(self.descriptor)
 
     def take(self, data: bytes) -> bytes:
         """Return the plaintext of `data`, for callers that read the socket themselves."""
@@ -384,6 +389,18 @@ class Stream(Receiver):
             link.sent_ms = self.reactor.now_ms
         self.sent_bytes = link.net_output_bytes - link.unsent_bytes
 
+    def is_charged(self) -> bool:
+        """Return whether the kernel's queues of this socket count toward the hard limit."""
+        is_tcp = self.descriptor >= 0 and not self.transport.is_local
+        return is_tcp and self.reactor.node.state.process.charges_sockets
+
+    def charged_bytes(self) -> int:
+        """Return the charged bytes in the kernel's queues that `link.unsent_bytes` does not include."""
+        if not self.is_charged() or self.transport.is_ended:
+            return 0
+        counted = queued_bytes(self.descriptor, SIOCOUTQNSD) if self.is_backed_up else 0
+        return max(kernel_queues.kernel_bytes(self.descriptor) - counted, 0)
+
     def pause_reading(self) -> None:
         if self.is_reading and not self.transport.is_closing():
             self.is_reading = False
@@ -398,9 +415,15 @@ class Stream(Receiver):
             self.eof_received()
 
     def abort(self) -> None:
-        """Close immediately and drop unsent output."""
+        """Close immediately and drop unsent output, including a client's charged output in the kernel."""
         self.is_ended = True
+        is_reset = not self.has_priority and not self.transport.is_ended and self.is_charged()
         self.transport.abort()
+        if is_reset and (
+            queued_bytes(self.descriptor, SIOCOUTQNSD) or queued_bytes(self.descriptor, FIONREAD)
+        ):
+            kernel_queues.reset_connection(self.descriptor)
+            self.reactor.node.state.process.measure_cgroup()
 
 
 def report_dial_failure(reactor: Reactor, link: Link, is_refused: bool) -> None:

@@ -32,7 +32,12 @@ from redoubt.runtime.net.stream import Network, Stream, report_dial_failure
 from redoubt.runtime.net.transport import Transport
 from redoubt.runtime.system.logfile import VERBOSE
 from redoubt.runtime.tls.context import error_reason
-from redoubt.runtime.tls.session import TlsSession
+from redoubt.runtime.tls.session import (
+    HANDSHAKE_SESSION_BYTES,
+    IDLE_SESSION_BYTES,
+    NEW_SESSION_BYTES,
+    TlsSession,
+)
 
 log = logging.getLogger("redoubt")
 
@@ -85,6 +90,7 @@ class TlsStream(Stream):
         """Mark the link as encrypted, and start the handshake timeout."""
         if self.link is not None:
             self.link.is_encrypted = True
+        self.report_size(NEW_SESSION_BYTES)
         self.timeout = self.reactor.loop.call_later(self.handshake_s_max, self.on_handshake_timeout)
 
     def data_received(self, data: bytes) -> None:
@@ -104,6 +110,7 @@ class TlsStream(Stream):
         self.has_begun = True
         data, self.handshake_input = self.handshake_input, b""
         if self.link is not None and not self.transport.is_closing():
+            self.report_size(HANDSHAKE_SESSION_BYTES)
             self.transport.resume_reading()
             self.process(data)
 
@@ -150,6 +157,7 @@ class TlsStream(Stream):
     def on_established(self, link: Link) -> None:
         """Report the completed handshake to the node."""
         self.is_established = True
+        self.report_size(IDLE_SESSION_BYTES)
         self.cancel_timeout()
         if self.kind < 0:
             self.reactor.node.opened(link, self.reactor.begin_iteration())
@@ -159,6 +167,12 @@ class TlsStream(Stream):
             names = [] if login == "off" else certificate_names(self.tls, login)
             self.reactor.node.certificate_verified(link, names, certificate_names(self.tls, "URI"))
         self.flush_early_output(link)
+
+    def report_size(self, size_bytes: int) -> None:
+        """Report the memory of a client's TLS state to the node, which may refuse the client."""
+        if self.link is not None and self.kind in FOR_CLIENTS:
+            self.reactor.begin_iteration()
+            self.reactor.node.tls_resized(self.link, size_bytes)
 
     def refuse(self, link: Link, error: ssl.SSLError) -> None:
         """Log a protocol or certificate error, send the TLS alert, and close."""

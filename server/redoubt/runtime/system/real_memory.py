@@ -1,7 +1,8 @@
 """Measures the memory that counts toward a hard limit, and sets up the process for such a limit.
 
 The process's own anonymous memory comes from /proc/self/statm, which is cheap enough to read between
-commands. The rest of the cgroup takes ten times as long to read, so that happens once per tick.
+commands. The rest of the cgroup takes ten times as long to read, so that happens once per tick, and when
+the socket queues may have changed by much.
 
 Sources: proc(5), getrusage(2), prctl(2).
 """
@@ -44,6 +45,7 @@ class RealMemory:
         self.cgroup = Cgroup()
         # The unreclaimable memory of the cgroup beyond this process's own, if the cgroup's limit applies.
         self._others_bytes = 0
+        self._counts_cgroup = False
         self._is_governed = False
         self._has_disabled_huge_pages = False
         self._statm = _open_statm()
@@ -76,8 +78,15 @@ class RealMemory:
                     "Cannot reserve address space for the heap, so memory cannot be compacted. Remove the "
                     "address space limit ('ulimit -v'), and set vm.overcommit_memory to 1."
                 )
+        self._counts_cgroup = counts_cgroup
+        self.measure_cgroup()
+
+    def charges_sockets(self) -> bool:
+        return self._counts_cgroup and self.cgroup.is_version_2
+
+    def measure_cgroup(self) -> None:
         self._others_bytes = 0
-        if counts_cgroup:
+        if self._counts_cgroup:
             self._others_bytes = max(self.cgroup.unreclaimable_bytes() - self.unreclaimable_bytes(), 0)
 
     def guard(self, budget: MemoryBudget, ceiling_bytes: int) -> None:

@@ -15,6 +15,10 @@ HANDSHAKE_BYTE: Final = b"\x16"
 # short record, so the buffer is sized to the pending ciphertext, which is longer than its plaintext.
 READ_BYTES_MIN: Final = 256
 READ_BYTES_MAX: Final = 16 * 1024
+# The memory of a session before, during and after its handshake, with OpenSSL 3.0.
+NEW_SESSION_BYTES: Final = 10 * 1024
+HANDSHAKE_SESSION_BYTES: Final = 48 * 1024
+IDLE_SESSION_BYTES: Final = 16 * 1024
 
 
 class TlsBuffers:
