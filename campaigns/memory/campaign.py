@@ -25,7 +25,7 @@ from typing import Final
 
 from campaigns.memory.checks import check_contents, check_emptied, check_recovery
 from campaigns.memory.parity.check import parity
-from campaigns.memory.phases import churn, clients, copies, growth
+from campaigns.memory.phases import churn, clients, connections, copies, growth
 from campaigns.memory.round import Round
 from redoubt_operator.resource.spec import (
     ClusterSpec,
@@ -43,6 +43,7 @@ PHASES: Final[dict[str, Callable[[Round], None]]] = {
         *(churn.value_sizes, churn.cache, churn.mass_deletion, churn.expiry),
         *(growth.scripts, growth.large_writes, growth.vectors),
         *(clients.large_replies, clients.slow_clients, clients.queries, clients.second_index),
+        *(connections.tls_connections, connections.stalled_subscribers),
         *(copies.snapshot, copies.aof_rewrite, copies.new_replica, copies.stale_replica),
         *(copies.slow_replica, copies.restart, copies.slot_migration),
         parity,

@@ -55,7 +55,7 @@ def large_replies(round: Round) -> None:
     data.make_room(0.4)
     fields, members = data.new_series(HashFields, 200), data.new_series(SortedSetMembers, 100)
     data.fill(0.7, [fields, members])
-    strings, document = _add_one(round, Strings, MEGABYTE), _add_one(round, JsonDocuments, 3 * MEGABYTE)
+    strings, document = add_one(round, Strings, MEGABYTE), _add_one(round, JsonDocuments, 3 * MEGABYTE)
     data.fill(round.random.choice(LEVELS), data.mixture())
     string, json = strings.kind.key(0), document.kind.key(0)
     reads = [
@@ -80,7 +80,7 @@ def slow_clients(round: Round) -> None:
     """Keep clients on both members that never read their replies, or never finish their commands."""
     data = round.data
     data.make_room(0.7)
-    key = _add_one(round, Strings, 100_000).kind.key(0)
+    key = add_one(round, Strings, 100_000).kind.key(0)
     round.fill(ROOMY_LEVELS)
     count = round.profile.limit_bytes // 100_000
     with ExitStack() as clients:
@@ -173,7 +173,8 @@ def check_limit_error(member: Member, what: str, error: bytes) -> None:
         raise Violation(f"{what} failed on {member.name} without naming the memory limit: {error.decode()}")
 
 
-def _add_one(round: Round, kind: type[Strings], size_bytes: int) -> Series:
+def add_one(round: Round, kind: type[Strings], size_bytes: int) -> Series:
+    """Write a series with one entry."""
     series = round.data.new_series(kind, size_bytes)
     round.data.apply(series, [(index, 1) for index in series.extend(1)])
     return series

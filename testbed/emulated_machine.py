@@ -1,0 +1,146 @@
+"""Run a command as root in an emulated x86-64 machine with Debian's kernel and cgroup v2.
+
+The machine has no network, sees some directories of the host read-only, and has an empty disk at /tmp. QEMU,
+the kernel and BusyBox come from `debian.py`, so neither root nor KVM is necessary. `pods/cgroup_v2.py` calls
+this module.
+
+Sources: qemu-system(1), and the kernel's 9p.rst and ramfs-rootfs-initramfs.rst.
+"""
+
+from __future__ import annotations
+
+import lzma
+import os
+import platform
+import re
+import shlex
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from testbed import debian
+
+# The kernel sizes its limit for all TCP buffers from this, and that limit must not hide a cgroup's.
+MEMORY_MIB: Final = 8192
+DISK_BYTES: Final = 4 << 30
+CPUS_MAX: Final = 4
+# The oldest model that NumPy supports. The emulation of newer vector instructions is slow.
+CPU_MODEL: Final = "Nehalem"
+MODULES: Final = ("virtio_pci", "virtio_blk", "9pnet_virtio", "9p", "crc32c_generic", "ext4")
+KERNEL_OPTIONS: Final = "console=ttyS0 loglevel=3 panic=-1 no_timer_check mitigations=off init_on_alloc=0"
+SHARE_OPTIONS: Final = "ro,trans=virtio,cache=loose,msize=262144"
+# The second serial port carries the exit code. If a setup step fails, the kernel panics and QEMU exits.
+INIT: Final = """#!/boot/busybox sh
+set -e
+/boot/busybox --install -s /boot
+export PATH=/boot
+mount -t proc proc /proc
+mount -t sysfs sysfs /sys
+mount -t devtmpfs devtmpfs /dev
+mount -t cgroup2 cgroup2 /sys/fs/cgroup
+echo +memory >/sys/fs/cgroup/cgroup.subtree_control
+sysctl -qw vm.overcommit_memory=1
+ip link set lo up
+ulimit -n 65536
+for module in /boot/*.ko; do insmod "$module"; done
+mke2fs -i 1048576 /dev/vda >/dev/null
+mount -t ext4 /dev/vda /tmp
+{mounts}
+cd {directory}
+set +e
+env PATH=/usr/bin HOME=/tmp {command}
+echo $? >/dev/ttyS1
+poweroff -nf
+"""
+
+
+def run_emulated(command: Sequence[str], shared: Sequence[Path]) -> int:
+    """Return the exit code of the command. The current directory must be below a shared directory."""
+    if platform.machine() != "x86_64":
+        raise RuntimeError("the emulated machine runs this machine's programs, so it needs an x86-64 host")
+    kernel = debian.unpack_with_dependencies("linux-image-amd64")
+    directories = outermost([Path("/usr"), *shared])
+    with tempfile.TemporaryDirectory(prefix="redoubt-machine-") as name:
+        work = Path(name)
+        _write_initramfs(work, kernel, _init_script(command, directories))
+        with (work / "disk").open("wb") as disk:
+            disk.truncate(DISK_BYTES)
+        _boot(work, next(kernel.glob("boot/vmlinuz-*")), directories)
+        code = (work / "exit-code").read_text().strip()
+    if not code.isdigit():
+        raise RuntimeError("the emulated machine stopped before the command ended. See its output above.")
+    return int(code)
+
+
+def outermost(directories: Sequence[Path]) -> list[Path]:
+    """Return the directories that are not inside another of the directories."""
+    paths = {directory.absolute() for directory in directories}
+    return sorted(path for path in paths if paths.isdisjoint(path.parents))
+
+
+def modules_in_load_order(kernel: Path, names: Sequence[str]) -> dict[str, bytes]:
+    """Return the modules after their dependencies. A module without a file is built into the kernel."""
+    files = {path.name.partition(".")[0]: path for path in kernel.rglob("*.ko*")}
+    ordered: dict[str, bytes] = {}
+
+    def add(name: str) -> None:
+        if name in files and name not in ordered:
+            content = files[name].read_bytes()
+            content = lzma.decompress(content) if files[name].suffix == ".xz" else content
+            for dependency in b",".join(re.findall(rb"\0depends=([\w,-]*)", content)).split(b","):
+                add(dependency.decode())
+            ordered[name] = content
+
+    for name in names:
+        add(name)
+    return ordered
+
+
+def _init_script(command: Sequence[str], directories: Sequence[Path]) -> str:
+    mounts = [
+        f"mkdir -p {path}; mount -t 9p -o {SHARE_OPTIONS} share{number} {path}"
+        for number, path in enumerate(shlex.quote(str(directory)) for directory in directories)
+    ]
+    return INIT.format(mounts="\n".join(mounts), directory=shlex.quote(os.getcwd()), command=shlex.join(command))
+
+
+def _write_initramfs(work: Path, kernel: Path, script: str) -> None:
+    root = work / "root"
+    for name in ("boot", "dev", "proc", "sys", "tmp"):
+        (root / name).mkdir(parents=True)
+    for name in ("bin", "lib", "lib64"):
+        (root / name).symlink_to(f"usr/{name}")
+    busybox = next(debian.unpack_with_dependencies("busybox-static").glob("**/bin/busybox"))
+    shutil.copy(busybox, root / "boot")
+    for number, content in enumerate(modules_in_load_order(kernel, MODULES).values()):
+        (root / f"boot/{number:02}.ko").write_bytes(content)
+    (root / "init").write_text(script)
+    (root / "init").chmod(0o755)
+    names = "".join(f"{path.relative_to(root)}\n" for path in sorted(root.rglob("*")))
+    archive = subprocess.check_output([busybox, "cpio", "-o", "-H", "newc"], input=names.encode(), cwd=root)
+    (work / "initramfs").write_bytes(archive)
+
+
+def _boot(work: Path, image: Path, directories: Sequence[Path]) -> None:
+    qemu = debian.unpack_with_dependencies("qemu-system-x86")
+    words = [
+        *(f"{qemu}/usr/bin/qemu-system-x86_64", "-nodefaults", "-display", "none", "-no-reboot"),
+        *("-cpu", CPU_MODEL, "-smp", str(min(os.cpu_count() or 1, CPUS_MAX)), "-m", str(MEMORY_MIB)),
+        *("-kernel", str(image), "-initrd", "initramfs", "-append", KERNEL_OPTIONS),
+        *("-serial", "stdio", "-serial", "file:exit-code"),
+        *("-drive", "file=disk,format=raw,if=virtio,cache=unsafe"),
+    ]
+    for root in (qemu, Path("/")):  # A package that the machine has is not unpacked.
+        words += ["-L", str(root / "usr/share/qemu"), "-L", str(root / "usr/share/seabios")]
+    for number, directory in enumerate(directories):
+        options = "security_model=none,readonly=on,multidevs=remap"
+        words += ["-virtfs", f"local,path={directory},mount_tag=share{number},{options}"]
+    libraries = f"{qemu}/usr/lib/x86_64-linux-gnu"
+    variables = {
+        "LD_LIBRARY_PATH": f"{libraries}:{qemu}/lib/x86_64-linux-gnu",
+        "QEMU_MODULE_DIR": f"{libraries}/qemu",
+    }
+    subprocess.run(words, cwd=work, env=os.environ | variables, stdin=subprocess.DEVNULL, check=True)
