@@ -104,7 +104,9 @@ def _init_script(command: Sequence[str], directories: Sequence[Path]) -> str:
         f"mkdir -p {path}; mount -t 9p -o {SHARE_OPTIONS} share{number} {path}"
         for number, path in enumerate(shlex.quote(str(directory)) for directory in directories)
     ]
-    return INIT.format(mounts="\n".join(mounts), directory=shlex.quote(os.getcwd()), command=shlex.join(command))
+    return INIT.format(
+        mounts="\n".join(mounts), directory=shlex.quote(os.getcwd()), command=shlex.join(command)
+    )
 
 
 def _write_initramfs(work: Path, kernel: Path, script: str) -> None:

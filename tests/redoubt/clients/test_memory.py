@@ -153,7 +153,8 @@ def test_stalled_clients_are_shed_first_and_the_receiver_of_a_pop_last() -> None
     clients = _, reading, popping = [piling(harness, size) for size in (1, 2, 3)]
     popping.send(b"GETDEL large\r\n")
     reading.link.sent_ms = popping.link.sent_ms = harness.now_ms
-    for count in (1, 2, 3):
+    for count, is_critical in ((1, True), (2, True), (2, False), (3, True)):
+        harness.node.state.memory.is_critical = is_critical
         shed_clients(harness.node.state, 1, spares_waiting=False)
         assert [client for client in clients if client.link.is_closed] == clients[:count]
 

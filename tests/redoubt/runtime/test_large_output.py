@@ -41,7 +41,7 @@ class Reader:
     def __init__(self, running, connect) -> None:
         self.process, self.state = running, running.node.state
         self.connection = self.call(connect, running.port)
-        assert self.call(self.connection.ask, "PING") == PONG
+        assert self.call(self.connection.ask, "EXISTS", "key") == 0
         self.session = list(self.state.sessions.values())[-1]
 
     def call(self, function, *arguments):
