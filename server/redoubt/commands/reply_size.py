@@ -22,7 +22,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from redoubt.data.keyspace.memory import used_memory
-from redoubt.hooks.memory import UNCHECKED_BYTES
+from redoubt.hooks.memory import UNCHECKED_BYTES, UNLIMITED_BYTES
 from redoubt.resp.long_reply import PORTION_ITEMS, LongReply
 from redoubt.resp.replies import (
     CommandError,
@@ -90,6 +90,8 @@ def check_repetition(ctx: Session, size_bytes: int) -> int:
         if size_bytes > limit:
             raise CommandError(b"ERR the reply would exceed client-output-buffer-limit (%d bytes)" % limit)
         return limit
+    if ctx.is_atomic and state.memory.limit_bytes:
+        return UNLIMITED_BYTES  # The budget bounds a unit, and its refusal keeps a later DEL from running.
     dataset = used_memory(state.keyspaces) + state.limits.compression.stats.saved_bytes()
     limit = max(dataset, state.config.proto_max_bulk_len)
     if size_bytes > limit:

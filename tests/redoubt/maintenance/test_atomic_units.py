@@ -132,3 +132,9 @@ def test_a_read_takes_the_memory_of_a_backlog_that_no_replica_needs():
     client.ask("SET", "later", 1)
     network.run(200)
     assert replica.connect().ask("GET", "later") == b"1" and client.info("stats")["sync_full"] == "1"
+
+
+def test_a_transaction_returns_more_than_the_data_that_it_leaves():
+    _, _, client = server("--proto-max-bulk-len", "1mb")
+    client.ask("RPUSH", "events", *EVENTS)
+    assert run_unit(client, "transaction", "LPOP events 200") == [EVENTS]

@@ -1,4 +1,7 @@
-"""Builds the reply for a range of a list, for LRANGE and for the pops with a count."""
+"""Builds the reply for a range of a list, for LRANGE and for the pops with a count.
+
+A long range is encoded chunk by chunk, so that it takes no more memory than its encoding.
+"""
 
 from __future__ import annotations
 

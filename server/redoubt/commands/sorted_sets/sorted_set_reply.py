@@ -1,4 +1,7 @@
-"""Builds the replies that list members of a sorted set, for the range commands, the pops and sampling."""
+"""Builds the replies that list members of a sorted set, for the range commands, the pops and sampling.
+
+A kernel encodes a short range at once. A long range is encoded in portions, within the memory budget.
+"""
 
 from __future__ import annotations
 
