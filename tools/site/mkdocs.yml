@@ -88,6 +88,7 @@ nav:
       - concepts/persistence.md
       - concepts/memory.md
       - concepts/memory-limit.md
+      - concepts/connection-memory.md
       - concepts/overload.md
       - concepts/transactions.md
       - concepts/pubsub.md
