@@ -55,7 +55,7 @@ def large_replies(round: Round) -> None:
     data.make_room(0.4)
     fields, members = data.new_series(HashFields, 200), data.new_series(SortedSetMembers, 100)
     data.fill(0.7, [fields, members])
-    strings, document = add_one(round, Strings, MEGABYTE), _add_one(round, JsonDocuments, 3 * MEGABYTE)
+    strings, document = add_one(round, Strings, MEGABYTE), add_one(round, JsonDocuments, 3 * MEGABYTE)
     data.fill(round.random.choice(LEVELS), data.mixture())
     string, json = strings.kind.key(0), document.kind.key(0)
     reads = [
