@@ -109,17 +109,29 @@ class Combination:
         if sum(source.count for source in self.sources) < ELEMENTS_AT_ONCE:
             result.extend(self._short_union())
             return
-        table = ElementTable()
-        for source in self._by_size():
+        # The scores of the largest source are final, so only the other sources need a table.
+        ordered = self._by_size()
+        partial = ElementTable()
+        for source in ordered:
             cursor = 0
             while True:
                 cursor, pairs = source.portion(cursor)
+                final: Pairs = []
                 for member, score in pairs:
-                    weighted, known = _zero_if_nan(self.weigh(score, source)), table.score(member)
-                    table.put(member, weighted if known is None else self.join(known, weighted))
+                    weighted, known = _zero_if_nan(self.weigh(score, source)), partial.score(member)
+                    total = weighted if known is None else self.join(known, weighted)
+                    if source is not ordered[-1]:
+                        partial.put(member, total)
+                        continue
+                    final.append((member, total))
+                    if known is not None:
+                        partial.remove(member)
+                result.extend(final)
                 if cursor == 0:
                     break
-        result.adopt(table)
+        buckets = partial.buckets
+        while buckets:  # Each bucket is freed as its members move.
+            result.extend(list(buckets.pop().values.items()))
 
     def _short_union(self) -> Pairs:
         # Most pairs reach the result unchanged. With the type Any, compiled code does not rebuild them.

@@ -96,17 +96,20 @@ class ElementTable(Table):
 
     def fill(self, names: list[bytes]) -> None:
         """Add distinct, new names to a table that has no values and no views."""
-        while KEYS_PER_BUCKET * len(self.buckets) < self.key_count + len(names):
-            self.split()
+        self.make_room(len(names))
         for name in names:
             self.bucket_of(name).values[name] = PRESENT
             self.element_bytes += size_of_key(name)
         self.key_count += len(names)
 
-    def fill_scores(self, pairs: list[tuple[bytes, float]], total: int) -> None:
-        """Add some of `total` members with their scores to a table that has no views."""
-        while KEYS_PER_BUCKET * self.bucket_count() < total:
+    def make_room(self, count: int) -> None:
+        """Add the buckets for `count` more elements to a table that has no views."""
+        while KEYS_PER_BUCKET * self.bucket_count() < self.key_count + count:
             self.split()
+
+    def fill_scores(self, pairs: list[tuple[bytes, float]]) -> None:
+        """Add new members with their scores to a table that has no views."""
+        self.make_room(len(pairs))
         score_bytes = size_of(0.0)
         for member, score in pairs:
             # A listpack that was loaded without deep validation can repeat a member.

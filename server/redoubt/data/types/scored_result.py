@@ -7,16 +7,19 @@ sorted set, or shrinks while the command reads the result.
 
 from __future__ import annotations
 
+from array import array
 from typing import Final
 
 from mypy_extensions import mypyc_attr
 
 from redoubt.data.native.sorted_sets.score_index import ScoreIndex
+from redoubt.data.storage.hash_table import index_of
 from redoubt.data.storage.limits import Limits
 from redoubt.data.types.element_table import ELEMENTS_AT_ONCE, ElementTable
 from redoubt.data.types.sorted_set import SortedSet, sorted_pairs, sorted_set_of
 
 _index_add: Final = ScoreIndex.add
+_index_at: Final = ScoreIndex.at
 
 
 @mypyc_attr(acyclic=True)
@@ -29,8 +32,6 @@ class ScoredResult:
         self._pairs: list[tuple[bytes, float]] = []
         self._is_sorted = True
         self._index: ScoreIndex | None = None
-        # The same members as in the index, if the command has built a table anyway.
-        self._table: ElementTable | None = None
 
     def extend(self, pairs: list[tuple[bytes, float]]) -> None:
         """Add up to about one portion, in any order."""
@@ -45,12 +46,6 @@ class ScoredResult:
             _index_add(self._index, score, member)
         self._pairs = []
 
-    def adopt(self, table: ElementTable) -> None:
-        """Fill an empty result from a table of members and scores, and take ownership of the table."""
-        for bucket in table.buckets:
-            self.extend(list(bucket.values.items()))
-        self._table = table
-
     def limit(self, count: int, keeps_lowest: bool) -> None:
         """Keep only `count` pairs at one end."""
         while self.count > count:
@@ -61,7 +56,6 @@ class ScoredResult:
         count = min(count, self.count, ELEMENTS_AT_ONCE)
         first = 0 if is_lowest else self.count - count
         self.count -= count
-        self._table = None
         if self._index is not None:
             taken = self._index.cut(first, first + count)
         else:
@@ -82,13 +76,18 @@ class ScoredResult:
             return sorted_set_of(index.pairs(0, self.count), limits)
         made = SortedSet()
         made.score_index = index
-        made.table = _table_of(index) if self._table is None else self._table
+        made.table = _table_of(index)
         return made
 
 
 def _table_of(index: ScoreIndex) -> ElementTable:
+    """Fill one bucket at a time. Buckets that grow together leave gaps in each size class of the heap."""
     table = ElementTable()
     count = index.count
-    for first in range(0, count, ELEMENTS_AT_ONCE):
-        table.fill_scores(index.pairs(first, min(first + ELEMENTS_AT_ONCE, count)), count)
+    table.make_room(count)
+    ranks = [array("I") for _ in range(table.bucket_count())]
+    for rank in range(count):
+        ranks[index_of(_index_at(index, rank)[0], table.mask, len(ranks))].append(rank)
+    while ranks:
+        table.fill_scores([_index_at(index, rank) for rank in ranks.pop()])
     return table

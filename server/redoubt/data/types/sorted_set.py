@@ -340,7 +340,7 @@ class SortedSet(Structure):
     def fill_table(self, ordered: list[tuple[bytes, float]]) -> None:
         """Replace the listpack with a table and a score index of sorted pairs."""
         table = ElementTable()
-        table.fill_scores(ordered, len(ordered))
+        table.fill_scores(ordered)
         score_index = ScoreIndex()
         score_index.build(ordered)
         self.table = table
