@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.command_table.declare import TABLE
+from redoubt.command_table.declare import DENYOOM, READONLY, TABLE, WRITE, Row
 from redoubt.data.storage.compression import LENGTH_MAX, NEVER_BYTES
 from redoubt.resp.large_arguments import JOINED_BYTES_MAX
 
@@ -39,13 +39,21 @@ def limit_request(ctx: Session) -> None:
 def _needed_bytes(ctx: Session) -> int:
     """Return the memory that the request has yet to take, up to the end of its current argument."""
     parser = ctx.parser
-    size, count = parser.gathered_bytes + parser.big_missing, len(parser.argv) + 1
-    stored = size
-    row = TABLE.get(parser.argv[0]) if parser.argv else None
-    if row is not None and row.name in NOT_COPYING:
-        is_compressing = ctx.db.compression.bytes_min != NEVER_BYTES
-        stored = min(size, count * (LENGTH_MAX if is_compressing else PACKED_BYTES_MAX))
-    encoded = max(size - parser.large_bytes, 0)
     # An allocated argument becomes real memory as its pages are written, so each read needs room too.
     arriving = max(JOINED_BYTES_MAX, 0 if parser.big is None else parser.big.unallocated_bytes())
-    return arriving + stored + encoded
+    row = TABLE.get(parser.argv[0]) if parser.argv else None
+    if row is not None and row.flags & READONLY:
+        return arriving
+    size = parser.gathered_bytes + parser.big_missing
+    encoded = max(size - parser.large_bytes, 0)
+    return arriving + encoded + (size if row is None else _copied_bytes(ctx, row, size))
+
+
+def _copied_bytes(ctx: Session, row: Row, size_bytes: int) -> int:
+    """Return an upper bound of the part of the request that the command copies."""
+    if row.flags & WRITE and not row.flags & DENYOOM:
+        return 0
+    if row.name not in NOT_COPYING:
+        return size_bytes
+    is_compressing = ctx.db.compression.bytes_min != NEVER_BYTES
+    return min(size_bytes, len(ctx.parser.argv) * (LENGTH_MAX if is_compressing else PACKED_BYTES_MAX))

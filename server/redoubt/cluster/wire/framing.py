@@ -21,6 +21,7 @@ from redoubt.cluster.wire.messages import (
     SIGNATURE,
     BadPacket,
 )
+from redoubt.data.native.strings.text_buffer import read_range
 
 # A PING with 4,096 gossip entries and 64 KiB of extensions: four times the largest supported Redis cluster.
 PACKET_BYTES_MAX: Final = HEADER_BYTES + 4096 * GOSSIP_BYTES + 65_536
@@ -51,7 +52,7 @@ class PacketReader:
             length = self._length(bytes(buffer[start : start + _PREFIX_BYTES]))
             if len(buffer) - start < length:
                 break
-            packets.append(bytes(buffer[start : start + length]))
+            packets.append(read_range(buffer, start, start + length))
             start += length
         if start:
             del buffer[:start]

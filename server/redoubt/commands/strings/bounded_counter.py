@@ -29,7 +29,7 @@ from redoubt.commands.strings.string_options import (
 from redoubt.data.algorithms import long_double
 from redoubt.data.algorithms.long_double import EXPONENT_MAX, MANTISSA_BITS, LongDouble
 from redoubt.data.encodings.integers import INTEGER_MAX, INTEGER_MIN
-from redoubt.data.types.string import text_integer
+from redoubt.data.types.string import text_integer, text_slice
 from redoubt.data.types.value import text_bytes
 from redoubt.resp.replies import CommandError, Encoded, Reply
 
@@ -159,7 +159,8 @@ def _increment_float(ctx: Session, key: bytes, options: IncrementOptions) -> Rep
     value = writable_text(ctx, key)
     current = _ZERO
     if value is not None:
-        current = _finite_float(text_bytes(value), NOT_A_FLOAT, b"ERR value cannot be Infinity")
+        word = text_slice(value, 0, long_double.WORD_LENGTH_MAX + 1)
+        current = _finite_float(word, NOT_A_FLOAT, b"ERR value cannot be Infinity")
     wanted = current.plus(options.float_increment)
     if wanted.is_infinite:
         total = upper if current.mantissa > 0 else lower

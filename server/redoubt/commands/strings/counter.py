@@ -18,8 +18,7 @@ from redoubt.data.algorithms import long_double
 from redoubt.data.algorithms.decimal_sum import plain_sum
 from redoubt.data.encodings.integers import INTEGER_MAX, INTEGER_MIN
 from redoubt.data.keyspace import fast_paths
-from redoubt.data.types.string import text_integer
-from redoubt.data.types.value import text_bytes
+from redoubt.data.types.string import text_integer, text_slice
 from redoubt.resp.replies import CommandError, ErrorReply, Reply
 
 if TYPE_CHECKING:
@@ -119,7 +118,7 @@ def _increment(ctx: Session, key: bytes, increment: int) -> Reply:
 def incrbyfloat(ctx: Session, argv: list[bytes]) -> Reply:
     key = argv[1]
     value = writable_text(ctx, key)
-    current = b"0" if value is None else text_bytes(value)
+    current = b"0" if value is None else text_slice(value, 0, long_double.WORD_LENGTH_MAX + 1)
     text = _plain_sum(current, argv[2])
     if text is None:
         text = _general_sum(current, argv[2])

@@ -319,15 +319,14 @@ class AofLoader(FileJob):
 
     # The legacy format.
 
-    def load_legacy_file(self, pieces: list[bytes], now_ms: int) -> None:
-        """Load the single AOF file of Redis 6.2 and older. The first rewrite creates a manifest."""
+    def begin_legacy_file(self, size_bytes: int) -> None:
+        """Begin the single AOF file of Redis 6.2 and older. The first rewrite creates a manifest."""
         self._path = self.legacy_path()
+        self.total_bytes += size_bytes
         log.info("Loading %s, an append only file without a manifest", self._path)
+
+    def end_legacy_file(self, now_ms: int) -> None:
         try:
-            for data in pieces:
-                self.total_bytes += len(data)
-                self.loaded_bytes += len(data)
-                self._take(data)
             self._end_file()
         except CorruptFile as corrupt:
             self.fail(corrupt)
@@ -341,15 +340,19 @@ class LegacyFile(FileJob):
 
     def __init__(self, load: AofLoader) -> None:
         self.load = load
-        self.pieces: list[bytes] = []
+
+    def began(self, size_bytes: int) -> None:
+        self.load.begin_legacy_file(size_bytes)
 
     def chunk(self, data: bytes, now_ms: int) -> None:
-        self.pieces.append(data)
+        self.load.chunk(data, now_ms)
 
     def done(self, error: str, now_ms: int) -> None:
-        """Load the file. If it does not exist, report that there is no AOF."""
+        """Finish the file. If it does not exist, report that there is no AOF."""
+        if self.load.has_failed:
+            return
         if not error:
-            self.load.load_legacy_file(self.pieces, now_ms)
+            self.load.end_legacy_file(now_ms)
         elif error == NO_SUCH_FILE:
             self.load.on_missing(now_ms)
         else:
