@@ -51,7 +51,8 @@ from redoubt.command_table.gates import (
     GATE_SYNCHRONOUS,
     GATE_TRACKING,
 )
-from redoubt.hooks.memory import UNCHECKED_BYTES, request_bytes
+from redoubt.dispatch.request_memory import unit_bytes
+from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.resp.replies import NO_REPLY, QUEUED, CommandError, ErrorReply, Reply
 from redoubt.state.clients import Transaction
 
@@ -209,7 +210,9 @@ def transaction_size_refusal(ctx: Session, transaction: Transaction) -> ErrorRep
     """
     size_bytes = transaction.size_bytes
     if size_bytes > UNCHECKED_BYTES and ctx.state.memory.limit_bytes:
-        size_bytes = sum([request_bytes(call) for call in transaction.calls])
+        size_bytes = sum(
+            [unit_bytes(ctx, transaction.rows[at], call) for at, call in enumerate(transaction.calls)]
+        )
     try:
         ctx.require_growth(size_bytes)
     except CommandError as error:

@@ -19,7 +19,8 @@ from typing import TYPE_CHECKING, Final
 from redoubt.clients.client_info import client_line
 from redoubt.command_table.declare import DENYOOM, MAY_REPLICATE, READONLY, SKIP_MONITOR, WRITE
 from redoubt.command_table.gates import GATE_OVERFULL
-from redoubt.hooks.memory import NoRoom, request_bytes
+from redoubt.dispatch.request_memory import unit_bytes
+from redoubt.hooks.memory import UNCHECKED_BYTES, NoRoom, request_bytes
 from redoubt.resp.replies import ErrorReply, Reply
 from redoubt.state.server import ServerState, Session
 
@@ -42,9 +43,16 @@ def before_command(ctx: Session, row: Row, argv: list[bytes]) -> ErrorReply | No
     if unit.failure is None and (row.flags & DENYOOM or row.gates & GATE_OVERFULL):
         if not ctx.is_refusable():
             memory.before_replay(request_bytes(argv))
-        elif not memory.fits_next_write(request_bytes(argv)):
+        elif not _fits_write(ctx, row, argv):
             stop(ctx.state, memory.refusal("the script" if ctx.is_script_session else "the command").text)
     return unit.failure
+
+
+def _fits_write(ctx: Session, row: Row, argv: list[bytes]) -> bool:
+    size_bytes = request_bytes(argv)
+    if size_bytes > UNCHECKED_BYTES and not ctx.state.memory.fits_growth(unit_bytes(ctx, row, argv)):
+        return False
+    return ctx.state.memory.fits_next_write(size_bytes)
 
 
 def after_command(ctx: Session, row: Row, reply: Reply) -> Reply:

@@ -11,6 +11,7 @@ import logging
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.renaming import with_original_name
+from redoubt.dispatch.request_memory import make_room_for_request
 from redoubt.hooks.memory import request_bytes
 from redoubt.persist.replay.databases import NONE_MISSING, Databases
 from redoubt.persist.replay.errors import describe_failure, is_harmless
@@ -71,6 +72,7 @@ class Applier:
         self.unapplied_bytes += len(data)
         if self.unapplied_bytes > LARGE_UNIT_BYTES:
             self.replica.displace_backlog(self.unapplied_bytes)
+            make_room_for_request(self.session)
         self.session.parser.feed(data)
 
     def run(self) -> list[bytes]:

@@ -56,6 +56,16 @@ def test_an_argument_counts_twice_only_if_the_command_copies_it(name, fits):
     assert client.ask("EXISTS", "key") == fits
 
 
+@pytest.mark.parametrize(("name", "fits"), [("SET", True), ("RPUSH", False)])
+def test_a_transaction_needs_room_only_for_the_arguments_that_it_copies(name, fits):
+    client = Harness().connect()
+    client.ask("MULTI")
+    client.ask(name, "key", bytes(2 * SIZE))
+    with budget_of(client, MIB):
+        reply = client.ask("EXEC")
+    assert reply == [OK] if fits else reply.text.startswith(b"EXECABORT")
+
+
 def test_no_annotation_of_the_aof_splits_a_command():
     words = ("--appendonly", "yes", "--aof-timestamp-enabled", "yes")
     node = Harness(*words)

@@ -47,7 +47,7 @@ from redoubt.persist.replay.markers import (
 )
 from redoubt.persist.replay.origin import origin_in
 from redoubt.persist.replay.transaction import OpenTransaction
-from redoubt.resp.large_arguments import LARGE_ARGUMENT_BYTES
+from redoubt.resp.large_arguments import JOINED_BYTES_MAX, LARGE_ARGUMENT_BYTES
 from redoubt.resp.recording import Recording
 from redoubt.resp.replies import ErrorReply, ProtocolError
 from redoubt.resp.requests import ASTERISK, RequestParser
@@ -391,6 +391,8 @@ class CommandFile:
         """Run the complete commands in the input. Raise CorruptFile on invalid data."""
         self._drop_replayed_input()
         self.load.state.memory.before_replay(len(data))
+        if self.parser.big is not None:
+            self._make_room(self.parser.big.unallocated_bytes())
         self.load.files.peak.measure()
         self.read_bytes += len(data)
         parser = self.parser
@@ -410,7 +412,7 @@ class CommandFile:
                 else:
                     self.load.count(size_bytes)
                     # The check above covers the input. The data of one chunk can be many times as large.
-                    self.load.state.memory.before_replay(size_bytes)
+                    self._make_room(size_bytes)
                     self._run(argv)
                 self.consumed_bytes = consumed
                 if self._transaction is None:
@@ -421,6 +423,12 @@ class CommandFile:
         except ProtocolError as error:
             found = error.text.decode("latin-1")
             raise CorruptFile(self.path, self.start + consumed, "a command", found) from None
+
+    def _make_room(self, command_bytes: int) -> None:
+        memory = self.load.state.memory
+        if command_bytes > JOINED_BYTES_MAX:
+            memory.fits_growth(command_bytes)  # The command may copy its arguments, and runs in any case.
+        memory.before_replay(command_bytes)
 
     def _drop_replayed_input(self) -> None:
         self.parser.recorded().take(self.valid_bytes - self.start)
@@ -472,6 +480,6 @@ class CommandFile:
             transaction, self._transaction = self._transaction, None
             bulk_bytes_max = self.load.state.config.proto_max_bulk_len
             for command in transaction.commands(self.parser.recorded(), bulk_bytes_max):
-                self.load.state.memory.before_replay(request_bytes(command))
+                self._make_room(request_bytes(command))
                 self._run(command)
         return True
