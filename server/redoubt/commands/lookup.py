@@ -79,7 +79,13 @@ def editable_text(ctx: Session, key: bytes) -> Text | None:
     value = writable_text(ctx, key)
     if not isinstance(value, bytes) or len(value) < LONG_STRING_BYTES:
         return value
+    length = len(value)
     value = None  # The string can move only without this reference.
+    value = make_growable(ctx.db, key)
+    if not isinstance(value, bytes):
+        return value
+    value = None
+    ctx.state.memory.fits_growth(length)  # Making room for a copy can drop the other references.
     return make_growable(ctx.db, key)
 
 

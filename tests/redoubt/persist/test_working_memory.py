@@ -84,5 +84,17 @@ def test_a_long_string_becomes_growable_without_room_for_a_copy_even_during_a_sa
     assert client.session.db.value_bytes == 0
 
 
+@needs_kernels
+@pytest.mark.parametrize("words", ["GET key", "MGET key", "GETDEL key", "GETSET key x", "SET key x GET"])
+def test_a_growable_string_is_returned_without_room_for_a_copy(words):
+    client, roomy = Harness().connect(), Harness().connect()
+    for each in (client, roomy):
+        each.ask("SETRANGE", "key", 1, TEXT)
+    limit_memory(client.harness, spare_bytes=0)
+    for command in (words, "DIGEST key", "DEL key"):
+        assert client.ask(*command.split()) == roomy.ask(*command.split())
+    assert client.session.db.value_bytes == 0
+
+
 def digest_of(client):
     return value_digest(client.session.db.get(b"key"), False)

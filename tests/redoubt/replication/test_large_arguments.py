@@ -61,7 +61,7 @@ def test_a_transaction_needs_room_only_for_the_arguments_that_it_copies(name, fi
     client = Harness().connect()
     client.ask("MULTI")
     client.ask(name, "key", bytes(2 * SIZE))
-    with budget_of(client, MIB):
+    with budget_of(client.harness.connect(), MIB):
         reply = client.ask("EXEC")
     assert reply == [OK] if fits else reply.text.startswith(b"EXECABORT")
 

@@ -51,9 +51,12 @@ from redoubt.commands.strings.string_options import (
     StringOptions,
     due_time,
 )
+from redoubt.data.keyspace.lazy_free import LONG_STRING_BYTES
+from redoubt.data.keyspace.long_strings import make_immutable
 from redoubt.data.native.buckets.prefetch import KEYS_MAX, PREFETCH_MIN_TABLE_KEYS, prefetch_keys
 from redoubt.data.types.string import text_length
-from redoubt.data.types.value import GrowableText, Structure, Text, text_bytes
+from redoubt.data.types.value import GrowableText, StoredText, Structure, text_bytes
+from redoubt.hooks.memory import UNGUARDED
 from redoubt.resp.replies import OK, CommandError, Reply
 
 if TYPE_CHECKING:
@@ -74,7 +77,7 @@ def get(ctx: Session, argv: list[bytes]) -> Reply:
     value = read_text(ctx, argv[1])
     if isinstance(value, bytes):
         return value
-    return None if value is None else _reply_bytes(ctx, value)
+    return None if value is None else _reply_bytes(ctx, argv[1], value)
 
 
 @command(
@@ -103,7 +106,7 @@ def _set_with_options(ctx: Session, key: bytes, value: bytes, options: StringOpt
     old: bytes | None = None
     if given & GET:
         current = read_text(ctx, key)
-        old = None if current is None else _reply_bytes(ctx, current)
+        old = None if current is None else _reply_bytes(ctx, key, current)
     if given & CONDITIONS and ctx.db.touch(key, ctx.now_ms) == bool(given & NX):
         return old
     if given & COMPARISONS and not _comparison_allows(ctx, key, options):
@@ -206,7 +209,7 @@ def setnx(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def getset(ctx: Session, argv: list[bytes]) -> Reply:
     current = read_text(ctx, argv[1])
-    old = None if current is None else _reply_bytes(ctx, current)
+    old = None if current is None else _reply_bytes(ctx, argv[1], current)
     store_string(ctx, argv[1], argv[2], False)
     ctx.rewrite([b"SET", argv[1], argv[2]])
     return old
@@ -226,7 +229,7 @@ def getdel(ctx: Session, argv: list[bytes]) -> Reply:
     current = read_text(ctx, argv[1])
     if current is None:
         return None
-    old = _reply_bytes(ctx, current)
+    old = _reply_bytes(ctx, argv[1], current)
     ctx.db.delete(argv[1])
     ctx.notify(EVENT_GENERIC, b"del", argv[1])
     ctx.rewrite([b"DEL", argv[1]])
@@ -250,7 +253,7 @@ def getex(ctx: Session, argv: list[bytes]) -> Reply:
     if current is None:
         return None
     due_ms = options.due_ms(ctx.origin_ms(), b"getex")
-    value = _reply_bytes(ctx, current)
+    value = _reply_bytes(ctx, key, current)
     if due_ms and due_ms <= ctx.now_ms:  # only an absolute time can be in the past
         ctx.db.delete(key)
         ctx.notify(EVENT_GENERIC, b"del", key)
@@ -288,7 +291,7 @@ def mget(ctx: Session, argv: list[bytes]) -> Reply:
         elif value is None or isinstance(value, Structure):
             reply.add(None)  # As in Redis, MGET returns null for another type instead of an error.
         else:
-            reply.add_text(text_bytes(value))
+            reply.add_text(_reply_bytes(ctx, argv[index], value))
     return reply.as_array()
 
 
@@ -412,8 +415,17 @@ def strlen(ctx: Session, argv: list[bytes]) -> Reply:
     return 0 if value is None else text_length(value)
 
 
-def _reply_bytes(ctx: Session, value: Text) -> bytes:
-    """Return a whole string for a reply. A growable string is copied, and the copy must fit in memory."""
-    if isinstance(value, GrowableText) and ctx.is_refusable():
-        ctx.state.memory.require_for_command(len(value.buffer), "the reply")
-    return text_bytes(value)
+def _reply_bytes(ctx: Session, key: bytes, value: StoredText) -> bytes:
+    """Return a key's whole string for a reply. This can replace the key's value, and empty `value`."""
+    if not isinstance(value, GrowableText):
+        return text_bytes(value)
+    memory, length = ctx.state.memory, len(value.buffer)
+    if length >= LONG_STRING_BYTES and length > memory.available_bytes():
+        guard_state, memory.guard_state = memory.guard_state, UNGUARDED  # The move takes no more memory.
+        string = make_immutable(ctx.db, key, value)
+        memory.guard_state = guard_state
+        if string is not None:
+            return string
+    if ctx.is_refusable():
+        memory.require_for_command(length, "the reply")
+    return value.content()

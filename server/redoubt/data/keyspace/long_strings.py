@@ -1,14 +1,16 @@
-"""Makes a long string growable without holding it twice.
+"""Converts a long string between its immutable and its growable form, without holding it twice.
 
 SET and a load store immutable bytes, and the first APPEND, SETRANGE or SETBIT needs a `GrowableText`. A copy
 may not fit beside the original, and a replica cannot refuse the command. The content therefore moves page by
 page, unless another key, an unsent reply or the replication stream still refers to the string.
+
+A reply can refer only to immutable bytes, so a read that has no room for a copy moves the content back.
 """
 
 from __future__ import annotations
 
 from redoubt.data.keyspace.database import Keyspace
-from redoubt.data.native.memory.page_release import move_pages
+from redoubt.data.native.memory.page_release import MOVES_PAGES, move_pages, take_bytes
 from redoubt.data.types.value import GrowableText, TextView, size_of
 
 
@@ -34,6 +36,19 @@ def make_growable(keyspace: Keyspace, key: bytes) -> bytes | GrowableText:
     keyspace.begin_change(key, text)
     keyspace.end_quietly(text, size_before, False)
     return text
+
+
+def make_immutable(keyspace: Keyspace, key: bytes, text: GrowableText) -> bytes | None:
+    """Replace a key's value `text` with bytes and return them, unless a snapshot is reading the value."""
+    bucket = keyspace.bucket_of(key)
+    if bucket is None or text.views is not None or not MOVES_PAGES:
+        return None
+    size_before = size_of(text)
+    string = take_bytes(text.buffer)
+    bucket.values[key] = string
+    keyspace.begin_change(key, string)
+    keyspace.end_quietly(string, size_before, False)
+    return string
 
 
 def _attach(views: list[TextView], text: bytes | GrowableText) -> None:

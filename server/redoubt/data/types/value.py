@@ -19,6 +19,7 @@ from mypy_extensions import mypyc_attr
 from redoubt.data.encodings.integers import INTEGER_MAX, parse_integer
 from redoubt.data.native.buckets import entries
 from redoubt.data.native.memory.object_sizes import FLOAT_BYTES, INTEGER_BYTES
+from redoubt.data.native.memory.page_release import with_capacity
 from redoubt.data.native.strings.text_buffer import read_range, write_range
 from redoubt.data.storage.compression import CompressedText
 from redoubt.data.storage.hash_table import Table
@@ -40,6 +41,8 @@ INLINE_JSON: Final = b"j"
 
 # The copy-on-write unit of a growable string. A shorter string is copied whole for a snapshot.
 PAGE_BYTES: Final = 4096
+# The margins of the memory limit cover the copy that a shorter string can make as it grows.
+MOVED_BYTES_MIN: Final = 4 << 20
 # Redis reports strings of up to 44 bytes as embstr, and OBJECT ENCODING must match.
 EMBSTR_LENGTH_MAX: Final = 44
 # The position of the element in a typical command: HGET key field.
@@ -209,6 +212,8 @@ class GrowableText:
 
     def overwrite(self, offset: int, patch: bytes) -> int:
         """Write `patch` at `offset`, pad any gap with zero bytes, and return the new length."""
+        if MOVED_BYTES_MIN <= len(self.buffer) < offset + len(patch):
+            self.buffer = with_capacity(self.buffer, offset + len(patch))
         buffer = self.writable(offset, offset + len(patch))
         _write_range(buffer, offset, patch)
         return len(buffer)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 from mmap import PAGESIZE
+from random import Random
 
 import pytest
 from hypothesis import given
@@ -58,3 +59,14 @@ def test_only_a_string_without_other_references_moves(length) -> None:
     strings = [b"x" * length]
     assert twin_of(page_release).move_pages(strings) is None
     assert page_release.move_pages(strings) == shared and not strings
+
+
+@needs_kernels
+@given(LENGTHS, LENGTHS)
+def test_a_buffer_keeps_its_content_when_it_moves(length, added) -> None:
+    content, outcomes = Random(length).randbytes(length), []
+    for module in (page_release, twin_of(page_release)):
+        buffer = module.with_capacity(bytearray(content), length + added)
+        buffer += bytes(added)
+        outcomes.append((module.take_bytes(buffer), buffer))
+    assert outcomes == [(content + bytes(added), b"")] * 2
