@@ -15,7 +15,7 @@ from typing import Final
 
 from campaigns.memory.checks import no_evictions
 from campaigns.memory.phases.clients import add_one
-from campaigns.memory.round import ROOMY_LEVELS, Round
+from campaigns.memory.round import ROOMY_LEVELS, TURNOVER, Round
 from campaigns.memory.values import POOL, Strings
 from redoubt.clients.reserve import TOO_MANY
 from redoubt.resp.replies import ErrorReply
@@ -24,6 +24,7 @@ from testbed.pods.client import Client, Violation, encode
 from testbed.pods.member import Member
 from testbed.ports import free_port
 
+FILL_VALUE_BYTES: Final = 20_000
 # Redis serves a pool of this size in a full Pod of 256Mi.
 POOL_CONNECTIONS: Final = 1000
 POOL_VALUE_BYTES: Final = 40_000
@@ -44,7 +45,7 @@ def tls_connections(round: Round) -> None:
     _raise_open_file_limit()
     data.make_room(0.7)
     key = add_one(round, Strings, POOL_VALUE_BYTES).kind.key(0)
-    round.fill(ROOMY_LEVELS)
+    _fill(round)
     with _tls_port(master) as port, ExitStack() as clients:
 
         def connect() -> Client:
@@ -73,7 +74,7 @@ def stalled_subscribers(round: Round) -> None:
     """Publish to many subscribers that have stopped reading, between writes."""
     data, master = round.data, round.shard.master
     _raise_open_file_limit()
-    round.fill(ROOMY_LEVELS)
+    _fill(round)
     with ExitStack() as clients:
         with no_evictions(data):
             for _ in range(SUBSCRIBERS):
@@ -85,6 +86,13 @@ def stalled_subscribers(round: Round) -> None:
                 master.client.must("SET", "probe", number)
             master.client.must("DEL", "probe")
         data.overwrite_for(2.0)
+
+
+def _fill(round: Round) -> None:
+    """Fill the shard with large strings, which takes little time even in an emulated machine."""
+    data, level = round.data, ROOMY_LEVELS[-1]
+    data.make_room(level - TURNOVER)
+    data.fill(level, [data.new_series(Strings, FILL_VALUE_BYTES)])
 
 
 @contextmanager

@@ -29,6 +29,9 @@ if TYPE_CHECKING:
 INPUT_BYTES_NOTED: Final = 16 * 1024
 # A connection may keep this much input that it has already run.
 IDLE_INPUT_BYTES_MAX: Final = 1024
+# Linux's default send queue holds this much of a burst of messages, uncounted. Where the server bounds that
+# queue, the messages wait in the server instead, and must not cost the subscriber its connection.
+SEND_QUEUE_BYTES: Final = 4 * 1024 * 1024
 # Longer than a TCP retransmission or a client's pause for garbage collection.
 STALLED_MS: Final = 1000
 
@@ -138,7 +141,7 @@ def _release_input(session: Session) -> None:
 def _tolerated_bytes(session: Session) -> int:
     """Return the output that is exempt from maxmemory-clients. A stalled client may keep one value."""
     if is_listener(session):
-        return 0
+        return min(session.unsent_bytes, SEND_QUEUE_BYTES) if session.state.process.charges_sockets else 0
     if is_stalled(session):
         return min(session.unsent_bytes, session.sending_bytes)
     return session.unsent_bytes + sum([len(piece) for piece in session.out])

@@ -189,3 +189,12 @@ def test_a_shed_client_frees_its_memory_before_the_iteration_ends(holder: str) -
         tracemalloc.stop()
     harness.advance(2000)
     assert client.is_closed and harness.connect().ask("DBSIZE") == 0
+
+
+def test_a_bounded_send_queue_does_not_cost_a_subscriber_its_connection() -> None:
+    harness = Harness("--maxmemory-clients", "2mb", "--memory-limit", "1gb")
+    harness.node.state.process.charges_sockets = True
+    subscriber, publisher = piling(harness, 0), harness.connect()
+    subscriber.send(b"SUBSCRIBE news\r\n")
+    receivers = [publisher.ask("PUBLISH", "news", bytes(MEGABYTE // 2)) for _ in range(14)]
+    assert receivers[:10] == [1] * 10 and subscriber.is_closed
