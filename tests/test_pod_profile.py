@@ -9,7 +9,7 @@ from contextlib import closing
 import pytest
 
 from testbed.pods.limits import Limit, find_cgroup_parent
-from testbed.pods.profile import pod_profile
+from testbed.pods.profile import NO_FAILURE_DETECTION, pod_profile
 from testbed.pods.shard import running_shard
 
 pytestmark = pytest.mark.process
@@ -19,7 +19,9 @@ pytestmark = pytest.mark.process
     ("server", "sample"), [("redoubt", "replicated"), ("redis-8.8", "cluster"), ("valkey-9", "replicated")]
 )
 def test_a_shard_replicates_with_the_directives_of_the_operator(server: str, sample: str) -> None:
-    profile = pod_profile(sample, persistence={"mode": "aof"}, tls={"mode": "Required"})
+    profile = pod_profile(
+        sample, overrides=NO_FAILURE_DETECTION, persistence={"mode": "aof"}, tls={"mode": "Required"}
+    )
     expected = {"maxmemory": "161061273", "repl-backlog-size": "10485760", "appendonly": "yes", "port": "0"}
     if server == "redoubt":
         expected["memory-limit"] = str(256 << 20)

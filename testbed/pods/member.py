@@ -63,7 +63,8 @@ class Member(ServerProcess):
                 client.socket = client_context().wrap_socket(client.socket, server_hostname="localhost")
             if self.profile.password:
                 client.must("AUTH", self.profile.password)
-            client.ask("READONLY")
+            if self.profile.has_cluster_bus:
+                client.ask("READONLY")
         except BaseException:
             client.close()
             raise
