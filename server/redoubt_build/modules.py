@@ -73,6 +73,7 @@ HOT: Final = (
     "commands/sorted_sets/sorted_set_range", "commands/streams/stream", "commands/streams/stream_arguments",
     "commands/streams/stream_group", "commands/streams/stream_pending", "commands/streams/stream_propagation",
     "commands/streams/stream_range", "commands/streams/stream_reading", "commands/streams/stream_trimming",
+    "commands/lists/list_reply", "commands/sorted_sets/sorted_set_reply", "commands/streams/stream_reply",
     "commands/strings/bitmap", "commands/strings/counter", "commands/strings/string",
 )  # fmt: skip
 

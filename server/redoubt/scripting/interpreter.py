@@ -57,6 +57,8 @@ STACK_ARGUMENTS_MAX: Final = 3000
 # Headroom below the memory limit. An allocation that fails while Python passes a value to Lua, outside of
 # running Lua code, aborts the process.
 RESERVE_BYTES: Final = 1024 * 1024
+# What a script that builds small tables allocates between two ticks.
+TICK_BYTES: Final = 3 * 1024 * 1024
 # Approximate size of a table item, excluding its string data.
 ITEM_BYTES: Final = 64
 OUT_OF_MEMORY: Final = b"ERR Error running script, not enough memory"
@@ -265,7 +267,7 @@ class Interpreter:
             self.ask_budget is not None
             and 2 * self.runtime.get_memory_used() > self.memory_max + RESERVE_BYTES
         ):
-            self.ask_budget(RESERVE_BYTES, True)  # The allowance must last until the next tick.
+            self.ask_budget(TICK_BYTES, True)  # The allowance must last until the next tick.
         return OUT_OF_MEMORY if self.is_full() else self.host.tick()
 
     def redis_table(self) -> dict[bytes, Any]:

@@ -267,9 +267,8 @@ def test_who_finds_no_memory_fails_alone() -> None:
                 b"OOM command failed because the operating system refused"
             )
         assert client.ask("STRLEN", "large") == 200 * MEGABYTE + 1
-        server.leave_room(300 * MEGABYTE)  # to read it, not to put the reply together
-        with pytest.raises(ConnectionError):
-            client.ask("GETRANGE", "large", 0, -1)
+        server.leave_room(300 * MEGABYTE)  # for one copy
+        assert len(client.ask("GETRANGE", "large", 0, -1)) == 200 * MEGABYTE + 1
         assert other.ask("GETRANGE", "large", -1, -1) == b"x"
     finally:
         server.clean()

@@ -57,6 +57,8 @@ def test_replies_match_the_twin(reply: Reply, resp: int) -> None:
     assert encoder.encode(reply, resp, out) == len(expected)
     assert b"".join(out) == b"earlier" + expected
     assert encoder.encoded(reply, resp) == expected
+    assert encoder.encode_items([reply, reply], resp, out) == 2 * len(expected)
+    assert b"".join(out) == b"earlier" + 3 * expected
 
 
 @given(st.lists(STRINGS, max_size=11))

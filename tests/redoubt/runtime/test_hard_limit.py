@@ -4,8 +4,9 @@ import socket
 
 import pytest
 
+from redoubt.maintenance.memory.levels import Levels
 from redoubt.resp.replies import ErrorReply, encode_command
-from testbed.processes import as_bytes, server_process
+from testbed.processes import anonymous_bytes, as_bytes, server_process
 
 pytestmark = pytest.mark.process
 
@@ -30,6 +31,19 @@ def full():
         yield server, connection
 
 
+@pytest.fixture
+def crowded(full):
+    """Leave a command 3 MiB, which is less than half of any result below."""
+    server, connection = full
+    connection.ask("XRANGE", "stream", "-", "+")  # Before it refuses this, the server returns all gaps.
+    connection.ask("MEMORY", "PURGE")
+    missing = Levels(LIMIT).reads - (3 << 20) - anonymous_bytes(server.process.pid)
+    for number in range(missing // 100_000):
+        assert connection.ask("HSET", "ballast", number, bytes(100_000)) == 1
+    yield full
+    connection.ask("DEL", "ballast")
+
+
 @pytest.mark.parametrize(
     "line",
     [
@@ -50,8 +64,8 @@ def full():
         "COPY sorted target",
     ],
 )
-def test_a_result_that_does_not_fit_is_refused(full, line):
-    server, connection = full
+def test_a_result_that_does_not_fit_is_refused(crowded, line):
+    server, connection = crowded
     reply = connection.ask(*line.split())
     assert isinstance(reply, ErrorReply) and b"does not fit in the memory limit (%d" % LIMIT in reply.text
     assert (

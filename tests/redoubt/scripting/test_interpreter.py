@@ -21,6 +21,7 @@ from redoubt.resp.replies import (
     Double,
     ErrorReply,
     MapReply,
+    Pieces,
     SetReply,
     SimpleString,
     Verbatim,
@@ -191,6 +192,27 @@ def test_the_memory_limit_can_change() -> None:
     assert lua.memory_bytes() > 3_000_000
     lua.collect_garbage()
     assert lua.memory_bytes() < 1_000_000
+
+
+@pytest.mark.parametrize("is_granted", [True, False])
+def test_a_script_asks_for_memory_beyond_its_allowance(is_granted: bool) -> None:
+    lua = interpreter.Interpreter(Host(bytes(3_000_000)), 0, False)
+
+    def ask_budget(size_bytes: int, is_inside_lua: bool) -> bool:
+        assert size_bytes >= 3_000_000 and is_inside_lua
+        if is_granted:
+            lua.set_allowance(2**23, ask_budget)
+        return is_granted
+
+    lua.set_allowance(2**21, ask_budget)
+    result = run(lua, b"return #redis.call('get')")
+    assert result == 3_000_000 if is_granted else b"not enough memory" in result.text
+
+
+def test_a_reply_reaches_a_script_in_any_pieces() -> None:
+    pieces = [b"*3\r\n", b"$5\r\nab", b"", b"c", b"de", b"\r\n$0\r\n", b"\r\n", b"$2\r\n", b"fg\r\n"]
+    lua = interpreter.Interpreter(Host(Pieces(pieces, len(b"".join(pieces)))), 0, False)
+    assert run(lua, b"return redis.call('get')") == [b"abcde", b"", b"fg"]
 
 
 def test_closing_leaves_the_state_of_a_running_script_intact() -> None:

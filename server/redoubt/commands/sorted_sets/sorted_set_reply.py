@@ -53,6 +53,7 @@ def long_reply(
 
 
 def add_member(reply: CheckedReply, form: int, member: bytes, score: float) -> None:
+    """Append a member, with its score if the form has scores."""
     if form == NESTED:
         reply.add([member, score], len(member))
         return
