@@ -16,6 +16,8 @@ from __future__ import annotations
 from math import isinf, isnan, nan
 from typing import TYPE_CHECKING, Final
 
+from mypy_extensions import mypyc_attr
+
 from redoubt.access.check import may_read_every_key
 from redoubt.clients.keyspace_events import EVENT_GENERIC, EVENT_LIST
 from redoubt.command_table.declare import (
@@ -147,6 +149,7 @@ class SortOptions:
                 raise arguments.syntax_error()
 
 
+@mypyc_attr(acyclic=True)
 class Sorting:
     """The elements of one SORT call, sorted and limited. Only one portion exists as objects at a time."""
 
@@ -165,10 +168,20 @@ class Sorting:
         self._entries = ScoredResult()
         # A list or a sorted set that is read in its own order.
         self._unsorted: Structure | None = None
+        # A single portion without weights needs no entries.
+        self._texts: list[bytes] | None = None
         if options.is_unsorted and not isinstance(found, MemberSet):
             self._unsorted = found
+        elif found is not None and options.is_alphabetic and options.by is None and self.is_short():
+            texts = found.members() if isinstance(found, MemberSet) else _elements(found, 0, self._total)
+            texts.sort()
+            self._texts = texts[::-1] if options.is_descending else texts
         elif found is not None:
             self._sort(ctx, found)
+
+    def is_short(self) -> bool:
+        """Return whether one portion holds all elements."""
+        return self._total <= self._step
 
     def take(self) -> list[bytes]:
         """Return the next elements, or an empty list at the end."""
@@ -176,6 +189,8 @@ class Sorting:
         if first == past:
             return []
         self._first = past
+        if self._texts is not None:
+            return self._texts[first:past]
         if self._unsorted is not None:
             if self._options.is_descending:
                 return _elements(self._unsorted, self._total - past, self._total - first)[::-1]
@@ -304,6 +319,8 @@ def sort_ro(ctx: Session, argv: list[bytes]) -> Reply:
 
 def _reply(ctx: Session, key: bytes, options: SortOptions) -> Reply:
     sorting = Sorting(ctx, key, options)
+    if sorting.is_short() and not options.gets:
+        return sorting.take()
     reply = CheckedReply(ctx, len(options.gets) > 0)
     while elements := sorting.take():
         for element in elements:

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from mypy_extensions import mypyc_attr
+
 from redoubt.commands.reply_size import CheckedReply
 from redoubt.data.storage.limits import Limits
 from redoubt.data.types.element_table import ELEMENTS_AT_ONCE, PRESENT, ElementTable
@@ -18,6 +20,7 @@ if TYPE_CHECKING:
     from redoubt.state.server import Session
 
 
+@mypyc_attr(acyclic=True)
 class SetResult:
     """Counts the members of a result, and keeps the members of the last portion."""
 
@@ -46,6 +49,7 @@ class SetResult:
         self.members = []
 
 
+@mypyc_attr(acyclic=True)
 class RepliedResult(SetResult):
     """A result that the client receives."""
 
@@ -67,6 +71,7 @@ class RepliedResult(SetResult):
         return self._reply.as_set()
 
 
+@mypyc_attr(acyclic=True)
 class StoredResult(SetResult):
     """A result that becomes the value of a key."""
 

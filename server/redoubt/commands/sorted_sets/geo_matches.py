@@ -14,6 +14,8 @@ from itertools import chain, islice
 from operator import itemgetter
 from typing import Final
 
+from mypy_extensions import mypyc_attr
+
 UNSORTED: Final = 0
 NEAREST_FIRST: Final = 1
 FURTHEST_FIRST: Final = 2
@@ -21,6 +23,7 @@ FURTHEST_FIRST: Final = 2
 _DISTANCE: Final = itemgetter(0)
 
 
+@mypyc_attr(acyclic=True)
 class Matches:
     """The search appends to `portion`. A `limit` of 0 means unlimited."""
 

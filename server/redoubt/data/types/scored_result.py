@@ -34,9 +34,12 @@ class ScoredResult:
         self._index: ScoreIndex | None = None
 
     def extend(self, pairs: list[tuple[bytes, float]]) -> None:
-        """Add up to about one portion, in any order."""
+        """Add up to about one portion, in any order. The result takes ownership of the list."""
         self.count += len(pairs)
-        self._pairs.extend(pairs)
+        if self._pairs:
+            self._pairs.extend(pairs)
+        else:
+            self._pairs = pairs
         self._is_sorted = False
         if self._index is None:
             if self.count <= ELEMENTS_AT_ONCE:
