@@ -41,6 +41,10 @@ class Case:
     is_cache: bool = False
     restarts: bool = False
 
+    @property
+    def is_script(self) -> bool:
+        return self.form in (Form.SCRIPT, Form.SCRIPT_AFTER_WRITE)
+
     def __str__(self) -> str:
         policy = "cache" if self.is_cache else "noeviction"
         return f"{self.workload.template} ({self.source}, {self.form}, {self.level:.0%} full, {policy})"
@@ -52,7 +56,7 @@ class Choices:
 
     form: Sequence[Form] = (Form.ALONE, *Form)
     element_bytes: Sequence[int] = (10, 36, 100, 1000, 20_000, 1_000_000)
-    share: Sequence[float] = (0.05, 0.1, 0.15, 0.2, 0.3, 0.5)
+    share: Sequence[float] = (0.05, 0.1, 0.15, 0.2, 0.3, 0.4, 0.5)
     level: Sequence[float] = (0.7, 0.8, 0.9, 0.95, 1.0)
     is_cache: Sequence[bool] = (False, True)
 

@@ -27,14 +27,13 @@ return #rows"""
 
 def request_of(case: Case, dump: Callable[[], bytes]) -> bytes:
     """Encode a case. `dump` returns the DUMP payload of the first key."""
-    is_script = case.form in (Form.SCRIPT, Form.SCRIPT_AFTER_WRITE)
-    batch = min(case.source.count // 2, SCRIPT_BATCH_MAX) if is_script else case.source.count // 2
+    batch = min(case.source.count // 2, SCRIPT_BATCH_MAX) if case.is_script else case.source.count // 2
     calls: list[list[Word]] = []
     if case.form in (Form.MULTI_AFTER_WRITE, Form.SCRIPT_AFTER_WRITE):
         calls.append(["INCR", BEFORE])
     for template in case.workload.template.split(";"):
         calls += _calls(template.split(), case.source, batch, dump)
-    if is_script:
+    if case.is_script:
         return _script([*calls, ["INCR", AFTER]])
     if case.form is not Form.ALONE:
         calls = [["MULTI"], *calls, ["INCR", AFTER], ["EXEC"]]

@@ -111,7 +111,8 @@ class Side:
             self.shard.restart()
         self.shard.wait_for_replica(CATCH_UP_MS_MAX / 1000)
         peaks = tuple(member.limit.peak_bytes for member in self.shard.members)
-        return Outcome(fingerprints.of_reply(raw, case.workload.match), error, peaks, stopped_units)
+        reply = fingerprints.of_reply(raw, case.workload.match)
+        return Outcome(reply, error, peaks, stopped_units, case.is_script)
 
     def read(self, member: Member, case: Case) -> Data:
         """Return the data after a case. Only a write can have changed the source keys."""

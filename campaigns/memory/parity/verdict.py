@@ -31,6 +31,7 @@ class Outcome:
     error: str
     peaks_bytes: tuple[int, ...]
     stopped_units: int = 0
+    is_script: bool = False
 
     def is_required(self, limit_bytes: int) -> bool:
         """Return whether this outcome of Redis obliges Redoubt to complete the case."""
@@ -68,7 +69,8 @@ def _damage_of_refusal(redoubt: Outcome, data: Contents) -> str:
     if not (redoubt.error.startswith("OOM") and LAST_RESORT in redoubt.error):
         keys = _differences(data.master, data.before)
         return f"a refusal changed {keys}: {redoubt.error}" if keys else ""
-    if data.master[AFTER] != data.before[AFTER]:
+    # An error ends a script, so a script that ran its last command was stopped while returning its reply.
+    if data.master[AFTER] != data.before[AFTER] and not redoubt.is_script:
         return "a stopped unit ran a later command"
     return "" if redoubt.stopped_units == 1 else "memory_limit_stopped_units did not count a stopped unit"
 

@@ -22,7 +22,7 @@ CONSTANT_MEMORY: Final = (
     "arcount arinfo arlen arnext arseek decr decrby expire expireat expiretime geodist getbit hexists "
     "hincrby hincrbyfloat hlen hstrlen incr incrby incrbyfloat increx llen object persist pexpire "
     "pexpireat pexpiretime pfdebug pfselftest pttl randomkey scard sismember strlen ttl type xcfgset "
-    "xidmprecord xlen xsetid zcard zcount zlexcount zrank zrevrank zscore"
+    "wait waitaof xidmprecord xlen xsetid zcard zcount zlexcount zrank zrevrank zscore"
 )
 # Redis lacks DELIFEQ, cluster mode rejects MOVE, and MIGRATE needs a second shard.
 NOT_COMPARABLE: Final = "delifeq migrate move"
