@@ -51,7 +51,7 @@ mount -t ext4 /dev/vda /tmp
 {mounts}
 cd {directory}
 set +e
-env PATH=/usr/bin HOME=/tmp {command}
+/usr/bin/env PATH=/usr/bin HOME=/tmp {command}
 echo $? >/dev/ttyS1
 poweroff -nf
 """
