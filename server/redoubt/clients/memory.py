@@ -6,8 +6,9 @@ input. INFO reports the sum without visiting the clients. The sum counts against
 memory budget if there is a hard limit. Replication links are excluded, so that a lagging replica cannot cause
 key evictions on its master.
 
-Under a hard limit, maxmemory-clients does not apply to replies that a client is reading. Such replies often
-refer to stored values, which Redis 8.8 does not count either, and the memory budget has admitted the others.
+Under a hard limit, maxmemory-clients does not apply to the request that a client is sending, or to replies
+that it is reading. Such replies often refer to stored values, which Redis 8.8 does not count either, and the
+memory budget has admitted the rest.
 
 Replication links and CLIENT NO-EVICT clients are never evicted. Source: the Redis documentation of client
 eviction.
@@ -139,12 +140,13 @@ def _release_input(session: Session) -> None:
 
 
 def _tolerated_bytes(session: Session) -> int:
-    """Return the output that is exempt from maxmemory-clients. A stalled client may keep one value."""
+    """Return the memory that is exempt from maxmemory-clients. A stalled client may keep one value."""
     if is_listener(session):
         return min(session.unsent_bytes, SEND_QUEUE_BYTES) if session.state.process.charges_sockets else 0
     if is_stalled(session):
         return min(session.unsent_bytes, session.sending_bytes)
-    return session.unsent_bytes + sum([len(piece) for piece in session.out])
+    request_bytes = session.parser.gathered_bytes if session.parser.arguments_missing else 0
+    return request_bytes + session.unsent_bytes + sum([len(piece) for piece in session.out])
 
 
 def _limited_bytes(session: Session) -> int:

@@ -148,6 +148,18 @@ def test_under_a_hard_limit_replies_count_only_once_their_reader_has_stalled() -
     assert client.is_closed
 
 
+def test_under_a_hard_limit_a_request_counts_only_once_its_sender_has_stalled() -> None:
+    harness = Harness("--maxmemory-clients", "2mb", "--memory-limit", "1gb")
+    client = harness.connect()
+    client.send(b"*2\r\n$3\r\nGET\r\n$%d\r\n" % (5 * MEGABYTE))
+    for _ in range(4):
+        client.send(b"x" * MEGABYTE)
+        harness.advance(STALLED_MS // 2)
+    assert not client.is_closed
+    harness.advance(STALLED_MS)
+    assert client.is_closed
+
+
 def test_stalled_clients_are_shed_first_and_the_receiver_of_a_pop_last() -> None:
     harness = harness_with_value()
     clients = _, reading, popping = [piling(harness, size) for size in (1, 2, 3)]
