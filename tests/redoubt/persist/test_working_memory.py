@@ -10,7 +10,7 @@ from redoubt.persist.snapshot.forkless import begin_snapshot, drained
 from redoubt.resp.replies import OK
 from tests.redoubt.harness import Harness
 from tests.redoubt.replication.limited import limit_memory
-from tests.redoubt.replication.network import Network
+from tests.redoubt.replication.network import Network, pair
 from tests.redoubt.traced_memory import budget_of, names_the_limit, peak_of
 from tests.redoubt.twins import needs_kernels
 
@@ -40,6 +40,17 @@ def test_a_payload_shares_immutable_strings_and_is_restored_in_place(words, copi
     if words != "RPUSH key":  # The interpreted check of a listpack copies each element.
         assert peak_of(client.session.execute, argv) < 1.1 * SIZE
     assert client.session.execute(argv) == OK and digest_of(client) == digest
+
+
+def test_a_converted_payload_takes_the_place_of_the_original():
+    network, master, replica = pair()
+    client = master.connect()
+    client.ask("SET", "other", Random(1).randbytes(SIZE))
+    network.run(200)
+    newer = memoryview(sealed(client.ask("DUMP", "other")[:-10], 12))
+    assert peak_of(lambda: client.session.execute([b"RESTORE", b"key", b"0", bytes(newer)])) < 2.6 * SIZE
+    network.run(200)
+    assert digest_of(replica.connect()) == digest_of(client)
 
 
 def test_a_value_must_not_reach_into_the_footer():

@@ -39,7 +39,7 @@ from redoubt.data.types.hash import Hash
 from redoubt.data.types.stream import Stream
 from redoubt.data.types.value import Value
 from redoubt.persist.codec.constants import TYPE_MODULE, VERSION_ARRAYS, VERSION_WRITTEN
-from redoubt.persist.codec.formats import FORMATS, NEEDS_LONG_BACK_LENGTHS, NEEDS_SHORT_BACK_LENGTHS
+from redoubt.persist.codec.formats import FORMATS, NEEDS_LONG_BACK_LENGTHS, NEEDS_SHORT_BACK_LENGTHS, NEWEST
 from redoubt.persist.rdb.loader import log_rounded
 from redoubt.persist.rdb.payload import (
     BadPayload,
@@ -163,12 +163,16 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
     value, disputed_forms = _value_of(ctx, key, payload)
     if due_ms and not options.is_absolute:
         due_ms = min(due_ms + ctx.origin_ms(), INTEGER_MAX)
+    words = options.words(due_ms > 0)
     commands: list[list[bytes]] = []
+    pieces: list[bytes] = []
     if ctx.state.replication.is_feeding:  # A converted payload must fit in memory too.
-        words = options.words(due_ms > 0)
         is_portable = stated_version(payload) <= VERSION_WRITTEN and not disputed_forms
         if is_portable or isinstance(value, SparseArray):
             commands = [[b"RESTORE", key, b"%d" % due_ms, payload, *words]]
+        elif is_large(value) and type_of(value).rdb_version(value) == VERSION_WRITTEN:
+            pieces = dump_in_pieces(value, True, NEWEST)
+            ctx.require_growth(max(sum([len(piece) for piece in pieces]) - len(payload), 0))
         else:
             commands = restore_commands(key, value, due_ms, words)
     ctx.begin_writing()
@@ -180,6 +184,9 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
     _require_replica_support(ctx, value)
     if disputed_forms:
         _require_readers_of_forms(ctx, value, disputed_forms)
+    if pieces:
+        payload = b""  # `argv` now has the only reference.
+        commands = [[b"RESTORE", key, b"%d" % due_ms, _replace_payload(ctx, argv, pieces), *words]]
     replaced: Value | None = None
     if ctx.state.event_classes and not 0 < ctx.db.expire_at(key) < ctx.now_ms:
         replaced = ctx.db.get(key)  # an expired key is replaced without the event `expired`, as in Redis
@@ -212,6 +219,14 @@ def restore_asking(ctx: Session, argv: list[bytes]) -> Reply:
         # MIGRATE pipelines SELECT and RESTORE-ASKING, so the key belongs in a database that this node lacks.
         raise CommandError(b"ERR The previous SELECT failed. Raise cluster-databases on this node")
     return restore_(ctx, argv)
+
+
+def _replace_payload(ctx: Session, argv: list[bytes], pieces: list[bytes]) -> bytes:
+    """Free the payload of a RESTORE that can no longer fail, and then join its converted form."""
+    argv[3] = b""
+    ctx.state.memory.fits_growth(sum([len(piece) for piece in pieces]))  # This returns the pages if needed.
+    argv[3] = b"".join(pieces)
+    return argv[3]
 
 
 def _require_replica_support(ctx: Session, value: Value) -> None:
