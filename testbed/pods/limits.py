@@ -138,6 +138,10 @@ class Limit:
         if self._cgroup is None or self._sampler is not None:
             self._start_sampler()
 
+    def stop_sampling(self) -> None:
+        """End the sampling thread. Without a cgroup, only the server itself then enforces the limit."""
+        self._sampler = None
+
     def kill_children(self) -> None:
         """Kill the forked children of a server that has exited, as the end of a container does."""
         if self._cgroup is not None:
@@ -152,7 +156,7 @@ class Limit:
         self._sampler.start()
 
     def _sample_until_exit(self, process: subprocess.Popen[bytes]) -> None:
-        while process.poll() is None:
+        while self._sampler is threading.current_thread() and process.poll() is None:
             if self._sample() >= self.limit_bytes and self._cgroup is None:
                 self._is_exceeded = True
                 process.kill()

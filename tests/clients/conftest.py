@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import contextmanager
 
 import pytest
 from redis import Redis
@@ -10,8 +11,18 @@ from redis.cluster import ClusterNode, RedisCluster
 
 from testbed.pods.member import Member
 from testbed.pods.profile import NO_FAILURE_DETECTION, PASSWORD, pod_profile
-from testbed.pods.shard import running_cluster, running_shard
+from testbed.pods.shard import Shard, running_cluster
 from testbed.processes import ServerProcess
+
+
+@contextmanager
+def session_cluster(sample: str) -> Iterator[list[Shard]]:
+    """Run a cluster without sampling threads, which would disturb later tests that count allocations."""
+    with running_cluster(pod_profile(sample, overrides=NO_FAILURE_DETECTION)) as running:
+        for shard in running:
+            for member in shard.members:
+                member.limit.stop_sampling()
+        yield running
 
 
 @pytest.fixture(autouse=True)
@@ -23,21 +34,21 @@ def password(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture(scope="session")
 def shards() -> Iterator[list[Member]]:
     """The masters of three shards."""
-    with running_cluster(pod_profile("cluster", overrides=NO_FAILURE_DETECTION)) as running:
+    with session_cluster("cluster") as running:
         yield [shard.master for shard in running]
 
 
 @pytest.fixture(scope="session")
 def replicated() -> Iterator[Member]:
     """The master of a cluster with the Replicated topology."""
-    with running_shard(pod_profile("replicated", overrides=NO_FAILURE_DETECTION)) as shard:
+    with session_cluster("replicated") as [shard]:
         yield shard.master
 
 
 @pytest.fixture(scope="session")
 def sentinel_port() -> Iterator[int]:
     """The Sentinel port of another Replicated cluster, in which tests may switch over."""
-    with running_shard(pod_profile("replicated", overrides=NO_FAILURE_DETECTION)) as shard:
+    with session_cluster("replicated") as [shard]:
         yield int(shard.replica.directives["sentinel-port"])
 
 
