@@ -26,13 +26,18 @@ from testbed import debian
 # The kernel sizes its limit for all TCP buffers from this, and that limit must not hide a cgroup's.
 MEMORY_MIB: Final = 8192
 DISK_BYTES: Final = 4 << 30
-CPUS_MAX: Final = 4
-# The oldest model that NumPy supports. The emulation of newer vector instructions is slow.
+# A boot takes about 20 s of CPU time.
+BOOT_S_MAX: Final = 600
+# The oldest model that NumPy supports, because the emulation of newer vector instructions is slow. The
+# machine has one CPU, because a boot with several can hang on a busy host.
 CPU_MODEL: Final = "Nehalem"
 MODULES: Final = ("virtio_pci", "virtio_blk", "9pnet_virtio", "9p", "crc32c_generic", "ext4")
-KERNEL_OPTIONS: Final = "console=ttyS0 loglevel=3 panic=-1 no_timer_check mitigations=off init_on_alloc=0"
+KERNEL_OPTIONS: Final = (
+    "console=ttyS0 loglevel=3 panic=-1 no_timer_check mitigations=off init_on_alloc=0 cryptomgr.notests"
+)
 SHARE_OPTIONS: Final = "ro,trans=virtio,cache=loose,msize=262144"
-# The second serial port carries the exit code. If a setup step fails, the kernel panics and QEMU exits.
+# The second serial port carries an empty line after the boot, and then the exit code. If a setup step fails,
+# the kernel panics and QEMU exits.
 INIT: Final = """#!/boot/busybox sh
 set -e
 /boot/busybox --install -s /boot
@@ -50,6 +55,7 @@ mke2fs -i 1048576 /dev/vda >/dev/null
 mount -t ext4 /dev/vda /tmp
 {mounts}
 cd {directory}
+echo >/dev/ttyS1
 set +e
 /usr/bin/env PATH=/usr/bin HOME=/tmp {command}
 echo $? >/dev/ttyS1
@@ -130,7 +136,7 @@ def _boot(work: Path, image: Path, directories: Sequence[Path]) -> None:
     qemu = debian.unpack_with_dependencies("qemu-system-x86")
     words = [
         *(f"{qemu}/usr/bin/qemu-system-x86_64", "-nodefaults", "-display", "none", "-no-reboot"),
-        *("-cpu", CPU_MODEL, "-smp", str(min(os.cpu_count() or 1, CPUS_MAX)), "-m", str(MEMORY_MIB)),
+        *("-cpu", CPU_MODEL, "-m", str(MEMORY_MIB)),
         *("-kernel", str(image), "-initrd", "initramfs", "-append", KERNEL_OPTIONS),
         *("-serial", "stdio", "-serial", "file:exit-code"),
         *("-drive", "file=disk,format=raw,if=virtio,cache=unsafe"),
@@ -145,4 +151,12 @@ def _boot(work: Path, image: Path, directories: Sequence[Path]) -> None:
         "LD_LIBRARY_PATH": f"{libraries}:{qemu}/lib/x86_64-linux-gnu",
         "QEMU_MODULE_DIR": f"{libraries}/qemu",
     }
-    subprocess.run(words, cwd=work, env=os.environ | variables, stdin=subprocess.DEVNULL, check=True)
+    with subprocess.Popen(words, cwd=work, env=os.environ | variables, stdin=subprocess.DEVNULL) as emulator:
+        try:
+            emulator.wait(BOOT_S_MAX)
+        except subprocess.TimeoutExpired:
+            if not (work / "exit-code").read_text():
+                raise RuntimeError(f"the emulated machine did not boot within {BOOT_S_MAX} s") from None
+            emulator.wait()
+        finally:
+            emulator.kill()
