@@ -263,11 +263,8 @@ class Interpreter:
 
     def tick(self) -> bytes | None:
         """Return the error that must end the running script, or None. The instruction hook calls this."""
-        if (
-            self.ask_budget is not None
-            and 2 * self.runtime.get_memory_used() > self.memory_max + RESERVE_BYTES
-        ):
-            self.ask_budget(TICK_BYTES, True)  # The allowance must last until the next tick.
+        if self.ask_budget is not None and self.runtime.get_memory_used() > RESERVE_BYTES:
+            self.fits(TICK_BYTES)  # The allowance of a growing script must last until the next tick.
         return OUT_OF_MEMORY if self.is_full() else self.host.tick()
 
     def redis_table(self) -> dict[bytes, Any]:
