@@ -8,7 +8,6 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-from redoubt.clients.client_info import client_line
 from redoubt.command_table.declare import READONLY
 from redoubt.hooks.memory import GUARDED, UNGUARDED
 from redoubt.resp.replies import ErrorReply, Push, Pushes, Reply, encode
@@ -63,8 +62,9 @@ def _append_within_budget(ctx: Session, reply: Reply) -> int:
     if is_read:
         return append_reply(ctx, ErrorReply(text))
     log.warning(
-        "Closing a client whose command has run, because the reply does not fit in the memory limit: %s",
-        client_line(ctx).decode("latin-1"),
+        "Closing client %d (%s): its command has run, but the reply does not fit in the memory limit",
+        ctx.session_id,
+        ctx.peer,
     )
     ctx.state.statistics.output_limit_disconnections += 1
     ctx.closes_after_flush = True
