@@ -99,6 +99,9 @@ FIXED_CASES: Final = {
     "dump-list": _fixed("DUMP $first", Source(Kind.LIST, 16_000, 1000), 0.95, match=Match.SUCCESS),
     "decode-json": _fixed("EVAL $decode 3 $first $before $after", Source(Kind.JSON_TEXT, 87_000, 34), 0.95),
     "union": _fixed("ZUNIONSTORE $result 2 $first $second", Source(Kind.SORTED_SET, 200_000, 36), 0.7),
+    "full-intersection": _fixed(
+        "ZINTERSTORE $result 2 $first $first", Source(Kind.SORTED_SET, 180_000, 100), 0.95
+    ),
     "many-sets": _fixed("SET $each", Source(Kind.KEYS, 40_000, 1000), 1, Form.MULTI),
     "large-set": _fixed("SET $result $text", Source(Kind.STRING, 1000, 20_000), 1),
     "lua-table": _fixed("EVAL $records 0 100000", _NOTHING, 1),

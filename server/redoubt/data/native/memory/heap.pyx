@@ -217,8 +217,12 @@ def move_buffer(bytearray buffer not None):
 
 
 cdef void *allocate_buffer(size_t size) noexcept:
-    global unchecked_bytes
-    unchecked_bytes += size
+    # A buffer usually replaces a slightly smaller one, so the sum of all sizes would overstate the growth.
+    global unchecked_bytes, unguarded_bytes_max
+    if unchecked_bytes < BUFFER_GROWTH_BYTES_MAX:
+        unchecked_bytes += size
+    else:
+        unguarded_bytes_max = 0
     return take_block(class_of(size)) if size - 1 < served_bytes_max else PyMem_RawMalloc(size)
 
 

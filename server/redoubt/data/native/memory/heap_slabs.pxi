@@ -20,6 +20,8 @@ cdef enum:
     # Address space becomes accessible in steps of two huge pages.
     OPENED_BYTES = 4 << 20
     GUARD_STEP_BYTES = 256 << 10
+    # One portion of a result adds less than this to the buffers of its table or index.
+    BUFFER_GROWTH_BYTES_MAX = 2 << 20
 
 cdef enum SlabState:
     EMPTY  # in its tier's stack, without a size class
