@@ -27,6 +27,7 @@ M_MMAP_THRESHOLD: Final = -3
 # and the initial 128 KiB would make every large reply wait for new pages.
 MAPPED_BYTES_MIN: Final = LONG_STRING_BYTES
 BORROWED_BYTES: Final = [64 << 20, 8 << 20, 1 << 20, 128 << 10, 32 << 10, 12 << 10]
+BLOCK_HEADER_BYTES: Final = 16
 # One huge page, which then need not be split.
 DROPPED_BYTES_MAX: Final = 2 << 20
 SLABS_RELEASED: Final = 8
@@ -80,15 +81,22 @@ class FreePages:
         system = self._system
         heap_end: int = system.sbrk(0)
         borrowed: list[int] = []
-        for size in BORROWED_BYTES:
-            while True:
-                address: int = system.malloc(size)
-                # new memory: no free block of this size is left
-                if not self._heap_start <= address <= heap_end - size:
-                    system.free(address)
-                    break
-                borrowed.append(address)
-                yield from self._drop(address, address + size)
+        index = run_bytes = 0
+        while index < len(BORROWED_BYTES):
+            size = BORROWED_BYTES[index]
+            address: int = system.malloc(size)
+            if not self._heap_start <= address <= heap_end - size:
+                system.free(address)  # This is new memory, so no free block of this size is left.
+                index, run_bytes = index + 1, 0
+                continue
+            is_adjacent = run_bytes > 0 and 0 < address - borrowed[-1] - size <= BLOCK_HEADER_BYTES
+            run_bytes = run_bytes + size if is_adjacent else size
+            borrowed.append(address)
+            yield from self._drop(address, address + size)
+            # A larger block was freed between two time slices. Each piece that is cut from it gets a header,
+            # so small pieces would make up to a third of its pages resident.
+            if index and run_bytes > BORROWED_BYTES[index - 1]:
+                index = run_bytes = 0
         while borrowed:
             system.free(borrowed.pop())
             yield
