@@ -16,6 +16,7 @@ from cpython.long cimport PyLong_AsDouble
 from cpython.ref cimport Py_INCREF
 from libc.stdint cimport INT64_MIN
 
+from redoubt.data.native.memory.page_moves cimport MOVED_BYTES, is_copied_by_realloc, move_block
 from redoubt.resp.wire cimport DOUBLE_BYTES_MAX, write_double
 
 from redoubt.resp import encoder, replies
@@ -52,6 +53,7 @@ cdef object OK = replies.OK
 cdef object encode = encoder.encode
 cdef object Failure = values.Failure
 cdef int NESTING_MAX = results.NESTING_MAX
+cdef size_t ERROR_BYTES_MAX = replies.ERROR_BYTES_MAX
 cdef size_t ELEMENT_BYTES = results.ELEMENT_BYTES
 cdef size_t RESULT_BYTES_UNCHECKED = results.RESULT_BYTES_UNCHECKED
 assert 3 * NESTING_MAX + 16 <= RESULT_SLOTS
@@ -66,6 +68,13 @@ cdef inline bytes text_at(lua_State *L, int index):
     cdef size_t length
     cdef const char *text = lua_tolstring(L, index, &length)
     return PyBytes_FromStringAndSize(text, length)
+
+
+cdef bytes error_text(lua_State *L):
+    """Copy as much of the string at the top of the stack as an error reply can have."""
+    cdef size_t length
+    cdef const char *text = lua_tolstring(L, -1, &length)
+    return PyBytes_FromStringAndSize(text, min(length, ERROR_BYTES_MAX))
 
 
 @cython.final
@@ -392,7 +401,7 @@ cdef class Interpreter:
             self.result_bytes_max = RESULT_BYTES_UNCHECKED
             return self.pop_result(L, 1)
         if lua_type(L, -1) != LUA_TTABLE:  # The error handler did not run.
-            return values.aborted(text_at(L, -1) if lua_type(L, -1) == LUA_TSTRING else b"execution failure")
+            return values.aborted(error_text(L) if lua_type(L, -1) == LUA_TSTRING else b"execution failure")
         text, source, line = field(L, names.err), field(L, names.source), field(L, names.line)
         return Failure(text, source, line, is_counted(L))
 
@@ -504,7 +513,7 @@ cdef inline int replace_field(lua_State *L, int index, TString *key) noexcept:
 
 cdef bytes field(lua_State *L, TString *key):
     """Return a string field of the table at the top of the stack, or b"" if the field is not a string."""
-    text = text_at(L, -1) if push_interned(L, -1, key) == LUA_TSTRING else b""
+    text = error_text(L) if push_interned(L, -1, key) == LUA_TSTRING else b""
     lua_pop(L, 1)
     return text
 

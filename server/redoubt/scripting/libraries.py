@@ -140,6 +140,7 @@ class Libraries:
             kept[library.name] = library
         self.by_name = kept
         self.functions = taken
+        self.lua.expect_garbage()
 
     def replace_all(self, libraries: list[Library]) -> None:
         """Replace all libraries atomically, or raise CommandError."""
@@ -177,6 +178,7 @@ class Libraries:
             raise CommandError(b"ERR Library not found")
         for function in library.functions:
             del self.functions[function]
+        self.lua.expect_garbage()
 
     def flush(self) -> None:
         """Remove all libraries and free the Lua state."""

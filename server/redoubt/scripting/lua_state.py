@@ -35,6 +35,7 @@ class LuaState:
         self.current: Interpreter | None = None
         # The memory of the interpreter after the last collection between two scripts.
         self._resting_bytes = 0
+        self._expects_garbage = False
         # Whether the allowance is below lua-memory-limit.
         self._is_lowered = False
 
@@ -61,10 +62,16 @@ class LuaState:
         """Apply lua-memory-limit and the headroom of the process."""
         if self.current is not None:
             is_resting = self.engine.run is None and self.engine.headroom_bytes != UNLIMITED_BYTES
-            if is_resting and self.current.memory_bytes() > self._resting_bytes + WORKING_BYTES_MIN // 2:
+            live_bytes = 0 if self._expects_garbage else self._resting_bytes
+            if is_resting and self.current.memory_bytes() > live_bytes + WORKING_BYTES_MIN // 2:
+                self._expects_garbage = False
                 self.current.collect_garbage()
                 self._resting_bytes = self.current.memory_bytes()
             self._allow(self.current, 0)
+
+    def expect_garbage(self) -> None:
+        """Collect at the next chance, because removed functions may have kept much data alive."""
+        self._expects_garbage = True
 
     def ignore_headroom(self) -> None:
         """Apply only lua-memory-limit, until the next call of `limit_memory`."""

@@ -77,3 +77,12 @@ def test_a_replica_with_little_free_memory_loads_the_libraries_of_its_master(how
         follow(network, replica, 1)
     network.run(100)
     assert replica.connect().ask("FCALL_RO", "square", 0, 12) == 144
+
+
+def test_a_deleted_library_returns_its_memory() -> None:
+    client = Harness("--memory-limit", "256mb").connect()
+    client.ask("FUNCTION", "LOAD", LIBRARY)
+    client.harness.advance(200)
+    client.ask("FUNCTION", "DELETE", "tables")
+    client.harness.advance(200)
+    assert int(client.info("memory")["used_memory_vm_functions"]) < MIB

@@ -23,6 +23,12 @@ cdef void *allocate(void *data, void *block, size_t old_size, size_t size) noexc
         return NULL
     if block == NULL:
         return PyMem_Malloc(size)
+    if MOVED_BYTES <= old_size < size and is_copied_by_realloc(block):  # The budget has granted only the growth.
+        resized = PyMem_Malloc(size)
+        if resized != NULL:
+            move_block(<char *>resized, <char *>block, old_size)
+            PyMem_Free(block)
+        return resized
     resized = PyMem_Realloc(block, size)
     return block if resized == NULL and size <= old_size else resized  # Lua requires that shrinking succeeds.
 

@@ -174,6 +174,8 @@ cdef inline Sandbox *sandbox_of(lua_State *L) noexcept nogil:
 
 cdef inline Buffer *empty_buffer(lua_State *L) noexcept nogil:
     cdef Buffer *buffer = &sandbox_of(L).buffer
+    if buffer.capacity > MOVED_BYTES:  # Its untouched pages would become real memory without a check.
+        resize_buffer(L, buffer, 0)
     buffer.length = 0
     return buffer
 

@@ -6,21 +6,14 @@ from cpython.bytearray cimport PyByteArray_AS_STRING, PyByteArray_FromStringAndS
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from cpython.list cimport PyList_GetItem
 from cpython.object cimport PyObject
-from libc.string cimport memcpy
 from posix.mman cimport MADV_DONTNEED, madvise
+
+from redoubt.data.native.memory.page_moves cimport getpagesize, is_copied_by_realloc, move_block
 
 cdef extern from "Python.h":
     Py_ssize_t Py_REFCNT(PyObject *borrowed)
     ctypedef struct PyVarObject
     void Py_SET_SIZE(PyVarObject *instance, Py_ssize_t size)
-
-cdef extern from "<unistd.h>":
-    int getpagesize()
-    void *sbrk(long increment)
-
-cdef enum:
-    # A multiple of the size of a huge page.
-    MOVED_BYTES = 2 << 20
 
 MOVES_PAGES = True
 
@@ -49,41 +42,27 @@ def move_pages(list strings not None):
         buffer = PyByteArray_FromStringAndSize(NULL, len(string))
     except MemoryError:
         return None
-    _move(PyByteArray_AS_STRING(buffer), PyBytes_AS_STRING(string), len(string))
+    move_block(PyByteArray_AS_STRING(buffer), PyBytes_AS_STRING(string), len(string))
     del strings[last]
     return buffer
 
 
 def take_bytes(bytearray buffer not None):
     string = PyBytes_FromStringAndSize(NULL, len(buffer))
-    _move(PyBytes_AS_STRING(string), PyByteArray_AS_STRING(buffer), len(buffer))
+    move_block(PyBytes_AS_STRING(string), PyByteArray_AS_STRING(buffer), len(buffer))
     buffer.clear()
     return string
 
 
 def with_capacity(bytearray buffer not None, Py_ssize_t length):
     cdef Py_ssize_t capacity = buffer.__alloc__()
-    if length < capacity or <size_t>PyByteArray_AS_STRING(buffer) > <size_t>sbrk(0):
+    if length < capacity or not is_copied_by_realloc(PyByteArray_AS_STRING(buffer)):
         return buffer
     # The spare capacity is that of a bytearray that grows by itself.
     if length <= capacity + (capacity >> 3):
         length += (length >> 3) + 5
     larger = PyByteArray_FromStringAndSize(NULL, length)
-    _move(PyByteArray_AS_STRING(larger), PyByteArray_AS_STRING(buffer), len(buffer))
+    move_block(PyByteArray_AS_STRING(larger), PyByteArray_AS_STRING(buffer), len(buffer))
     Py_SET_SIZE(<PyVarObject *>larger, len(buffer))
     PyByteArray_AS_STRING(larger)[len(buffer)] = 0
     return larger
-
-
-cdef void _move(char *target, const char *source, size_t length) noexcept:
-    # Each step ends at an aligned address, so that only the pages at both ends of the source stay.
-    cdef size_t page = getpagesize()
-    cdef size_t at = <size_t>source, end = at + length
-    cdef size_t past, first_page
-    while at < end:
-        past = min(at - at % MOVED_BYTES + MOVED_BYTES, end)
-        memcpy(target + (at - <size_t>source), <const char *>at, past - at)
-        first_page = (at + page - 1) // page * page
-        if first_page + page <= past:
-            madvise(<void *>first_page, (past - first_page) // page * page, MADV_DONTNEED)
-        at = past
