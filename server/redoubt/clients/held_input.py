@@ -3,7 +3,10 @@
 The server stops reading from most blocked clients that send much. A client that is blocked on keys is the
 exception: only reading reveals a disconnect, and a disconnected client must not take an element. Its further
 input waits in `Session.held_input`, up to client-query-buffer-limit, because the parser would copy its whole
-buffer for each read. `redoubt.dispatch.pipeline` calls both functions.
+buffer for each read. `redoubt.dispatch.pipeline` calls these functions.
+
+A client may send a whole pipeline before it reads a reply. While its replies are unread, the rest of the
+pipeline normally waits in the kernel. Where the server bounds that queue, it holds such input here instead.
 """
 
 from __future__ import annotations
@@ -15,6 +18,15 @@ if TYPE_CHECKING:
 
 # The parser receives this much held input per event-loop iteration, like one read from a socket.
 RELEASED_BYTES_MAX: Final = 256 * 1024
+# The size to which Linux grows the receive queue of a socket.
+PIPELINE_BYTES_MAX: Final = 6 << 20
+
+
+def wait_for_reader(ctx: Session) -> None:
+    """Run no more of a client's commands until it has read its replies."""
+    ctx.is_paused = not ctx.state.process.charges_sockets or ctx.input_bytes() > PIPELINE_BYTES_MAX
+    if not ctx.is_paused and ctx.held_input is None:
+        ctx.held_input = bytearray()
 
 
 def limit(ctx: Session) -> None:
@@ -25,7 +37,7 @@ def limit(ctx: Session) -> None:
     elif ctx.waiter is not None and ctx.waiter.keys:
         if ctx.held_input is None:
             ctx.held_input = bytearray()
-    elif ctx.is_blocked:
+    elif ctx.is_blocked or (ctx.held_input is not None and ctx.input_bytes() > PIPELINE_BYTES_MAX):
         ctx.is_paused = True
 
 

@@ -125,7 +125,8 @@ class ClientConnections(LinkOwner):
     def drained(self, link: Link, now_ms: int) -> None:
         """Resume a client that has read its replies."""
         assert isinstance(link, Session)
-        if link.is_paused and not link.is_blocked and not link.awaits_indexing and not link.is_queued:
+        is_waiting = link.is_paused or link.held_input is not None
+        if is_waiting and not link.is_blocked and not link.awaits_indexing and not link.is_queued:
             link.is_paused = False
             self.state.resumable.append(link)
 
@@ -297,7 +298,7 @@ class ClientConnections(LinkOwner):
         """Run a session's waiting input, unless more than `pause_bytes` of its output are unsent."""
         ctx.is_interrupted = False
         if ctx.unsent_bytes > pause_bytes:
-            ctx.is_paused = True  # `drained` resumes the session
+            held_input.wait_for_reader(ctx)  # `drained` resumes the session
             return
         ctx.is_paused = False
         if ctx.postponed is not None:

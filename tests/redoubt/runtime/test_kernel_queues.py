@@ -85,3 +85,19 @@ def test_a_replica_keeps_the_whole_send_queue(reader):
         reader.connection.send(b"PSYNC ? -1\r\n")
         reader.process.turn_until(lambda: reader.session.is_replica)
         assert served.getsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT) == 0
+
+
+@pytest.mark.parametrize("is_half_closed", [False, True])
+def test_a_pipeline_beyond_the_receive_queue_can_be_sent_before_any_reply_is_read(reader, is_half_closed):
+    reader.state.config.assign([("maxmemory-clients", ["32mb"])])
+    connection, key, value, count = reader.connection, b"k" * 500, bytes(100_000), 2500
+    connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 65536)
+
+    def exchange():
+        connection.ask("SET", key, value)
+        connection.send(b"*2\r\n$3\r\nGET\r\n$500\r\n%b\r\n" % key * count)
+        if is_half_closed:
+            connection.socket.shutdown(socket.SHUT_WR)
+        return sum(connection.read() == value for _ in range(count))
+
+    assert reader.call(exchange) == count

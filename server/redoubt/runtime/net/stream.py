@@ -219,6 +219,8 @@ class Stream(Receiver):
         """Flush and then close, so that a half-closed client still gets its replies."""
         link = self.link
         self.is_eof_deferred = self.is_waiting_for_turn()  # TLS can report the end along with the last input
+        if isinstance(link, Session) and link.held_input is not None and not link.is_blocked:
+            link.is_paused = True  # until the held input has run
         if isinstance(link, Session) and link.lane == LANE_CLIENT and link.is_paused and not link.is_blocked:
             self.pause_reading()  # the input that arrived while the client was blocked is still running
             self.is_eof_deferred = True
