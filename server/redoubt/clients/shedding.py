@@ -23,6 +23,9 @@ LISTENER_QUEUE_BYTES: Final = 4 * 1024
 LISTENER_GAIN_BYTES: Final = 128 * 1024
 # The rest of an interrupted pipeline is not the client's fault, and counts only beyond this total.
 DELAYED_BYTES_MAX: Final = 2 * 1024 * 1024
+# Requests in progress are ordinary traffic up to this fraction (1/N) of the limit. Their clients would only
+# connect and send them again.
+REQUESTS_SHARE: Final = 32
 # A watched key or a channel has entries in two tables. A pattern is also compiled.
 NAME_BYTES: Final = 512
 PATTERN_BYTES: Final = 2048
@@ -64,6 +67,7 @@ def result_bytes(state: ServerState) -> int:
 def _large_clients(state: ServerState, spares_waiting: bool, spared_id: int) -> list[tuple[int, int, int]]:
     """Return the rank, the size and the ID of each client that is worth closing."""
     clients: list[tuple[int, int, int]] = []
+    senders: list[tuple[int, int, int]] = []
     spares_delayed = sum([_delayed_bytes(session) for session in state.sessions.values()]) < DELAYED_BYTES_MAX
     for session in state.sessions.values():
         size = session.occupied_bytes() + _registered_bytes(session)
@@ -76,9 +80,20 @@ def _large_clients(state: ServerState, spares_waiting: bool, spared_id: int) -> 
         is_spared = session.session_id == spared_id or (spares_waiting and is_waiting_to_write(session))
         if is_large and may_be_evicted(session) and not is_spared:
             rank = _rank(session)
-            if rank != RANK_RECEIVING_RESULT or state.memory.is_critical:
+            if rank == RANK_ACTIVE and _is_sending(session):
+                senders.append((rank, size, session.session_id))
+            elif rank != RANK_RECEIVING_RESULT or state.memory.is_critical:
                 clients.append((rank, size, session.session_id))
-    return clients
+    is_ordinary = sum([size for _, size, _ in senders]) <= state.memory.limit_bytes // REQUESTS_SHARE
+    return clients if is_ordinary and not state.memory.is_critical else clients + senders
+
+
+def _is_sending(session: Session) -> bool:
+    """Return whether a client's memory is its commands, and not output, watched keys or subscriptions."""
+    other_bytes = (
+        session.unsent_bytes + sum([len(piece) for piece in session.out]) + _registered_bytes(session)
+    )
+    return other_bytes <= LARGE_CLIENT_BYTES and not is_listener(session)
 
 
 def is_waiting_to_write(session: Session) -> bool:

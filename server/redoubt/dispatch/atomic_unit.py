@@ -5,7 +5,7 @@ that continued after a refused LRANGE would delete the list unread. Three rules 
 
 1. A refusal ends the unit. No later command runs, even if a script catches the error.
 2. Before its first write, the unit is refused like a single command, and has changed nothing.
-3. After that write, the budget gives the unit all memory up to `Levels.critical`, and takes memory from
+3. After that write, the budget gives the unit all memory up to `Levels.units`, and takes memory from
    caches and other clients for it. A refusal is then the last resort, which is logged and counted.
 
 EXEC and the script engine call these functions under a hard limit. A script inside EXEC shares its unit.
@@ -40,11 +40,18 @@ def before_command(ctx: Session, row: Row, argv: list[bytes]) -> ErrorReply | No
     memory = ctx.state.memory
     unit = memory.unit
     unit.was_refused = False
-    if unit.failure is None and (row.flags & DENYOOM or row.gates & GATE_OVERFULL):
+    if unit.failure is not None:
+        return unit.failure
+    if row.flags & DENYOOM or row.gates & GATE_OVERFULL:
         if not ctx.is_refusable():
             memory.before_replay(request_bytes(argv))
         elif not _fits_write(ctx, row, argv):
             stop(ctx.state, memory.refusal("the script" if ctx.is_script_session else "the command").text)
+    elif row.flags & (WRITE | MAY_REPLICATE) and ctx.is_script_session and unit.has_written:
+        # A script can repeat even a PUBLISH until the replication stream fills the memory.
+        has_room = memory.fits_propagation(request_bytes(argv))
+        if not has_room and ctx.is_refusable():
+            stop(ctx.state, memory.refusal("the script").text)
     return unit.failure
 
 

@@ -180,6 +180,10 @@ class MemoryBudget:
         """Return whether the running unit has room for another command of this size."""
         return True
 
+    def fits_propagation(self, size_bytes: int) -> bool:
+        """Like `fits_next_write`, for a command that stores nothing."""
+        return True
+
     def reserve(self, size_bytes: int) -> None:
         """Withhold memory for work that allocates it later, as in a thread. A negative size returns it."""
         self.reserved_bytes += size_bytes

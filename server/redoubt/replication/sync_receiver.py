@@ -210,7 +210,7 @@ class SyncReceiver:
         used_bytes = state.process.unreclaimable_bytes()
         if used_bytes > levels.work:
             is_freeing = self._drop_old("the memory limit") or is_freeing
-        has_memory = used_bytes <= (levels.work if is_freeing else levels.critical)
+        has_memory = used_bytes <= (levels.work if is_freeing else levels.critical - levels.step)
         if has_memory or is_freeing:
             self._fitted_ms = state.now_ms
         elif state.now_ms - self._fitted_ms > STARVED_MS_MAX:

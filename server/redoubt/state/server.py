@@ -20,7 +20,7 @@ from redoubt.data.storage.limits import Limits
 from redoubt.hooks.audit import AuditSink
 from redoubt.hooks.cluster import ClusterHook
 from redoubt.hooks.dataset import MaintenanceHook
-from redoubt.hooks.memory import UNGUARDED, MemoryBudget
+from redoubt.hooks.memory import UNCHECKED_BYTES, UNGUARDED, MemoryBudget
 from redoubt.hooks.persistence import AppendLogHook
 from redoubt.hooks.process import ProcessHook
 from redoubt.hooks.search import SearchHook
@@ -300,7 +300,9 @@ class Session(Link):
 
     def require_growth(self, size_bytes: int) -> None:
         """Refuse a client's write that would cross the hard memory limit. Call this before any change."""
-        if not self.state.memory.fits_growth(size_bytes) and self.is_refusable():
+        if size_bytes <= UNCHECKED_BYTES and not self.is_refusable():
+            self.state.memory.unmeasured_bytes_left -= size_bytes  # `before_replay` makes the room.
+        elif not self.state.memory.fits_growth(size_bytes) and self.is_refusable():
             raise self.state.memory.refusal("the command")
 
     def is_refusable(self) -> bool:

@@ -2,10 +2,19 @@
 
 import pytest
 
+from redoubt.data.keyspace.memory import used_memory
 from redoubt.hooks.memory import SHED_CACHES
 from redoubt.resp.replies import OK
 from tests.redoubt.harness import Harness
-from tests.redoubt.maintenance.test_governor import LEVELS, Holder, field, govern, server, stalled_reader
+from tests.redoubt.maintenance.test_governor import (
+    LEVELS,
+    Holder,
+    field,
+    govern,
+    server,
+    stalled_reader,
+    write,
+)
 from tests.redoubt.replication.network import pair
 from tests.redoubt.traced_memory import budget_of, names_the_limit
 
@@ -138,3 +147,42 @@ def test_a_transaction_returns_more_than_the_data_that_it_leaves():
     _, _, client = server("--proto-max-bulk-len", "1mb")
     client.ask("RPUSH", "events", *EVENTS)
     assert run_unit(client, "transaction", "LPOP events 200") == [EVENTS]
+
+
+def test_a_script_cannot_copy_more_than_a_restart_can_load():
+    harness, process, client = server("--maxmemory", "8mb")
+    process.unreclaimable_bytes = lambda: 1 << 20
+    client.ask("SET", "original", EVENTS[0])
+    assert STOPPED in client.ask("EVAL", "for i = 1, 9000 do redis.call('COPY', 'original', i) end", 0).text
+    assert used_memory(harness.node.state.keyspaces) < LEVELS.units
+
+
+def test_a_fuller_replica_applies_a_stopped_script_and_its_cleanup_without_a_pass_for_each_write():
+    network, master, replica = pair("--maxmemory", "8mb")
+    govern(master)
+    process, releases, client = govern(replica), [], master.connect()
+    process.fixed = LEVELS.step
+    process.release_memory_slice = lambda: bool(releases.append(1))
+    script = "for i = 1, 9000 do redis.call('SETRANGE', i, 4000, 'x') end"
+    assert STOPPED in client.ask("EVAL", script, 0).text
+    network.run(100)
+    assert replica.connect().ask("DBSIZE") == client.ask("DBSIZE") and len(releases) < 40
+    assert not replica.node.state.replication.link.session.is_paused
+
+
+def test_a_script_can_delete_what_a_stopped_script_has_left():
+    _, _, client = server("--maxmemory", "8mb")
+    assert STOPPED in client.ask("EVAL", "for i = 1, 900 do redis.call('SETRANGE', i, 4e4, 'x') end", 0).text
+    assert (
+        client.ask("EVAL", "for i = 1, 900 do redis.call('DEL', i) end return redis.call('DBSIZE')", 0) == 0
+    )
+
+
+def test_a_lower_limit_evicts_keys_and_spares_an_open_transaction():
+    harness, _, client = server("--maxmemory", "10mb", "--maxmemory-policy", "allkeys-lru")
+    write(harness.advance, client, range(1000))
+    client.ask("MULTI"), client.ask("RPUSH", "events", *EVENTS[:10])
+    harness.connect().ask("CONFIG", "SET", "memory-limit", "8mb")
+    client.send(b"EXEC\r\n")
+    harness.advance(1000)
+    assert client.replies() == [[10]] and client.ask("DBSIZE") < 700

@@ -29,7 +29,7 @@ from redoubt.command_table.tips import SUM_OF_SHARDS
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.lookup import NO_SUCH_KEY, database_number, database_of, read, read_no_touch
 from redoubt.data.keyspace.field_expiry_index import index_field_expiry
-from redoubt.data.types.value import Structure, copy_of, type_name
+from redoubt.data.types.value import copy_of, size_of, type_name
 from redoubt.resp.replies import OK, CommandError, ErrorReply, Reply, SimpleString
 
 if TYPE_CHECKING:
@@ -233,8 +233,7 @@ def copy_key(ctx: Session, key: bytes, newkey: bytes, target: Keyspace, is_repla
     due_ms = ctx.db.expire_at(key)
     if target.touch(newkey, ctx.now_ms) and not is_replacing:
         return 0
-    if isinstance(value, Structure):
-        ctx.require_growth(value.size_bytes())
+    ctx.require_growth(size_of(value))  # The keys share a string only until a restart or a change.
     copied = copy_of(value)
     ctx.begin_writing()
     replaced = target.peek(newkey, ctx.now_ms) if ctx.state.event_classes else None

@@ -46,10 +46,10 @@ class Budget(MemoryBudget):
         self.state = state
         self.clock_us = clock_us
         self.levels = Levels(0)
-        # `Levels.critical`, except after the limit was lowered below the memory in use. It then follows
-        # that memory down at the distance of a margin. The process can only shrink by compacting and, as a
-        # replica, by applying its master's evictions, so neither may stop.
-        self.stop_level = 0
+        # After memory-limit was lowered, the levels that stop work lie this much higher, and follow real
+        # memory down. The process can only shrink by evicting, compacting and applying its master's
+        # evictions. Refusing or disconnecting ordinary clients meanwhile would gain nothing.
+        self.grace_bytes = 0
         # What the running unit may write before the next measurement.
         self._unit_bytes_left = 0
 
@@ -60,9 +60,9 @@ class Budget(MemoryBudget):
         self.peak_bytes = max(self.peak_bytes, self.real_bytes)
         taken = self.real_bytes + self.reserved_bytes
         self.is_tight = taken > levels.work
-        self.is_overfull = taken > levels.overfull
-        self.stop_level = max(levels.critical, min(self.stop_level, taken + levels.margin))
-        self.is_critical = taken > self.stop_level
+        self.grace_bytes = min(self.grace_bytes, max(taken - levels.work, 0))
+        self.is_overfull = taken > levels.overfull + self.grace_bytes
+        self.is_critical = taken > levels.critical + self.grace_bytes
         self.unmeasured_bytes_left = max(levels.writes - taken, levels.margin) // AMPLIFICATION_MAX
         self._unit_bytes_left = self.unmeasured_bytes_left
         return taken
@@ -115,21 +115,30 @@ class Budget(MemoryBudget):
         # The arguments are already in memory. A command that copies a large argument asks for itself.
         return self._make_room(min(size_bytes, UNCHECKED_BYTES), self.levels.overfull, 0)
 
+    def fits_propagation(self, size_bytes: int) -> bool:
+        self._unit_bytes_left -= size_bytes
+        # The extra step lets a script delete what a stopped script has left.
+        return self._unit_bytes_left >= 0 or self._shrink_to(self._unit_level() + self.levels.step, True, 0)
+
     def growth_room(self) -> int:
         if not self.limit_bytes:
             return UNLIMITED_BYTES
-        return self.ceiling(self.levels.writes) - max(self.measure(), self._promised_bytes())
+        promised = used_memory(self.state.keyspaces) + self.reserved_bytes
+        return self.ceiling(self.levels.writes) - max(self.measure(), promised)
 
     def ceiling(self, level: int) -> int:
         """Return the level of the running work. Only an imminent kill stops a unit that has written."""
-        return self.stop_level if self.unit.has_written else level
+        return self._unit_level() if self.unit.has_written else level + self.grace_bytes
+
+    def _unit_level(self) -> int:
+        return self.levels.units + self.grace_bytes
 
     def reserve(self, size_bytes: int) -> None:
         self.reserved_bytes += size_bytes
         self.update_guard()
 
     def update_guard(self) -> None:
-        self._guard_at(self.levels.reads)
+        self._guard_at(self.levels.reads + self.grace_bytes)
 
     def prepare_retry(self, attempts: int, must_finish: bool) -> bool:
         if attempts == 1:  # The guard cannot tell gaps from used memory.
@@ -141,7 +150,7 @@ class Budget(MemoryBudget):
         else:
             return False
         if must_finish:
-            self._guard_at(self.stop_level)
+            self._guard_at(self._unit_level())
         return True
 
     def refusal(self, work: str) -> NoRoom:
@@ -156,13 +165,18 @@ class Budget(MemoryBudget):
 
     # Making room.
 
-    def _promised_bytes(self) -> int:
-        """Return the size of the data. A new Bloom filter becomes real memory only as it is written."""
-        return used_memory(self.state.keyspaces) + self.reserved_bytes
+    def _stays_loadable(self, size_bytes: int) -> bool:
+        """Return whether a restart could load the dataset after this growth.
+
+        Real memory does not show this: copies share their strings, and a new Bloom filter has no pages yet.
+        """
+        state = self.state
+        loaded_bytes = used_memory(state.keyspaces) + state.process.startup_unreclaimable_bytes()
+        return loaded_bytes + size_bytes <= self._unit_level() - self.levels.step
 
     def _make_room(self, size_bytes: int, level: int, writer_id: int) -> bool:
         taken_max = self.ceiling(level) - size_bytes
-        fits = self._promised_bytes() <= taken_max and self._shrink_to(taken_max, True, writer_id)
+        fits = self._stays_loadable(size_bytes) and self._shrink_to(taken_max, True, writer_id)
         self.unmeasured_bytes_left = -1  # `check` must see the result of the write.
         return fits
 

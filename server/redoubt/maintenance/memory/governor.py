@@ -113,10 +113,11 @@ class Governor(Budget):
         if limit != self.limit_bytes:
             log.info("The memory limit is %d bytes", limit)
             self._is_log_oversized = 0 < limit < self.limit_bytes
+            is_lowered = 0 < limit < max(self.limit_bytes, process.unreclaimable_bytes())
+            self.grace_bytes = UNLIMITED_BYTES if is_lowered else 0
             self.limit_bytes = limit
             self.levels = Levels(limit)
             self._dataset = DatasetLimit(self.state, self.levels)
-            self.stop_level = UNLIMITED_BYTES
             self._settled_bytes = self._quiet_until_ms = 0
             self._settled_overhead = process.startup_unreclaimable_bytes()
             self.capacity_bytes = max(self.levels.work - self._settled_overhead, 1) if limit else 0
@@ -127,7 +128,7 @@ class Governor(Budget):
             if self.on_limit is not None:
                 self.on_limit()
         if of_cgroup:
-            self.stop_level = min(self.stop_level, of_cgroup - self.levels.step)
+            self.grace_bytes = min(self.grace_bytes, of_cgroup - limit)
         process.govern(limit, counts_cgroup=limit > 0 and limit == of_cgroup)
         return ""
 
@@ -175,7 +176,7 @@ class Governor(Budget):
             self._begin_pass()
         if taken > levels.reclaim:
             self.run_slice()
-        state.scripting.limit_memory(max(levels.reads - taken, 0))
+        state.scripting.limit_memory(max(levels.reads + self.grace_bytes - taken, 0))
 
     def make_way(self) -> None:
         self.check()
@@ -286,7 +287,7 @@ class Governor(Budget):
     def _continue(self, reclaim: Reclaim) -> bool:
         """Run one time slice of the pass. Return whether more remains."""
         has_more = reclaim.run_slice()
-        if self.limit_bytes and self.measure() > self.stop_level + self.levels.step:
+        if self.limit_bytes and self.measure() > self._stop_level():
             reclaim.is_compacting = False  # Copies fill pages before the originals' slabs are empty.
         return has_more
 
@@ -312,7 +313,7 @@ class Governor(Budget):
             if was_deciding and not state.replication.side_keyspaces():
                 self.capacity_bytes = self._dataset.capacity_bytes(taken)
                 state.replication.follow_memory()
-            if is_short:
+            if is_short and taken - state.replication.unapplied_bytes() > self.levels.reads:
                 self._dataset.impose(taken)
                 self.apply_dataset_limit()
         self._relax(taken)
@@ -344,14 +345,17 @@ class Governor(Budget):
         if self.is_overfull != bool(self.state.gates & GATE_OVERFULL):
             self.state.set_gate(GATE_OVERFULL, self.is_overfull)
 
+    def _stop_level(self) -> int:
+        return self.levels.critical + self.grace_bytes
+
     def _holding_level(self) -> int:
         """Return the level above which writes wait. A pass that gained nothing is not repeated at once."""
-        return min(max(self.levels.writes, self._settled_bytes + self.levels.step), self.stop_level)
+        return min(max(self.levels.writes, self._settled_bytes + self.levels.step), self._stop_level())
 
     def _must_keep_waiting(self, taken: int) -> bool:
         """Return whether writes wait although no pass runs. A master's policy handles all other cases."""
         replication = self.state.replication
-        if taken > self.stop_level and (replication.is_replica or replication.is_standby):
+        if taken > self._stop_level() and (replication.is_replica or replication.is_standby):
             return True
         return taken > self.levels.writes and self._is_relief_coming(taken)
 

@@ -25,9 +25,10 @@ class Levels:
         self.margin = margin
         # The smallest amount that is worth an action, and the distance that keeps an action from repeating.
         self.step = max(margin // STEPS_PER_MARGIN, 1)
-        # A kill is imminent, so even work that cannot be refused stops: a transaction or a script that has
-        # written, and a replica that applies its master's writes.
-        self.critical = limit_bytes - margin
+        # A kill is imminent, so a replica no longer applies its master's writes.
+        self.critical = limit_bytes - margin + self.step
+        # A transaction or script that has written is stopped. Its replica and its reply still have room.
+        self.units = limit_bytes - margin - self.step
         # Clients with large buffers are disconnected at once, and commands such as EXPIRE are refused too.
         self.overfull = limit_bytes - 3 * margin // 2
         # Writes wait for memory to be reclaimed. If none can be, the server evicts keys or refuses writes.
