@@ -46,13 +46,15 @@ def before_command(ctx: Session, row: Row, argv: list[bytes]) -> ErrorReply | No
         if not ctx.is_refusable():
             memory.before_replay(request_bytes(argv))
         elif not _fits_write(ctx, row, argv):
-            stop(ctx.state, memory.refusal("the script" if ctx.is_script_session else "the command").text)
+            return stop(
+                ctx.state, memory.refusal("the script" if ctx.is_script_session else "the command").text
+            )
     elif row.flags & (WRITE | MAY_REPLICATE) and ctx.is_script_session and unit.has_written:
         # A script can repeat even a PUBLISH until the replication stream fills the memory.
         has_room = memory.fits_propagation(request_bytes(argv))
         if not has_room and ctx.is_refusable():
-            stop(ctx.state, memory.refusal("the script").text)
-    return unit.failure
+            return stop(ctx.state, memory.refusal("the script").text)
+    return None
 
 
 def _fits_write(ctx: Session, row: Row, argv: list[bytes]) -> bool:

@@ -176,6 +176,10 @@ class MemoryBudget:
         """Return whether the dataset can grow by this much, if necessary at the cost of other clients."""
         return True
 
+    def can_begin_unit(self) -> bool:
+        """Return whether a small unit that begins to write now has the room to finish."""
+        return True
+
     def fits_next_write(self, size_bytes: int) -> bool:
         """Return whether the running unit has room for another command of this size."""
         return True

@@ -141,7 +141,8 @@ class ScriptEngine:
         if refusal is not None:
             return refusal
         run.is_read_only = is_read_only or bool(flags & FLAG_NO_WRITES)
-        if state.memory.holds_writes and not (run.is_read_only or caller.is_atomic or gates & GATE_REPLICA):
+        is_writer = not (run.is_read_only or run.is_out_of_memory or gates & GATE_REPLICA)
+        if state.memory.holds_writes and is_writer and not caller.is_atomic:
             assert caller.row is not None
             caller.row.calls -= 1
             pauses.postpone(caller, run.argv)  # Once it has begun, a script cannot wait like other writers.
@@ -280,13 +281,13 @@ class ScriptEngine:
                 return DISK
             if gates & GATE_MIN_REPLICAS:
                 return NO_REPLICAS
-        if (
-            run.is_out_of_memory
-            and flags & DENYOOM
-            and not run.has_written
-            and not run.flags & FLAG_ALLOW_OOM
-        ):
-            return memory_refusal(self.state)
+        if run.is_out_of_memory and not run.has_written and not run.flags & FLAG_ALLOW_OOM:
+            if flags & DENYOOM:
+                return memory_refusal(self.state)
+            # As in Redis, a script that begins with a deletion may then write beyond maxmemory. Once such
+            # scripts have filled the memory, each further one would be stopped halfway.
+            if flags & WRITE and not self.state.memory.can_begin_unit():
+                return atomic_unit.stop(self.state, self.state.memory.refusal("the script").text)
         return None
 
     def is_permitted(self, run: ScriptRun, row: Row, argv: list[bytes]) -> bool:

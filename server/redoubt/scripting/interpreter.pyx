@@ -118,7 +118,7 @@ cdef class Interpreter:
         self.words = [b""] * WORDS_CACHED
         self.sandbox.interpreter = <PyObject *>self
         self.sandbox.limits.tick = on_tick
-        self.sandbox.limits.extend = on_limit
+        self.sandbox.limits.ask = on_growth
         self.state = lua_newstate(allocate, &self.sandbox)
         if self.state == NULL or run_protected(self.state, open_sandbox, <void *>self.entries, 0):
             raise MemoryError
@@ -217,7 +217,7 @@ cdef class Interpreter:
         if self.sandbox.buffer.capacity > BUFFER_BYTES_KEPT_MAX:
             resize_buffer(self.state, &self.sandbox.buffer, 0)
         self.answer_text = self.later_pieces = self.halt_cause = None
-        self.unchecked_bytes = 0
+        self.unchecked_bytes = self.sandbox.limits.unasked_bytes = 0
         self.is_running = self.sandbox.is_halted = False
 
     cdef int attempt(self, Pfunc body, Job *job, int handler_index) noexcept:

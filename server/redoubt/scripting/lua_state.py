@@ -3,8 +3,8 @@
 The script cache and the function libraries each own one. As in Redis, EVAL scripts and functions therefore
 cannot see each other's state.
 
-Under a hard limit, an interpreter gets an allowance of memory. When a script reaches the allowance, the
-interpreter asks for more, and the memory budget decides by a new measurement.
+Under a hard limit, an interpreter gets an allowance of memory. When a script reaches the allowance, and
+after every few megabytes, the interpreter asks the memory budget, which decides by a new measurement.
 """
 
 from __future__ import annotations
@@ -95,7 +95,7 @@ class LuaState:
         """
         engine, state = self.engine, self.engine.state
         if engine.run is None or self.current is None:
-            return not is_inside_lua
+            return True  # The code of a library gets only its first allowance.
         if state.memory.unit.failure is not None:
             return False
         wanted_bytes = size_bytes + 2 * UNCHECKED_BYTES

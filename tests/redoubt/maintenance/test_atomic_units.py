@@ -3,8 +3,9 @@
 import pytest
 
 from redoubt.data.keyspace.memory import used_memory
+from redoubt.data.native.memory import heap
 from redoubt.hooks.memory import SHED_CACHES
-from redoubt.resp.replies import OK
+from redoubt.resp.replies import OK, encode_command
 from tests.redoubt.harness import Harness
 from tests.redoubt.maintenance.test_governor import (
     LEVELS,
@@ -173,9 +174,8 @@ def test_a_fuller_replica_applies_a_stopped_script_and_its_cleanup_without_a_pas
 def test_a_script_can_delete_what_a_stopped_script_has_left():
     _, _, client = server("--maxmemory", "8mb")
     assert STOPPED in client.ask("EVAL", "for i = 1, 900 do redis.call('SETRANGE', i, 4e4, 'x') end", 0).text
-    assert (
-        client.ask("EVAL", "for i = 1, 900 do redis.call('DEL', i) end return redis.call('DBSIZE')", 0) == 0
-    )
+    cleanup = "#!lua flags=allow-oom\nfor i = 1, 900 do redis.call('DEL', i) end return redis.call('DBSIZE')"
+    assert client.ask("EVAL", cleanup, 0) == 0
 
 
 def test_a_lower_limit_evicts_keys_and_spares_an_open_transaction():
@@ -186,3 +186,37 @@ def test_a_lower_limit_evicts_keys_and_spares_an_open_transaction():
     client.send(b"EXEC\r\n")
     harness.advance(1000)
     assert client.replies() == [[10]] and client.ask("DBSIZE") < 700
+
+
+def test_small_scripts_that_pass_maxmemory_are_refused_before_they_would_be_stopped():
+    harness, _, client = server("--maxmemory", "8mb")
+    script = b"redis.call('DEL', 'lock') return redis.call('SETRANGE', ARGV[1], 5e4, 'x')"
+    for number in range(330):
+        client.send(encode_command([b"EVAL", script, b"0", b"%d" % number]))
+        harness.advance(10)
+    assert client.replies()[-1].text.startswith(b"OOM the script does not fit")
+    assert field(client, "memory_limit_stopped_units") == "0"
+
+
+def test_a_script_does_not_wait_for_memory_that_the_dataset_holds():
+    harness, process, client = server("--maxmemory", "1mb")
+    client.ask("RPUSH", "events", *EVENTS)
+    process.gaps, process.is_stuck = LEVELS.critical, True
+    harness.advance(100)
+    assert names_the_limit(client.ask("EVAL", "return redis.call('DEL', 'lock')", 0))
+
+
+def test_a_deletion_during_a_pass_evicts_no_key(monkeypatch):
+    harness, process, client = server("--maxmemory-policy", "allkeys-lru")
+    write(harness.advance, client, range(100))
+    client.ask("RPUSH", "events", *EVENTS)
+
+    def delete_late(*_):
+        if harness.node.state.keyspaces[0].delete(b"events"):
+            process.gaps = 2 << 20
+        return 0
+
+    monkeypatch.setattr(heap, "count_slabs", delete_late)
+    leave(process, LEVELS.writes, -LEVELS.step)
+    harness.advance(500)
+    assert client.ask("DBSIZE") == 100

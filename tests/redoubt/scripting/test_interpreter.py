@@ -209,6 +209,14 @@ def test_a_script_asks_for_memory_beyond_its_allowance(is_granted: bool) -> None
     assert result == 3_000_000 if is_granted else b"not enough memory" in result.text
 
 
+@needs_kernels
+def test_garbage_within_the_allowance_still_needs_the_budget() -> None:
+    lua = interpreter.Interpreter(Host(), 0, False)
+    lua.set_allowance(2**23, lambda *_: False)
+    assert run(lua, b"for i = 1, 1e4 do local t = {} end return 1") == 1
+    assert b"not enough memory" in run(lua, b"for i = 1, 1e6 do local t = {} end").text
+
+
 def test_a_reply_reaches_a_script_in_any_pieces() -> None:
     pieces = [b"*3\r\n", b"$5\r\nab", b"", b"c", b"de", b"\r\n$0\r\n", b"\r\n", b"$2\r\n", b"fg\r\n"]
     lua = interpreter.Interpreter(Host(Pieces(pieces, len(b"".join(pieces)))), 0, False)

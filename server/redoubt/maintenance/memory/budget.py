@@ -107,6 +107,11 @@ class Budget(MemoryBudget):
             self.unmeasured_bytes_left = -1  # The next chance to call `check` must not be missed.
         return not self.is_overfull
 
+    def can_begin_unit(self) -> bool:
+        if not self.limit_bytes or self.unit.has_written:
+            return True
+        return self.measure() <= self.ceiling(self.levels.overfull) and self._stays_loadable(self.levels.step)
+
     def fits_next_write(self, size_bytes: int) -> bool:
         self.unmeasured_bytes_left -= size_bytes
         self._unit_bytes_left -= size_bytes

@@ -80,6 +80,8 @@ class Governor(Budget):
         self.on_limit: Callable[[], object] | None = None
         self.phase = IDLE
         self.reclaim: Reclaim | None = None
+        # The size of the dataset when the pass began.
+        self._pass_data_bytes = 0
         self._dataset = DatasetLimit(state, self.levels)
         # The lowest overhead and the lowest real memory since the last pass ended.
         self._settled_overhead = 0
@@ -249,6 +251,7 @@ class Governor(Budget):
         self.phase = phase
         if self.reclaim is None and phase not in (IDLE, WAITING):
             self.reclaim = Reclaim(state, self.clock_us, self.levels.step)
+            self._pass_data_bytes = data_bytes(state)
         holds_writes = phase not in (IDLE, BACKGROUND)
         if self.reclaim is not None:
             self.reclaim.is_urgent = holds_writes
@@ -293,7 +296,9 @@ class Governor(Budget):
 
     def _end_pass(self, reclaim: Reclaim) -> None:
         """Choose what follows: another pass, a wait for relief, or a new limit for the dataset."""
-        state, was_deciding = self.state, self.phase == DECIDING
+        state = self.state
+        # Deletions do not wait, so the pass may have missed the memory that they freed.
+        was_deciding = self.phase == DECIDING and data_bytes(state) > self._pass_data_bytes - self.levels.step
         self.reclaim = None
         self._enter(WAITING if self.holds_writes else IDLE)
         self._quiet_until_ms = state.now_ms + max(PAUSE_MS_MIN, PAUSE_FACTOR * reclaim.spent_us // 1000)

@@ -53,17 +53,19 @@ cdef void ask_for_tick(lua_State *L) noexcept with gil:
         interpreter.halt(error)
 
 
-cdef void ask_for_memory(lua_State *L, size_t size) noexcept with gil:
+cdef bint ask_for_memory(lua_State *L, size_t size) noexcept with gil:
     cdef Interpreter interpreter = <Interpreter>sandbox_of(L).interpreter
     try:
-        if interpreter.ask_budget is not None:
-            interpreter.ask_budget(size, True)
+        return interpreter.ask_budget is None or interpreter.ask_budget(size, True)
     except BaseException as error:
         interpreter.halt(error)
+        return False
 
 
-cdef void on_limit(lua_State *L, size_t size) noexcept nogil:
-    ask_for_memory(L, size)
+cdef bint on_growth(lua_State *L, size_t size) noexcept nogil:
+    cdef Limits *limits = limits_of_state(L)
+    limits.unasked_bytes = 0
+    return not limits.memory_max or ask_for_memory(L, size)
 
 
 cdef void raise_halt(lua_State *L) noexcept nogil:

@@ -15,6 +15,8 @@
 #define REDOUBT_BRACKET_LEVEL_MAX 65535
 /* The least garbage between two collections. Each collection traverses the libraries and all scripts. */
 #define COLLECTION_GAP_BYTES_MIN (256 * 1024)
+/* Lua's own total cannot bound real memory, because a freed block may not serve a block of another size. */
+#define UNASKED_BYTES_MAX (2 * 1024 * 1024)
 /* Shorter strings keep Lua's hash function, so that a table has the same iteration order as in Redis. */
 #define WORD_HASH_BYTES_MIN 128
 
@@ -24,7 +26,8 @@ typedef struct {
     size_t memory_max; /* 0 means unlimited. */
     int is_limit_reached;
     void (*tick)(struct lua_State *);
-    void (*extend)(struct lua_State *, size_t); /* May raise `memory_max`. Never enters Lua. */
+    size_t unasked_bytes; /* Allocated since the last call of `ask`. */
+    int (*ask)(struct lua_State *, size_t); /* Asks the budget, which may raise `memory_max`. Never enters Lua. */
 } Limits;
 
 #define limits_of(L) ((Limits *)G(L)->ud)
@@ -40,7 +43,8 @@ static long steps_left;
 /* Outside a protected call an error would end the process. Lua allocates only error messages there. */
 #define is_beyond(L, bytes) (limits_of(L)->memory_max && G(L)->totalbytes + (bytes) > limits_of(L)->memory_max)
 #define REDOUBT_GROW(L, bytes) do { \
-    if (is_beyond(L, bytes) && L->errorJmp && (limits_of(L)->extend(L, bytes), is_beyond(L, bytes))) { \
+    int must_ask = (limits_of(L)->unasked_bytes += (bytes)) > UNASKED_BYTES_MAX || is_beyond(L, bytes); \
+    if (must_ask && L->errorJmp && (!limits_of(L)->ask(L, bytes) || is_beyond(L, bytes))) { \
         limits_of(L)->is_limit_reached = 1; \
         luaD_throw(L, LUA_ERRMEM); \
     } \

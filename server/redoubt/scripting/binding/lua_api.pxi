@@ -30,7 +30,8 @@ cdef extern from "binding/embedded_lua.h" nogil:
         size_t memory_max
         bint is_limit_reached
         void (*tick)(lua_State *L) noexcept nogil
-        void (*extend)(lua_State *L, size_t size) noexcept nogil
+        size_t unasked_bytes
+        bint (*ask)(lua_State *L, size_t size) noexcept nogil
 
     enum:
         LUA_TNONE, LUA_TNIL, LUA_TBOOLEAN, LUA_TLIGHTUSERDATA, LUA_TNUMBER, LUA_TSTRING, LUA_TTABLE
