@@ -208,8 +208,9 @@ def test_a_second_cluster_goes_on_alone_when_the_first_is_lost() -> None:
             assert asked.returncode == 75 and "SourceUnavailable: the cutover failed" in asked.stderr
             assert follow.cut_over("--source-lost")["step"] == "Done"
         found = everything(target)
-        # What was answered in the last moment may have been on its way.
-        assert passed <= int(found[b"w1:count"]) <= writer.counted
+        # What was answered in the last moment may have been on its way. The source can also have replicated
+        # the one INCR that it did not live to answer.
+        assert passed <= int(found[b"w1:count"]) <= writer.counted + 1
         assert ask(target[0], "CONFIG", "GET", "import-mode")[1] == b"no"
 
 
