@@ -103,6 +103,7 @@ FIXED_CASES: Final = {
         "ZINTERSTORE $result 2 $first $first", Source(Kind.SORTED_SET, 180_000, 100), 0.95
     ),
     "many-sets": _fixed("SET $each", Source(Kind.KEYS, 40_000, 1000), 1, Form.MULTI),
+    "many-arguments": _fixed("MSETEX $batch $entries KEEPTTL", Source(Kind.KEYS, 300_000, 36), 0.95),
     "large-set": _fixed("SET $result $text", Source(Kind.STRING, 1000, 20_000), 1),
     "lua-table": _fixed("EVAL $records 0 100000", _NOTHING, 1),
     "save-string": Case(

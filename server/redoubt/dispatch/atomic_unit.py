@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.clients.client_info import client_line
 from redoubt.command_table.declare import DENYOOM, MAY_REPLICATE, READONLY, SKIP_MONITOR, WRITE
 from redoubt.command_table.gates import GATE_OVERFULL
-from redoubt.dispatch.request_memory import unit_bytes
+from redoubt.dispatch.request_memory import peak_bytes
 from redoubt.hooks.memory import UNCHECKED_BYTES, NoRoom, request_bytes
 from redoubt.resp.replies import ErrorReply, Reply
 from redoubt.state.server import ServerState, Session
@@ -59,7 +59,7 @@ def before_command(ctx: Session, row: Row, argv: list[bytes]) -> ErrorReply | No
 
 def _fits_write(ctx: Session, row: Row, argv: list[bytes]) -> bool:
     size_bytes = request_bytes(argv)
-    if size_bytes > UNCHECKED_BYTES and not ctx.state.memory.fits_growth(unit_bytes(ctx, row, argv)):
+    if size_bytes > UNCHECKED_BYTES and not ctx.state.memory.fits_growth(peak_bytes(ctx, row, argv)):
         return False
     return ctx.state.memory.fits_next_write(size_bytes)
 

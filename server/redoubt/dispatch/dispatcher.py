@@ -34,6 +34,7 @@ from redoubt.dispatch.admission import admit
 from redoubt.dispatch.command_time import CommandTime
 from redoubt.dispatch.memory_guard import run_guarded, waits_for_room
 from redoubt.dispatch.readmission import readmit
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS, make_room_for_propagation
 from redoubt.dispatch.slow_commands import NEVER_US, SlowCommands
 from redoubt.hooks.memory import UNGUARDED
 from redoubt.resp.replies import NO_REPLY, CommandError, ErrorReply, Reply
@@ -205,6 +206,8 @@ class CommandDispatcher(Dispatcher):
         if ctx.is_unpropagated:
             ctx.rewritten = None
             return
+        if len(argv) >= MANY_ARGUMENTS and (rewritten is None or len(rewritten) > 0):
+            make_room_for_propagation(ctx, argv)
         if rewritten is None:
             if replication.is_feeding:
                 replication.feed(ctx.database, argv)

@@ -23,6 +23,16 @@ NOT_COPYING: Final = frozenset((
 ))  # fmt: skip
 # A bucket holds a copy of a shorter string, and refers to a longer string.
 PACKED_BYTES_MAX: Final = 256
+# These commands store each short name twice: in a table, and in an index by score or by expiry time.
+INDEXING: Final = frozenset((
+    "geoadd", "hexpire", "hexpireat", "hgetex", "hpexpire", "hpexpireat", "hsetex", "zadd",
+))  # fmt: skip
+# While a write of these groups runs, each argument also takes a parsed value or a place in a list or a set,
+# and leaves gaps as its bucket grows (measured). That memory is free again before the write is propagated.
+TABLE_GROUPS: Final = frozenset(("geo", "hash", "set", "sorted-set", "stream", "string"))
+ARGUMENT_WORK_BYTES: Final = 48
+# The margins of the limit cover the working memory of a command with fewer arguments.
+MANY_ARGUMENTS: Final = 4096
 
 
 def limit_request(ctx: Session) -> None:
@@ -56,6 +66,18 @@ def unit_bytes(ctx: Session, row: Row, argv: list[bytes]) -> int:
     return size
 
 
+def peak_bytes(ctx: Session, row: Row, argv: list[bytes]) -> int:
+    """Like `unit_bytes`, with the memory that a command with many arguments needs only while it runs."""
+    size = unit_bytes(ctx, row, argv)
+    return size if len(argv) < MANY_ARGUMENTS else _running_bytes(ctx, row, size, len(argv), size)
+
+
+def make_room_for_propagation(ctx: Session, argv: list[bytes]) -> None:
+    """Reclaim the working memory of a write with many arguments, before the stream copies them."""
+    if ctx.row is not None and ctx.state.memory.limit_bytes and ctx.state.replication.is_feeding:
+        ctx.state.memory.fits_growth(unit_bytes(ctx, ctx.row, argv))
+
+
 def _needed_bytes(ctx: Session) -> int:
     """Return the memory that the request has yet to take, up to the end of its current argument."""
     parser = ctx.parser
@@ -66,7 +88,18 @@ def _needed_bytes(ctx: Session) -> int:
         return arriving
     size = parser.gathered_bytes + parser.big_missing
     encoded = 0 if ctx.is_master_link else max(size - parser.large_bytes, 0)  # A replica relays its input.
-    return arriving + encoded + (size if row is None else _copied_bytes(ctx, row, size, len(parser.argv)))
+    if row is None:
+        return arriving + encoded + size
+    return arriving + _running_bytes(ctx, row, size, len(parser.argv), encoded)
+
+
+def _running_bytes(ctx: Session, row: Row, size_bytes: int, count: int, encoded_bytes: int) -> int:
+    """Return the peak memory of a write beside its `count` arguments, which have this total size."""
+    stored = _copied_bytes(ctx, row, size_bytes, count)
+    if row.name in INDEXING:
+        stored = max(stored, 2 * min(size_bytes, count * PACKED_BYTES_MAX))
+    work_bytes = count * ARGUMENT_WORK_BYTES if row.documentation.group in TABLE_GROUPS else 0
+    return stored + max(encoded_bytes, work_bytes)
 
 
 def _copied_bytes(ctx: Session, row: Row, size_bytes: int, count: int) -> int:

@@ -86,3 +86,12 @@ def test_a_deleted_library_returns_its_memory() -> None:
     client.ask("FUNCTION", "DELETE", "tables")
     client.harness.advance(200)
     assert int(client.info("memory")["used_memory_vm_functions"]) < MIB
+
+
+def test_a_write_with_many_arguments_needs_room_for_its_tables() -> None:
+    harness = Harness()
+    client, words = harness.connect(), [word for number in range(50_000) for word in (1, b"%020d" % number)]
+    limit_memory(harness, spare_bytes=2 * MIB)
+    for name, fits in [("ZADD", False), ("RPUSH", True)]:
+        client.ask("MULTI"), client.ask(name, "k", *words), client.ask("EXEC")
+        assert client.ask("EXISTS", "k") == fits

@@ -22,6 +22,7 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.commands.arguments import Arguments, number
+from redoubt.commands.reply_size import CheckedReply
 from redoubt.commands.sorted_sets.sorted_set import readable_sorted_set, zadd
 from redoubt.data.algorithms.geohash import LATITUDE_MAX, LONGITUDE_MAX, Point
 from redoubt.data.native.sorted_sets import geo_ops
@@ -117,11 +118,11 @@ def geoadd(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def geopos(ctx: Session, argv: list[bytes]) -> Reply:
     found = readable_sorted_set(ctx, argv[1])
-    reply: list[Reply] = []
+    reply = CheckedReply(ctx)
     for member in argv[2:]:
         score = None if found is None else found.find_score(member)
-        reply.append(NULL_ARRAY if score is None else point_reply(point_of(score)))
-    return reply
+        reply.add(NULL_ARRAY if score is None else point_reply(point_of(score)))
+    return reply.as_array()
 
 
 @command(
@@ -136,11 +137,11 @@ def geopos(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def geohash_(ctx: Session, argv: list[bytes]) -> Reply:
     found = readable_sorted_set(ctx, argv[1])
-    reply: list[Reply] = []
+    reply = CheckedReply(ctx)
     for member in argv[2:]:
         score = None if found is None else found.find_score(member)
-        reply.append(None if score is None else _standard_text(point_of(score)))
-    return reply
+        reply.add(None if score is None else _standard_text(point_of(score)))
+    return reply.as_array()
 
 
 @command(

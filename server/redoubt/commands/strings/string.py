@@ -56,6 +56,7 @@ from redoubt.data.keyspace.long_strings import make_immutable
 from redoubt.data.native.buckets.prefetch import KEYS_MAX, PREFETCH_MIN_TABLE_KEYS, prefetch_keys
 from redoubt.data.types.string import text_length
 from redoubt.data.types.value import GrowableText, StoredText, Structure, text_bytes
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS, make_room_for_propagation
 from redoubt.hooks.memory import UNGUARDED
 from redoubt.resp.replies import OK, CommandError, Reply
 
@@ -369,10 +370,24 @@ def msetex(ctx: Session, argv: list[bytes]) -> Reply:
         return 1
     if due_ms or keeps_ttl:
         ttl = [b"KEEPTTL"] if keeps_ttl else [b"PXAT", b"%d" % due_ms]
-        ctx.rewrite(*[[b"SET", argv[index], argv[index + 1], *ttl] for index in range(2, past, 2)])
+        _propagate_sets(ctx, argv, past, ttl)
     else:
         ctx.rewrite([b"MSET", *argv[2:past]])
     return 1
+
+
+def _propagate_sets(ctx: Session, argv: list[bytes], past: int, ttl: list[bytes]) -> None:
+    """Propagate MSETEX as one SET for each key. As a list, those commands would take 140 bytes each."""
+    ctx.rewrite()
+    if ctx.is_unpropagated:
+        return
+    if len(argv) >= MANY_ARGUMENTS:
+        make_room_for_propagation(ctx, argv)
+    replication = ctx.state.replication
+    replication.begin_unit()
+    for index in range(2, past, 2):
+        replication.feed(ctx.database, [b"SET", argv[index], argv[index + 1], *ttl])
+    replication.end_unit()
 
 
 def _prefetch(ctx: Session, argv: list[bytes], index: int, step: int) -> None:
