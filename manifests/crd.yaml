@@ -25,2374 +25,6 @@ spec:
     - name: Ready
       type: string
       jsonPath: .status.conditions[?(@.type=="Ready")].status
-    - name: Shards
-      type: integer
-      jsonPath: .status.currentShards
-    - name: Masters/Replicas
-      type: string
-      jsonPath: .status.members
-    - name: Slots
-      type: integer
-      jsonPath: .status.slots
-    - name: Memory
-      type: string
-      jsonPath: .status.memory
-    - name: Evicting
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Evicting")].status
-    - name: Status
-      type: string
-      jsonPath: .status.message
-    - name: Phase
-      type: string
-      jsonPath: .status.phase
-      priority: 1
-    - name: Image
-      type: string
-      jsonPath: .spec.image
-      priority: 1
-    - name: Age
-      type: date
-      jsonPath: .metadata.creationTimestamp
-    subresources:
-      status: {}
-      scale:
-        specReplicasPath: .spec.shards
-        statusReplicasPath: .status.currentShards
-        labelSelectorPath: .status.selector
-    schema:
-      openAPIV3Schema:
-        type: object
-        required:
-        - spec
-        x-kubernetes-validations:
-        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?resources.?requests[?n].hasValue())
-          message: a resource name is misspelled. Write memory or cpu
-          fieldPath: .spec.resources.requests
-        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?resources.?requests[?n]
-            in [optional.none(),dyn(oldSelf.spec).?resources.?requests[?n]])'
-          message: a resource name is misspelled. Write memory or cpu
-          fieldPath: .spec.resources.requests
-        - rule: has(self.status)||type(dyn(self.spec).?resources.?requests.?memory.orValue(0))!=string||!self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
-          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
-          fieldPath: .spec.resources.requests
-        - rule: type(dyn(self.spec).?resources.?requests.?memory.orValue(0))!=string||!self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?resources.?requests.?memory
-            in [dyn(oldSelf.spec).?resources.?requests.?memory]
-          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
-          fieldPath: .spec.resources.requests
-        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?resources.?limits[?n].hasValue())
-          message: a resource name is misspelled. Write memory or cpu
-          fieldPath: .spec.resources.limits
-        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?resources.?limits[?n]
-            in [optional.none(),dyn(oldSelf.spec).?resources.?limits[?n]])'
-          message: a resource name is misspelled. Write memory or cpu
-          fieldPath: .spec.resources.limits
-        - rule: has(self.status)||type(dyn(self.spec).?resources.?limits.?memory.orValue(0))!=string||!self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
-          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
-          fieldPath: .spec.resources.limits
-        - rule: type(dyn(self.spec).?resources.?limits.?memory.orValue(0))!=string||!self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?resources.?limits.?memory
-            in [dyn(oldSelf.spec).?resources.?limits.?memory]
-          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
-          fieldPath: .spec.resources.limits
-        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?podTemplate.?resources.?requests[?n].hasValue())
-          message: a resource name is misspelled. Write memory or cpu
-          fieldPath: .spec.podTemplate.resources.requests
-        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?podTemplate.?resources.?requests[?n]
-            in [optional.none(),dyn(oldSelf.spec).?podTemplate.?resources.?requests[?n]])'
-          message: a resource name is misspelled. Write memory or cpu
-          fieldPath: .spec.podTemplate.resources.requests
-        - rule: has(self.status)||type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$')
-          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
-          fieldPath: .spec.podTemplate.resources.requests
-        - rule: type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?podTemplate.?resources.?requests.?memory
-            in [dyn(oldSelf.spec).?podTemplate.?resources.?requests.?memory]
-          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
-          fieldPath: .spec.podTemplate.resources.requests
-        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?podTemplate.?resources.?limits[?n].hasValue())
-          message: a resource name is misspelled. Write memory or cpu
-          fieldPath: .spec.podTemplate.resources.limits
-        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?podTemplate.?resources.?limits[?n]
-            in [optional.none(),dyn(oldSelf.spec).?podTemplate.?resources.?limits[?n]])'
-          message: a resource name is misspelled. Write memory or cpu
-          fieldPath: .spec.podTemplate.resources.limits
-        - rule: has(self.status)||type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
-          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
-          fieldPath: .spec.podTemplate.resources.limits
-        - rule: type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?podTemplate.?resources.?limits.?memory
-            in [dyn(oldSelf.spec).?podTemplate.?resources.?limits.?memory]
-          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
-          fieldPath: .spec.podTemplate.resources.limits
-        properties:
-          apiVersion:
-            type: string
-          kind:
-            type: string
-          metadata:
-            type: object
-            properties:
-              name:
-                type: string
-                maxLength: 40
-                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
-          spec:
-            type: object
-            properties:
-              topology:
-                type: string
-                enum:
-                - Cluster
-                - Replicated
-              hibernate:
-                type: boolean
-              hibernationSchedule:
-                type: object
-                properties:
-                  sleep:
-                    type: string
-                    minLength: 1
-                    maxLength: 200
-                  wake:
-                    type: string
-                    minLength: 1
-                    maxLength: 200
-                  timeZone:
-                    type: string
-                    minLength: 1
-                    maxLength: 100
-                required:
-                - sleep
-                - wake
-              shards:
-                type: integer
-                format: int32
-                minimum: 1
-                maximum: 100
-              autoscaling:
-                type: object
-                properties:
-                  mode:
-                    type: string
-                    enum:
-                    - Apply
-                    - Recommend
-                  memory:
-                    type: object
-                    properties:
-                      min:
-                        type: string
-                        x-kubernetes-validations:
-                        - rule: isQuantity(self)&&self.matches('^[0-9.]')
-                          message: must be a number. Write 1Gi or 1G instead of 1GB
-                        maxLength: 32
-                      max:
-                        type: string
-                        x-kubernetes-validations:
-                        - rule: isQuantity(self)&&self.matches('^[0-9.]')
-                          message: must be a number. Write 1Gi or 1G instead of 1GB
-                        maxLength: 32
-                    required:
-                    - min
-                    - max
-                  shards:
-                    type: object
-                    properties:
-                      min:
-                        type: integer
-                        format: int32
-                        minimum: 1
-                        maximum: 100
-                      max:
-                        type: integer
-                        format: int32
-                        minimum: 1
-                        maximum: 100
-                    required:
-                    - min
-                    - max
-                  commandsPerSecond:
-                    type: integer
-                    format: int32
-                    minimum: 1
-                    maximum: 100000000
-                  evictionsPerSecond:
-                    type: integer
-                    format: int32
-                    minimum: 1
-                    maximum: 100000000
-                  scaleDownDelay:
-                    anyOf:
-                    - type: integer
-                    - type: string
-                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
-                    x-kubernetes-int-or-string: true
-                  calmFor:
-                    anyOf:
-                    - type: integer
-                    - type: string
-                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
-                    x-kubernetes-int-or-string: true
-                x-kubernetes-validations:
-                - rule: '!has(self.scaleDownDelay)||!has(self.calmFor)'
-                  message: calmFor is the deprecated name of scaleDownDelay, so set only scaleDownDelay
-              replicasPerShard:
-                type: integer
-                format: int32
-                minimum: 0
-                maximum: 5
-              durability:
-                type: object
-                properties:
-                  mode:
-                    type: string
-                    enum:
-                    - Asynchronous
-                    - Synchronous
-                  replicas:
-                    type: integer
-                    format: int32
-                    minimum: 1
-                  whenUnavailable:
-                    type: string
-                    enum:
-                    - Block
-                    - Degrade
-                  fsync:
-                    type: boolean
-              maxReplicaLag:
-                type: string
-                x-kubernetes-validations:
-                - rule: isQuantity(self)&&self.matches('^[0-9.]')
-                  message: must be a number. Write 1Gi or 1G instead of 1GB
-                maxLength: 32
-              image:
-                type: string
-                minLength: 1
-                maxLength: 500
-              resources:
-                type: object
-                properties:
-                  requests:
-                    type: object
-                    maxProperties: 10
-                    x-kubernetes-preserve-unknown-fields: true
-                    properties:
-                      cpu:
-                        x-kubernetes-preserve-unknown-fields: true
-                        pattern: ^(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]+))?$
-                        minItems: 1
-                        maxItems: 0
-                        minProperties: 1
-                        maxProperties: 0
-                      memory:
-                        x-kubernetes-int-or-string: true
-                        x-kubernetes-validations:
-                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
-                          message: must be a number. Write 1Gi or 1G instead of 1GB
-                      ephemeral-storage:
-                        x-kubernetes-int-or-string: true
-                        x-kubernetes-validations:
-                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
-                          message: must be a number. Write 1Gi or 1G instead of 1GB
-                      memroy:
-                        x-kubernetes-int-or-string: true
-                      memeory:
-                        x-kubernetes-int-or-string: true
-                      memoy:
-                        x-kubernetes-int-or-string: true
-                      mem:
-                        x-kubernetes-int-or-string: true
-                      Memory:
-                        x-kubernetes-int-or-string: true
-                      cpus:
-                        x-kubernetes-int-or-string: true
-                      CPU:
-                        x-kubernetes-int-or-string: true
-                  limits:
-                    type: object
-                    maxProperties: 10
-                    x-kubernetes-preserve-unknown-fields: true
-                    properties:
-                      cpu:
-                        x-kubernetes-preserve-unknown-fields: true
-                        pattern: ^(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]+))?$
-                        minItems: 1
-                        maxItems: 0
-                        minProperties: 1
-                        maxProperties: 0
-                      memory:
-                        x-kubernetes-int-or-string: true
-                        x-kubernetes-validations:
-                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
-                          message: must be a number. Write 1Gi or 1G instead of 1GB
-                      ephemeral-storage:
-                        x-kubernetes-int-or-string: true
-                        x-kubernetes-validations:
-                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
-                          message: must be a number. Write 1Gi or 1G instead of 1GB
-                      memroy:
-                        x-kubernetes-int-or-string: true
-                      memeory:
-                        x-kubernetes-int-or-string: true
-                      memoy:
-                        x-kubernetes-int-or-string: true
-                      mem:
-                        x-kubernetes-int-or-string: true
-                      Memory:
-                        x-kubernetes-int-or-string: true
-                      cpus:
-                        x-kubernetes-int-or-string: true
-                      CPU:
-                        x-kubernetes-int-or-string: true
-              memory:
-                type: object
-                properties:
-                  percentOfLimit:
-                    type: integer
-                    format: int32
-                    minimum: 10
-                    maximum: 90
-                  evictionPolicy:
-                    type: string
-                    enum:
-                    - noeviction
-                    - allkeys-lru
-                    - volatile-lru
-                    - allkeys-lfu
-                    - volatile-lfu
-                    - allkeys-random
-                    - volatile-random
-                    - volatile-ttl
-                    - allkeys-lrm
-                    - volatile-lrm
-              storage:
-                type: object
-                properties:
-                  size:
-                    type: string
-                    x-kubernetes-validations:
-                    - rule: isQuantity(self)&&self.matches('^[0-9.]')
-                      message: must be a number. Write 1Gi or 1G instead of 1GB
-                    maxLength: 32
-                  className:
-                    type: string
-                    maxLength: 253
-                  reclaim:
-                    type: string
-                    enum:
-                    - Retain
-                    - Delete
-                  autoReplace:
-                    type: boolean
-                required:
-                - size
-                x-kubernetes-validations:
-                - rule: '!isQuantity(self.size)||!quantity(self.size).isLessThan(quantity(oldSelf.size))'
-                  message: storage.size cannot be decreased
-                  fieldPath: .size
-              persistence:
-                type: object
-                properties:
-                  mode:
-                    type: string
-                    enum:
-                    - none
-                    - rdb
-                    - aof
-                  fsync:
-                    type: string
-                    enum:
-                    - always
-                    - everysec
-                    - 'no'
-              config:
-                type: object
-                maxProperties: 100
-                additionalProperties:
-                  x-kubernetes-preserve-unknown-fields: true
-                  pattern: ^[^\r\n]*$
-                  minItems: 1
-                  maxItems: 0
-                  minProperties: 1
-                  maxProperties: 0
-                  maxLength: 1000
-              auth:
-                type: object
-                properties:
-                  enabled:
-                    type: boolean
-                  secretName:
-                    type: string
-                    minLength: 1
-                    maxLength: 253
-                  secretKey:
-                    type: string
-                    minLength: 1
-                    maxLength: 253
-                  keepPreviousFor:
-                    anyOf:
-                    - type: integer
-                    - type: string
-                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
-                    x-kubernetes-int-or-string: true
-                  rotateEvery:
-                    anyOf:
-                    - type: integer
-                    - type: string
-                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
-                    x-kubernetes-int-or-string: true
-                  defaultUser:
-                    type: string
-                    enum:
-                    - Enabled
-                    - Disabled
-                x-kubernetes-validations:
-                - rule: '!has(self.secretKey)||self.secretKey==''password''||has(self.secretName)'
-                  message: secretKey requires secretName, because the generated Secret uses the key password
-                - rule: '!has(self.enabled)||self.enabled||!has(self.defaultUser)||self.defaultUser==''Enabled'''
-                  message: 'enabled: false lets clients connect as default, so defaultUser must be Enabled'
-              tls:
-                type: object
-                properties:
-                  mode:
-                    type: string
-                    enum:
-                    - 'Off'
-                    - Allowed
-                    - Required
-                  certificateSecretName:
-                    type: string
-                    minLength: 1
-                    maxLength: 253
-                  issuerRef:
-                    type: object
-                    properties:
-                      name:
-                        type: string
-                        minLength: 1
-                        maxLength: 253
-                      kind:
-                        type: string
-                        minLength: 1
-                        maxLength: 63
-                      group:
-                        type: string
-                        minLength: 1
-                        maxLength: 253
-                    required:
-                    - name
-                  commonName:
-                    type: string
-                    maxLength: 64
-                  keyType:
-                    type: string
-                    enum:
-                    - RSA-2048
-                    - RSA-3072
-                    - RSA-4096
-                    - ECDSA-256
-                    - ECDSA-384
-                  clientAuthentication:
-                    type: string
-                    enum:
-                    - None
-                    - Optional
-                    - Required
-                x-kubernetes-validations:
-                - rule: has(self.mode)||(!has(self.certificateSecretName)&&!has(self.issuerRef)&&!has(self.clientAuthentication))
-                  message: tls.mode is required when any other tls field is set
-                - rule: '!has(self.certificateSecretName)||!has(self.issuerRef)'
-                  message: 'tls: certificateSecretName and issuerRef are mutually exclusive'
-                - rule: has(self.issuerRef)||(!has(self.commonName)&&!has(self.keyType))
-                  message: 'tls: commonName and keyType require issuerRef'
-              expose:
-                type: object
-                properties:
-                  type:
-                    type: string
-                    enum:
-                    - NodePort
-                    - LoadBalancer
-                    - HostPort
-                    - Gateway
-                  nodeAddress:
-                    type: string
-                    enum:
-                    - InternalIP
-                    - ExternalIP
-                  hostPort:
-                    type: integer
-                    format: int32
-                    minimum: 1024
-                    maximum: 60000
-                  gateway:
-                    type: object
-                    properties:
-                      name:
-                        type: string
-                        minLength: 1
-                        maxLength: 253
-                      domain:
-                        type: string
-                        minLength: 3
-                        maxLength: 200
-                      namespace:
-                        type: string
-                        minLength: 1
-                        maxLength: 63
-                      sectionName:
-                        type: string
-                        minLength: 1
-                        maxLength: 253
-                      port:
-                        type: integer
-                        format: int32
-                        minimum: 1
-                        maximum: 65535
-                    required:
-                    - name
-                    - domain
-                  annotations:
-                    type: object
-                    maxProperties: 100
-                    additionalProperties:
-                      type: string
-                      maxLength: 1000
-                  loadBalancerClass:
-                    type: string
-                    minLength: 1
-                    maxLength: 253
-                  sourceRanges:
-                    type: array
-                    maxItems: 100
-                    items:
-                      type: string
-                      maxLength: 50
-                required:
-                - type
-              users:
-                type: array
-                maxItems: 100
-                items:
-                  type: object
-                  properties:
-                    name:
-                      type: string
-                      maxLength: 128
-                      x-kubernetes-validations:
-                      - rule: self!='default'
-                        message: the name default is reserved, so use spec.auth to configure the default
-                          user
-                      - rule: '!self.startsWith(''redoubtuser.'')'
-                        message: the prefix redoubtuser. is reserved for RedoubtUsers
-                      - rule: self.matches('^\\S+$')
-                        message: a user name must not contain whitespace
-                    passwordSecretName:
-                      type: string
-                      minLength: 1
-                      maxLength: 253
-                    acl:
-                      type: array
-                      maxItems: 100
-                      items:
-                        type: string
-                        maxLength: 256
-                      x-kubernetes-validations:
-                      - rule: '!self.exists(rule,rule.matches(''^([<>#!]|(?i:nopass|resetpass)$)''))'
-                        message: password rules are not allowed, so use passwordSecretName
-                      - rule: '!self.exists(rule,rule.matches(''^(?i:on|off|reset)$''))'
-                        message: on, off and reset are not allowed, so remove a user from the list to
-                          disable it
-                    limits:
-                      type: object
-                      properties:
-                        connections:
-                          type: integer
-                          format: int32
-                          minimum: 1
-                        commandsPerSecond:
-                          type: integer
-                          format: int32
-                          minimum: 1
-                        cpu:
-                          x-kubernetes-int-or-string: true
-                          minimum: 1
-                          pattern: ^[1-9][0-9]{0,5}m?$
-                        bandwidth:
-                          x-kubernetes-int-or-string: true
-                          minimum: 1
-                          pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
-                  required:
-                  - name
-                  x-kubernetes-validations:
-                  - rule: has(self.passwordSecretName)||has(self.acl)&&self.acl.exists(rule,rule.startsWith('cert='))
-                    message: passwordSecretName is required unless acl has a cert= rule
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - name
-              userPolicy:
-                type: object
-                properties:
-                  namespaces:
-                    type: array
-                    maxItems: 100
-                    items:
-                      type: string
-                      maxLength: 63
-                      pattern: ^(\*|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
-                  keys:
-                    type: array
-                    maxItems: 100
-                    items:
-                      type: string
-                      maxLength: 128
-                      pattern: ^[!#-\[\]-~]+$
-                  channels:
-                    type: array
-                    maxItems: 100
-                    items:
-                      type: string
-                      maxLength: 128
-                      pattern: ^[!#-\[\]-~]+$
-                  commands:
-                    type: array
-                    maxItems: 100
-                    items:
-                      type: string
-                      maxLength: 40
-                      pattern: ^(@[a-z]+|[a-z][-a-z0-9_.]*(\|[-a-z0-9_]+)?)$
-                  deniedCommands:
-                    type: array
-                    maxItems: 32
-                    items:
-                      type: string
-                      maxLength: 40
-                      pattern: ^(@[a-z]+|[a-z][-a-z0-9_.]*(\|[-a-z0-9_]+)?)$
-                  certificateUri:
-                    type: string
-                    maxLength: 256
-                    pattern: ^[a-z]+://([-.:@_a-zA-Z0-9]+/)*\$\(NAMESPACE\)/([-.:@_a-zA-Z0-9]+/)*\$\(NAME\)$
-                  defaultLimits:
-                    type: object
-                    properties:
-                      connections:
-                        type: integer
-                        format: int32
-                        minimum: 1
-                      commandsPerSecond:
-                        type: integer
-                        format: int32
-                        minimum: 1
-                      cpu:
-                        x-kubernetes-int-or-string: true
-                        minimum: 1
-                        pattern: ^[1-9][0-9]{0,5}m?$
-                      bandwidth:
-                        x-kubernetes-int-or-string: true
-                        minimum: 1
-                        pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
-                  maxLimits:
-                    type: object
-                    properties:
-                      connections:
-                        type: integer
-                        format: int32
-                        minimum: 1
-                      commandsPerSecond:
-                        type: integer
-                        format: int32
-                        minimum: 1
-                      cpu:
-                        x-kubernetes-int-or-string: true
-                        minimum: 1
-                        pattern: ^[1-9][0-9]{0,5}m?$
-                      bandwidth:
-                        x-kubernetes-int-or-string: true
-                        minimum: 1
-                        pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
-              placement:
-                type: object
-                properties:
-                  antiAffinity:
-                    type: string
-                    enum:
-                    - Preferred
-                    - Required
-                    - None
-                  zoneKey:
-                    type: string
-                    minLength: 1
-                    maxLength: 317
-                  spread:
-                    type: object
-                    properties:
-                      nodes:
-                        type: string
-                        enum:
-                        - Required
-                        - Preferred
-                        - 'Off'
-                      zones:
-                        type: string
-                        enum:
-                        - Required
-                        - Preferred
-                        - 'Off'
-                      masters:
-                        type: string
-                        enum:
-                        - Preferred
-                        - 'Off'
-              update:
-                type: object
-                properties:
-                  maxConcurrentShards:
-                    type: integer
-                    format: int32
-                    minimum: 1
-                    maximum: 100
-                  shardsAtOnce:
-                    type: integer
-                    format: int32
-                    minimum: 1
-                    maximum: 100
-                  maxConcurrentMigrations:
-                    type: integer
-                    format: int32
-                    minimum: 1
-                    maximum: 100
-                  movesAtOnce:
-                    type: integer
-                    format: int32
-                    minimum: 1
-                    maximum: 100
-                x-kubernetes-validations:
-                - rule: '!has(self.maxConcurrentShards)||!has(self.shardsAtOnce)'
-                  message: shardsAtOnce is the deprecated name of maxConcurrentShards, so set only maxConcurrentShards
-                - rule: '!has(self.maxConcurrentMigrations)||!has(self.movesAtOnce)'
-                  message: movesAtOnce is the deprecated name of maxConcurrentMigrations, so set only
-                    maxConcurrentMigrations
-              maintenanceWindow:
-                type: object
-                properties:
-                  schedule:
-                    type: string
-                    minLength: 1
-                    maxLength: 200
-                  duration:
-                    anyOf:
-                    - type: integer
-                    - type: string
-                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
-                    x-kubernetes-int-or-string: true
-                  timeZone:
-                    type: string
-                    minLength: 1
-                    maxLength: 100
-                required:
-                - schedule
-              podTemplate:
-                type: object
-                properties:
-                  sidecars:
-                    type: array
-                    maxItems: 10
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                      required:
-                      - name
-                      properties:
-                        name:
-                          type: string
-                          maxLength: 253
-                          x-kubernetes-validations:
-                          - rule: '!self.matches(''^(server|backup)$'')'
-                            messageExpression: self + ' is reserved for the main container, so choose
-                              another name'
-                        ports:
-                          type: array
-                          maxItems: 20
-                          items:
-                            type: object
-                            x-kubernetes-preserve-unknown-fields: true
-                            properties:
-                              containerPort:
-                                type: integer
-                                x-kubernetes-validations:
-                                - rule: '!(self in [6379,6380,9121,16379,26379])'
-                                  message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
-                                    choose another port
-                  initContainers:
-                    type: array
-                    maxItems: 10
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                      required:
-                      - name
-                      properties:
-                        name:
-                          type: string
-                          maxLength: 253
-                          x-kubernetes-validations:
-                          - rule: '!self.matches(''^(server|backup)$'')'
-                            messageExpression: self + ' is reserved for the main container, so choose
-                              another name'
-                        ports:
-                          type: array
-                          maxItems: 20
-                          items:
-                            type: object
-                            x-kubernetes-preserve-unknown-fields: true
-                            properties:
-                              containerPort:
-                                type: integer
-                                x-kubernetes-validations:
-                                - rule: '!(self in [6379,6380,9121,16379,26379])'
-                                  message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
-                                    choose another port
-                  volumes:
-                    type: array
-                    maxItems: 30
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                      required:
-                      - name
-                      properties:
-                        name:
-                          type: string
-                          maxLength: 253
-                          x-kubernetes-validations:
-                          - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
-                            messageExpression: self + ' is reserved for a volume of the operator, so choose
-                              another name'
-                  volumeMounts:
-                    type: array
-                    maxItems: 30
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                      required:
-                      - mountPath
-                      properties:
-                        mountPath:
-                          type: string
-                          maxLength: 253
-                          x-kubernetes-validations:
-                          - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
-                            messageExpression: self + ' would hide files that Redoubt needs, so choose
-                              another path'
-                  env:
-                    type: array
-                    maxItems: 100
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                      required:
-                      - name
-                      properties:
-                        name:
-                          type: string
-                          maxLength: 253
-                          x-kubernetes-validations:
-                          - rule: '!self.matches(''^POD_IP$'')'
-                            messageExpression: self + ' is set by the operator, so remove the variable'
-                  securityContext:
-                    type: object
-                    x-kubernetes-preserve-unknown-fields: true
-                  containerSecurityContext:
-                    type: object
-                    x-kubernetes-preserve-unknown-fields: true
-                  labels:
-                    type: object
-                    maxProperties: 100
-                    additionalProperties:
-                      type: string
-                      maxLength: 1000
-                    x-kubernetes-validations:
-                    - rule: self.all(name,!name.startsWith('redoubt.dev/'))
-                      message: the prefix redoubt.dev/ is reserved
-                  annotations:
-                    type: object
-                    maxProperties: 100
-                    additionalProperties:
-                      type: string
-                      maxLength: 1000
-                    x-kubernetes-validations:
-                    - rule: self.all(name,!name.startsWith('redoubt.dev/'))
-                      message: the prefix redoubt.dev/ is reserved
-                  nodeSelector:
-                    type: object
-                    maxProperties: 100
-                    additionalProperties:
-                      type: string
-                      maxLength: 1000
-                  tolerations:
-                    type: array
-                    maxItems: 50
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                  affinity:
-                    type: object
-                    x-kubernetes-preserve-unknown-fields: true
-                  topologySpreadConstraints:
-                    type: array
-                    maxItems: 20
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                  imagePullSecrets:
-                    type: array
-                    maxItems: 20
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                  imagePullPolicy:
-                    type: string
-                    enum:
-                    - Always
-                    - IfNotPresent
-                    - Never
-                  priorityClassName:
-                    type: string
-                    maxLength: 253
-                  serviceAccountName:
-                    type: string
-                    maxLength: 253
-                  schedulerName:
-                    type: string
-                    maxLength: 253
-                  runtimeClassName:
-                    type: string
-                    maxLength: 253
-                  user:
-                    type: string
-                    enum:
-                    - Image
-                    - Platform
-                  terminationGracePeriodSeconds:
-                    type: integer
-                    format: int32
-                    minimum: 5
-                    maximum: 3600
-                  resources:
-                    type: object
-                    properties:
-                      requests:
-                        type: object
-                        maxProperties: 10
-                        x-kubernetes-preserve-unknown-fields: true
-                        properties:
-                          cpu:
-                            x-kubernetes-preserve-unknown-fields: true
-                            pattern: ^(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]+))?$
-                            minItems: 1
-                            maxItems: 0
-                            minProperties: 1
-                            maxProperties: 0
-                          memory:
-                            x-kubernetes-int-or-string: true
-                            x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
-                              message: must be a number. Write 1Gi or 1G instead of 1GB
-                          ephemeral-storage:
-                            x-kubernetes-int-or-string: true
-                            x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
-                              message: must be a number. Write 1Gi or 1G instead of 1GB
-                          memroy:
-                            x-kubernetes-int-or-string: true
-                          memeory:
-                            x-kubernetes-int-or-string: true
-                          memoy:
-                            x-kubernetes-int-or-string: true
-                          mem:
-                            x-kubernetes-int-or-string: true
-                          Memory:
-                            x-kubernetes-int-or-string: true
-                          cpus:
-                            x-kubernetes-int-or-string: true
-                          CPU:
-                            x-kubernetes-int-or-string: true
-                      limits:
-                        type: object
-                        maxProperties: 10
-                        x-kubernetes-preserve-unknown-fields: true
-                        properties:
-                          cpu:
-                            x-kubernetes-preserve-unknown-fields: true
-                            pattern: ^(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]+))?$
-                            minItems: 1
-                            maxItems: 0
-                            minProperties: 1
-                            maxProperties: 0
-                          memory:
-                            x-kubernetes-int-or-string: true
-                            x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
-                              message: must be a number. Write 1Gi or 1G instead of 1GB
-                          ephemeral-storage:
-                            x-kubernetes-int-or-string: true
-                            x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
-                              message: must be a number. Write 1Gi or 1G instead of 1GB
-                          memroy:
-                            x-kubernetes-int-or-string: true
-                          memeory:
-                            x-kubernetes-int-or-string: true
-                          memoy:
-                            x-kubernetes-int-or-string: true
-                          mem:
-                            x-kubernetes-int-or-string: true
-                          Memory:
-                            x-kubernetes-int-or-string: true
-                          cpus:
-                            x-kubernetes-int-or-string: true
-                          CPU:
-                            x-kubernetes-int-or-string: true
-              jobPodTemplate:
-                type: object
-                properties:
-                  sidecars:
-                    type: array
-                    maxItems: 10
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                      required:
-                      - name
-                      properties:
-                        name:
-                          type: string
-                          maxLength: 253
-                          x-kubernetes-validations:
-                          - rule: '!self.matches(''^(server|backup)$'')'
-                            messageExpression: self + ' is reserved for the main container, so choose
-                              another name'
-                        ports:
-                          type: array
-                          maxItems: 20
-                          items:
-                            type: object
-                            x-kubernetes-preserve-unknown-fields: true
-                            properties:
-                              containerPort:
-                                type: integer
-                                x-kubernetes-validations:
-                                - rule: '!(self in [6379,6380,9121,16379,26379])'
-                                  message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
-                                    choose another port
-                  initContainers:
-                    type: array
-                    maxItems: 10
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                      required:
-                      - name
-                      properties:
-                        name:
-                          type: string
-                          maxLength: 253
-                          x-kubernetes-validations:
-                          - rule: '!self.matches(''^(server|backup)$'')'
-                            messageExpression: self + ' is reserved for the main container, so choose
-                              another name'
-                        ports:
-                          type: array
-                          maxItems: 20
-                          items:
-                            type: object
-                            x-kubernetes-preserve-unknown-fields: true
-                            properties:
-                              containerPort:
-                                type: integer
-                                x-kubernetes-validations:
-                                - rule: '!(self in [6379,6380,9121,16379,26379])'
-                                  message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
-                                    choose another port
-                  volumes:
-                    type: array
-                    maxItems: 30
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                      required:
-                      - name
-                      properties:
-                        name:
-                          type: string
-                          maxLength: 253
-                          x-kubernetes-validations:
-                          - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
-                            messageExpression: self + ' is reserved for a volume of the operator, so choose
-                              another name'
-                  volumeMounts:
-                    type: array
-                    maxItems: 30
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                      required:
-                      - mountPath
-                      properties:
-                        mountPath:
-                          type: string
-                          maxLength: 253
-                          x-kubernetes-validations:
-                          - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
-                            messageExpression: self + ' would hide files that Redoubt needs, so choose
-                              another path'
-                  env:
-                    type: array
-                    maxItems: 100
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                      required:
-                      - name
-                      properties:
-                        name:
-                          type: string
-                          maxLength: 253
-                          x-kubernetes-validations:
-                          - rule: '!self.matches(''^POD_IP$'')'
-                            messageExpression: self + ' is set by the operator, so remove the variable'
-                  securityContext:
-                    type: object
-                    x-kubernetes-preserve-unknown-fields: true
-                  containerSecurityContext:
-                    type: object
-                    x-kubernetes-preserve-unknown-fields: true
-                  labels:
-                    type: object
-                    maxProperties: 100
-                    additionalProperties:
-                      type: string
-                      maxLength: 1000
-                    x-kubernetes-validations:
-                    - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                      message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are reserved
-                  annotations:
-                    type: object
-                    maxProperties: 100
-                    additionalProperties:
-                      type: string
-                      maxLength: 1000
-                    x-kubernetes-validations:
-                    - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                      message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are reserved
-                  nodeSelector:
-                    type: object
-                    maxProperties: 100
-                    additionalProperties:
-                      type: string
-                      maxLength: 1000
-                  tolerations:
-                    type: array
-                    maxItems: 50
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                  affinity:
-                    type: object
-                    x-kubernetes-preserve-unknown-fields: true
-                  topologySpreadConstraints:
-                    type: array
-                    maxItems: 20
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                  imagePullSecrets:
-                    type: array
-                    maxItems: 20
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                  imagePullPolicy:
-                    type: string
-                    enum:
-                    - Always
-                    - IfNotPresent
-                    - Never
-                  priorityClassName:
-                    type: string
-                    maxLength: 253
-                  serviceAccountName:
-                    type: string
-                    maxLength: 253
-                  schedulerName:
-                    type: string
-                    maxLength: 253
-                  runtimeClassName:
-                    type: string
-                    maxLength: 253
-                  user:
-                    type: string
-                    enum:
-                    - Image
-                    - Platform
-                  terminationGracePeriodSeconds:
-                    type: integer
-                    format: int32
-                    minimum: 5
-                    maximum: 3600
-                  resources:
-                    type: object
-                    properties:
-                      requests:
-                        type: object
-                        maxProperties: 10
-                        x-kubernetes-preserve-unknown-fields: true
-                        properties:
-                          cpu:
-                            x-kubernetes-preserve-unknown-fields: true
-                            pattern: ^(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]+))?$
-                            minItems: 1
-                            maxItems: 0
-                            minProperties: 1
-                            maxProperties: 0
-                          memory:
-                            x-kubernetes-int-or-string: true
-                            x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
-                              message: must be a number. Write 1Gi or 1G instead of 1GB
-                          ephemeral-storage:
-                            x-kubernetes-int-or-string: true
-                            x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
-                              message: must be a number. Write 1Gi or 1G instead of 1GB
-                      limits:
-                        type: object
-                        maxProperties: 10
-                        x-kubernetes-preserve-unknown-fields: true
-                        properties:
-                          cpu:
-                            x-kubernetes-preserve-unknown-fields: true
-                            pattern: ^(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]+))?$
-                            minItems: 1
-                            maxItems: 0
-                            minProperties: 1
-                            maxProperties: 0
-                          memory:
-                            x-kubernetes-int-or-string: true
-                            x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
-                              message: must be a number. Write 1Gi or 1G instead of 1GB
-                          ephemeral-storage:
-                            x-kubernetes-int-or-string: true
-                            x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
-                              message: must be a number. Write 1Gi or 1G instead of 1GB
-              objectMetadata:
-                type: object
-                properties:
-                  services:
-                    type: object
-                    properties:
-                      labels:
-                        type: object
-                        maxProperties: 100
-                        additionalProperties:
-                          type: string
-                          maxLength: 63
-                        x-kubernetes-validations:
-                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
-                            reserved
-                      annotations:
-                        type: object
-                        maxProperties: 100
-                        additionalProperties:
-                          type: string
-                          maxLength: 1000
-                        x-kubernetes-validations:
-                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
-                            reserved
-                  persistentVolumeClaims:
-                    type: object
-                    properties:
-                      labels:
-                        type: object
-                        maxProperties: 100
-                        additionalProperties:
-                          type: string
-                          maxLength: 63
-                        x-kubernetes-validations:
-                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
-                            reserved
-                      annotations:
-                        type: object
-                        maxProperties: 100
-                        additionalProperties:
-                          type: string
-                          maxLength: 1000
-                        x-kubernetes-validations:
-                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
-                            reserved
-                  secrets:
-                    type: object
-                    properties:
-                      labels:
-                        type: object
-                        maxProperties: 100
-                        additionalProperties:
-                          type: string
-                          maxLength: 63
-                        x-kubernetes-validations:
-                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
-                            reserved
-                      annotations:
-                        type: object
-                        maxProperties: 100
-                        additionalProperties:
-                          type: string
-                          maxLength: 1000
-                        x-kubernetes-validations:
-                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
-                            reserved
-              network:
-                type: object
-                properties:
-                  ipFamilyPolicy:
-                    type: string
-                    enum:
-                    - SingleStack
-                    - PreferDualStack
-                    - RequireDualStack
-                  ipFamilies:
-                    type: array
-                    maxItems: 2
-                    items:
-                      type: string
-                      maxLength: 4
-                      enum:
-                      - IPv4
-                      - IPv6
-                  appProtocol:
-                    type: string
-                    minLength: 1
-                    maxLength: 253
-                  clusterDomain:
-                    type: string
-                    maxLength: 128
-                    x-kubernetes-validations:
-                    - rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
-                      message: expected a domain such as cluster.local
-              monitor:
-                type: object
-                properties:
-                  intervalSeconds:
-                    type: integer
-                    format: int32
-                    minimum: 1
-                    maximum: 300
-              bootstrap:
-                type: object
-                properties:
-                  backup:
-                    type: object
-                    properties:
-                      name:
-                        type: string
-                        minLength: 1
-                        maxLength: 200
-                      time:
-                        type: string
-                        minLength: 1
-                        maxLength: 64
-                      source:
-                        type: string
-                        minLength: 1
-                        maxLength: 200
-                      store:
-                        type: object
-                        properties:
-                          s3:
-                            type: object
-                            properties:
-                              bucket:
-                                type: string
-                                minLength: 1
-                                maxLength: 255
-                              credentialsSecretName:
-                                type: string
-                                minLength: 1
-                                maxLength: 253
-                              role:
-                                type: object
-                                properties:
-                                  arn:
-                                    type: string
-                                    minLength: 1
-                                    maxLength: 500
-                                  serviceAccountName:
-                                    type: string
-                                    minLength: 1
-                                    maxLength: 253
-                                  tokenEndpoint:
-                                    type: string
-                                    minLength: 1
-                                    maxLength: 500
-                                required:
-                                - arn
-                                - serviceAccountName
-                              workloadIdentity:
-                                type: object
-                                properties:
-                                  serviceAccountName:
-                                    type: string
-                                    minLength: 1
-                                    maxLength: 253
-                                required:
-                                - serviceAccountName
-                              prefix:
-                                type: string
-                                minLength: 1
-                                maxLength: 500
-                              endpoint:
-                                type: string
-                                minLength: 1
-                                maxLength: 500
-                              region:
-                                type: string
-                                minLength: 1
-                                maxLength: 100
-                              virtualHosted:
-                                type: boolean
-                              caSecretName:
-                                type: string
-                                minLength: 1
-                                maxLength: 253
-                              authoritiesSecretName:
-                                type: string
-                                minLength: 1
-                                maxLength: 253
-                            required:
-                            - bucket
-                            x-kubernetes-validations:
-                            - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
-                              message: authoritiesSecretName is the deprecated name of caSecretName, so
-                                set only caSecretName
-                          gcs:
-                            type: object
-                            properties:
-                              bucket:
-                                type: string
-                                minLength: 1
-                                maxLength: 255
-                              credentialsSecretName:
-                                type: string
-                                minLength: 1
-                                maxLength: 253
-                              workloadIdentity:
-                                type: object
-                                properties:
-                                  serviceAccountName:
-                                    type: string
-                                    minLength: 1
-                                    maxLength: 253
-                                required:
-                                - serviceAccountName
-                              prefix:
-                                type: string
-                                minLength: 1
-                                maxLength: 500
-                              endpoint:
-                                type: string
-                                minLength: 1
-                                maxLength: 500
-                              caSecretName:
-                                type: string
-                                minLength: 1
-                                maxLength: 253
-                              authoritiesSecretName:
-                                type: string
-                                minLength: 1
-                                maxLength: 253
-                            required:
-                            - bucket
-                            x-kubernetes-validations:
-                            - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
-                              message: authoritiesSecretName is the deprecated name of caSecretName, so
-                                set only caSecretName
-                          azure:
-                            type: object
-                            properties:
-                              container:
-                                type: string
-                                minLength: 1
-                                maxLength: 255
-                              credentialsSecretName:
-                                type: string
-                                minLength: 1
-                                maxLength: 253
-                              workloadIdentity:
-                                type: object
-                                properties:
-                                  serviceAccountName:
-                                    type: string
-                                    minLength: 1
-                                    maxLength: 253
-                                  storageAccount:
-                                    type: string
-                                    minLength: 1
-                                    maxLength: 63
-                                required:
-                                - serviceAccountName
-                                - storageAccount
-                              prefix:
-                                type: string
-                                minLength: 1
-                                maxLength: 500
-                              endpoint:
-                                type: string
-                                minLength: 1
-                                maxLength: 500
-                              caSecretName:
-                                type: string
-                                minLength: 1
-                                maxLength: 253
-                              authoritiesSecretName:
-                                type: string
-                                minLength: 1
-                                maxLength: 253
-                            required:
-                            - container
-                            x-kubernetes-validations:
-                            - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
-                              message: authoritiesSecretName is the deprecated name of caSecretName, so
-                                set only caSecretName
-                          claimName:
-                            type: string
-                            minLength: 1
-                            maxLength: 253
-                        x-kubernetes-validations:
-                        - rule: '[has(self.s3),has(self.gcs),has(self.azure),has(self.claimName)].filter(one,one).size()==1'
-                          message: 'store: expected one of s3, gcs, azure and claimName'
-                        - rule: '!has(self.s3)||[has(self.s3.credentialsSecretName),has(self.s3.role),has(self.s3.workloadIdentity)].filter(one,one).size()==1'
-                          message: 'store.s3: expected one of credentialsSecretName, role and workloadIdentity'
-                        - rule: '!has(self.gcs)||[has(self.gcs.credentialsSecretName),has(self.gcs.workloadIdentity)].filter(one,one).size()==1'
-                          message: 'store.gcs: expected one of credentialsSecretName and workloadIdentity'
-                        - rule: '!has(self.azure)||[has(self.azure.credentialsSecretName),has(self.azure.workloadIdentity)].filter(one,one).size()==1'
-                          message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
-                      encryptionSecretName:
-                        type: string
-                        minLength: 1
-                        maxLength: 253
-                    required:
-                    - store
-                    x-kubernetes-validations:
-                    - rule: has(self.name)||has(self.time)
-                      message: 'bootstrap.backup: expected a name, a time or both'
-                  replicaOf:
-                    type: object
-                    properties:
-                      addresses:
-                        type: array
-                        maxItems: 20
-                        items:
-                          type: string
-                          maxLength: 300
-                      masterName:
-                        type: string
-                        minLength: 1
-                        maxLength: 200
-                      username:
-                        type: string
-                        minLength: 1
-                        maxLength: 200
-                      passwordSecretName:
-                        type: string
-                        minLength: 1
-                        maxLength: 253
-                      databases:
-                        type: array
-                        maxItems: 100
-                        items:
-                          type: integer
-                          format: int32
-                          minimum: 0
-                      tls:
-                        type: object
-                        properties:
-                          caSecretName:
-                            type: string
-                            minLength: 1
-                            maxLength: 253
-                          authoritiesSecretName:
-                            type: string
-                            minLength: 1
-                            maxLength: 253
-                          certificateSecretName:
-                            type: string
-                            minLength: 1
-                            maxLength: 253
-                        x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
-                          message: authoritiesSecretName is the deprecated name of caSecretName, so set
-                            only caSecretName
-                    required:
-                    - addresses
-                x-kubernetes-validations:
-                - rule: '!has(self.backup)||!has(self.replicaOf)'
-                  message: 'bootstrap: expected one of backup and replicaOf'
-              archive:
-                type: object
-                properties:
-                  store:
-                    type: object
-                    properties:
-                      s3:
-                        type: object
-                        properties:
-                          bucket:
-                            type: string
-                            minLength: 1
-                            maxLength: 255
-                          credentialsSecretName:
-                            type: string
-                            minLength: 1
-                            maxLength: 253
-                          role:
-                            type: object
-                            properties:
-                              arn:
-                                type: string
-                                minLength: 1
-                                maxLength: 500
-                              serviceAccountName:
-                                type: string
-                                minLength: 1
-                                maxLength: 253
-                              tokenEndpoint:
-                                type: string
-                                minLength: 1
-                                maxLength: 500
-                            required:
-                            - arn
-                            - serviceAccountName
-                          workloadIdentity:
-                            type: object
-                            properties:
-                              serviceAccountName:
-                                type: string
-                                minLength: 1
-                                maxLength: 253
-                            required:
-                            - serviceAccountName
-                          prefix:
-                            type: string
-                            minLength: 1
-                            maxLength: 500
-                          endpoint:
-                            type: string
-                            minLength: 1
-                            maxLength: 500
-                          region:
-                            type: string
-                            minLength: 1
-                            maxLength: 100
-                          virtualHosted:
-                            type: boolean
-                          caSecretName:
-                            type: string
-                            minLength: 1
-                            maxLength: 253
-                          authoritiesSecretName:
-                            type: string
-                            minLength: 1
-                            maxLength: 253
-                        required:
-                        - bucket
-                        x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
-                          message: authoritiesSecretName is the deprecated name of caSecretName, so set
-                            only caSecretName
-                      gcs:
-                        type: object
-                        properties:
-                          bucket:
-                            type: string
-                            minLength: 1
-                            maxLength: 255
-                          credentialsSecretName:
-                            type: string
-                            minLength: 1
-                            maxLength: 253
-                          workloadIdentity:
-                            type: object
-                            properties:
-                              serviceAccountName:
-                                type: string
-                                minLength: 1
-                                maxLength: 253
-                            required:
-                            - serviceAccountName
-                          prefix:
-                            type: string
-                            minLength: 1
-                            maxLength: 500
-                          endpoint:
-                            type: string
-                            minLength: 1
-                            maxLength: 500
-                          caSecretName:
-                            type: string
-                            minLength: 1
-                            maxLength: 253
-                          authoritiesSecretName:
-                            type: string
-                            minLength: 1
-                            maxLength: 253
-                        required:
-                        - bucket
-                        x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
-                          message: authoritiesSecretName is the deprecated name of caSecretName, so set
-                            only caSecretName
-                      azure:
-                        type: object
-                        properties:
-                          container:
-                            type: string
-                            minLength: 1
-                            maxLength: 255
-                          credentialsSecretName:
-                            type: string
-                            minLength: 1
-                            maxLength: 253
-                          workloadIdentity:
-                            type: object
-                            properties:
-                              serviceAccountName:
-                                type: string
-                                minLength: 1
-                                maxLength: 253
-                              storageAccount:
-                                type: string
-                                minLength: 1
-                                maxLength: 63
-                            required:
-                            - serviceAccountName
-                            - storageAccount
-                          prefix:
-                            type: string
-                            minLength: 1
-                            maxLength: 500
-                          endpoint:
-                            type: string
-                            minLength: 1
-                            maxLength: 500
-                          caSecretName:
-                            type: string
-                            minLength: 1
-                            maxLength: 253
-                          authoritiesSecretName:
-                            type: string
-                            minLength: 1
-                            maxLength: 253
-                        required:
-                        - container
-                        x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
-                          message: authoritiesSecretName is the deprecated name of caSecretName, so set
-                            only caSecretName
-                      claimName:
-                        type: string
-                        minLength: 1
-                        maxLength: 253
-                    x-kubernetes-validations:
-                    - rule: '[has(self.s3),has(self.gcs),has(self.azure),has(self.claimName)].filter(one,one).size()==1'
-                      message: 'store: expected one of s3, gcs, azure and claimName'
-                    - rule: '!has(self.s3)||[has(self.s3.credentialsSecretName),has(self.s3.role),has(self.s3.workloadIdentity)].filter(one,one).size()==1'
-                      message: 'store.s3: expected one of credentialsSecretName, role and workloadIdentity'
-                    - rule: '!has(self.gcs)||[has(self.gcs.credentialsSecretName),has(self.gcs.workloadIdentity)].filter(one,one).size()==1'
-                      message: 'store.gcs: expected one of credentialsSecretName and workloadIdentity'
-                    - rule: '!has(self.azure)||[has(self.azure.credentialsSecretName),has(self.azure.workloadIdentity)].filter(one,one).size()==1'
-                      message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
-                  encryptionSecretName:
-                    type: string
-                    minLength: 1
-                    maxLength: 253
-                  uploadInterval:
-                    anyOf:
-                    - type: integer
-                    - type: string
-                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
-                    x-kubernetes-int-or-string: true
-                  every:
-                    anyOf:
-                    - type: integer
-                    - type: string
-                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
-                    x-kubernetes-int-or-string: true
-                  baseBackupInterval:
-                    anyOf:
-                    - type: integer
-                    - type: string
-                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
-                    x-kubernetes-int-or-string: true
-                  anew:
-                    anyOf:
-                    - type: integer
-                    - type: string
-                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
-                    x-kubernetes-int-or-string: true
-                  keep:
-                    type: integer
-                    format: int32
-                    minimum: 1
-                    maximum: 1000
-                  retention:
-                    anyOf:
-                    - type: integer
-                    - type: string
-                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
-                    x-kubernetes-int-or-string: true
-                  pruneUnidentified:
-                    type: boolean
-                required:
-                - store
-                x-kubernetes-validations:
-                - rule: '!has(self.uploadInterval)||!has(self.every)'
-                  message: every is the deprecated name of uploadInterval, so set only uploadInterval
-                - rule: '!has(self.baseBackupInterval)||!has(self.anew)'
-                  message: anew is the deprecated name of baseBackupInterval, so set only baseBackupInterval
-              sites:
-                type: object
-                properties:
-                  self:
-                    type: string
-                    maxLength: 63
-                  primary:
-                    type: string
-                    maxLength: 63
-                  members:
-                    type: array
-                    maxItems: 5
-                    items:
-                      type: object
-                      properties:
-                        name:
-                          type: string
-                          maxLength: 63
-                        addresses:
-                          type: array
-                          maxItems: 20
-                          items:
-                            type: string
-                            maxLength: 300
-                      required:
-                      - name
-                      - addresses
-                    x-kubernetes-list-type: map
-                    x-kubernetes-list-map-keys:
-                    - name
-                  passwordSecretName:
-                    type: string
-                    minLength: 1
-                    maxLength: 253
-                  caSecretName:
-                    type: string
-                    minLength: 1
-                    maxLength: 253
-                  compression:
-                    type: boolean
-                required:
-                - self
-                - primary
-                - members
-                - passwordSecretName
-                x-kubernetes-validations:
-                - rule: '[self.self,self.primary].all(n,self.members.exists(m,m.name==n))'
-                  message: self and primary must be names in members
-                - rule: self.self==oldSelf.self
-                  message: sites.self cannot change
-            x-kubernetes-validations:
-            - rule: has(self.storage)||!has(oldSelf.storage)
-              message: storage cannot be removed from an existing cluster
-            - rule: has(self.bootstrap)==has(oldSelf.bootstrap)&&(!has(self.bootstrap)||self.bootstrap==oldSelf.bootstrap)
-              message: bootstrap is immutable, so create a new cluster to use other initial data
-            - rule: '!has(self.memory)||!has(self.memory.percentOfLimit)||(has(self.resources)&&has(self.resources.limits)&&has(self.resources.limits.memory))||(has(self.podTemplate)&&has(self.podTemplate.resources)&&has(self.podTemplate.resources.limits)&&has(self.podTemplate.resources.limits.memory))'
-              message: memory.percentOfLimit requires resources.limits.memory
-            - rule: '!has(self.tls)||!has(self.tls.mode)||self.tls.mode==''Off''||![''tls-auth-clients'',''tls-ca-cert-dir'',''tls-ca-cert-file'',''tls-cert-file'',''tls-client-cert-file'',''tls-client-key-file'',''tls-client-key-file-pass'',''tls-key-file'',''tls-key-file-pass''].exists(name,dyn(self).?config[?name].hasValue())'
-              message: while TLS is enabled, config must not set tls-auth-clients, tls-ca-cert-dir, tls-ca-cert-file,
-                tls-cert-file, tls-client-cert-file, tls-client-key-file, tls-client-key-file-pass, tls-key-file,
-                tls-key-file-pass
-            - rule: '!has(self.topology)||self.topology!=''Replicated''||!has(self.shards)||self.shards==1'
-              message: the Replicated topology has one shard, so remove shards or set topology to Cluster
-            - rule: '!has(self.expose)||(self.expose.type==''HostPort'')==has(self.expose.hostPort)'
-              message: expose.hostPort is required with type HostPort and not allowed with other types
-            - rule: '!has(self.expose)||(self.expose.type==''Gateway'')==has(self.expose.gateway)'
-              message: expose.gateway is required with type Gateway and not allowed with other types
-            - rule: '!has(self.expose)||self.expose.type!=''Gateway''||(has(self.tls)&&has(self.tls.mode)&&self.tls.mode!=''Off'')'
-              message: type Gateway routes by TLS hostname and requires tls.mode Allowed or Required
-            - rule: '!has(self.expose)||self.expose.type!=''HostPort''||!has(self.topology)||self.topology!=''Replicated'''
-              message: type HostPort is not supported in the Replicated topology
-            - rule: '[''aclfile'',''appendfsync'',''appendonly'',''await-role'',''bind'',''bind-source-addr'',''cluster-allow-replica-migration'',''cluster-announce-bus-port'',''cluster-announce-hostname'',''cluster-announce-ip'',''cluster-announce-port'',''cluster-announce-tls-port'',''cluster-config-file'',''cluster-enabled'',''cluster-node-timeout'',''cluster-port'',''cluster-replica-no-failover'',''cluster-replica-validity-factor'',''cluster-slave-no-failover'',''cluster-slave-validity-factor'',''daemonize'',''dir'',''include'',''masterauth'',''masterauth-file'',''masteruser'',''maxmemory'',''maxmemory-policy'',''metrics-port'',''pidfile'',''port'',''protected-mode'',''repl-backlog-ttl'',''repl-diskless-sync-delay'',''replica-announce-ip'',''replica-announce-port'',''replicaof'',''requirepass'',''requirepass-file'',''slaveof'',''unixsocket'',''user''].filter(name,dyn(self).?config[?name].hasValue()).size()==0'
-              message: a directive is managed by the operator and cannot be set in config
-              fieldPath: .config
-              messageExpression: '[''aclfile'', ''appendfsync'', ''appendonly'', ''await-role'', ''bind'',
-                ''bind-source-addr'', ''cluster-allow-replica-migration'', ''cluster-announce-bus-port'',
-                ''cluster-announce-hostname'', ''cluster-announce-ip'', ''cluster-announce-port'', ''cluster-announce-tls-port'',
-                ''cluster-config-file'', ''cluster-enabled'', ''cluster-node-timeout'', ''cluster-port'',
-                ''cluster-replica-no-failover'', ''cluster-replica-validity-factor'', ''cluster-slave-no-failover'',
-                ''cluster-slave-validity-factor'', ''daemonize'', ''dir'', ''include'', ''masterauth'',
-                ''masterauth-file'', ''masteruser'', ''maxmemory'', ''maxmemory-policy'', ''metrics-port'',
-                ''pidfile'', ''port'', ''protected-mode'', ''repl-backlog-ttl'', ''repl-diskless-sync-delay'',
-                ''replica-announce-ip'', ''replica-announce-port'', ''replicaof'', ''requirepass'', ''requirepass-file'',
-                ''slaveof'', ''unixsocket'', ''user''].filter(name, dyn(self).?config[?name].hasValue())[0]
-                + '' is managed by the operator and cannot be set in config'''
-            - rule: '!has(self.durability)||has(self.durability.mode)||!(has(self.durability.replicas)||has(self.durability.whenUnavailable)||has(self.durability.fsync))'
-              message: durability.mode is required with other durability settings
-            - rule: self.?durability.?mode.orValue('')!='Synchronous'||self.durability.?replicas.orValue(1)
-                <= self.?replicasPerShard.orValue(1)
-              message: durability.replicas must not exceed replicasPerShard
-            - rule: self.?durability.?mode.orValue('')!='Synchronous'||!self.durability.?fsync.orValue(false)||(has(self.storage)&&self.?persistence.?mode.orValue('')=='aof'&&self.?persistence.?fsync.orValue('')=='always')
-              message: durability.fsync requires storage, persistence.mode aof and persistence.fsync always
-            - rule: self.?durability.?mode.orValue('')!='Synchronous'||!['replica-read-only','slave-read-only'].exists(name,dyn(self).?config[?name].hasValue())
-              message: durability.mode Synchronous does not allow replica-read-only in config
-          status:
-            type: object
-            default:
-              observedGeneration: -1
-            properties:
-              observedGeneration:
-                type: integer
-                format: int64
-              phase:
-                type: string
-              message:
-                type: string
-              topology:
-                type: string
-              currentShards:
-                type: integer
-              targetShards:
-                type: integer
-              moves:
-                type: array
-                items:
-                  type: object
-                  properties:
-                    from:
-                      type: integer
-                    to:
-                      type: integer
-                    slots:
-                      type: string
-                    count:
-                      type: integer
-                    keys:
-                      type: integer
-                    state:
-                      type: string
-                    failures:
-                      type: integer
-                    message:
-                      type: string
-                    retryAt:
-                      type: string
-              restore:
-                type: object
-                properties:
-                  phase:
-                    type: string
-                  attempts:
-                    type: integer
-                  reason:
-                    type: string
-                  message:
-                    type: string
-                  startedAt:
-                    type: string
-                  finishedAt:
-                    type: string
-                  retryAt:
-                    type: string
-              archive:
-                type: object
-                properties:
-                  phase:
-                    type: string
-                  attempts:
-                    type: integer
-                  reason:
-                    type: string
-                  message:
-                    type: string
-                  startedAt:
-                    type: string
-                  finishedAt:
-                    type: string
-                  retryAt:
-                    type: string
-                  warning:
-                    type: string
-              archivedUntil:
-                type: string
-              recoverable:
-                type: object
-                properties:
-                  source:
-                    type: string
-                  store:
-                    type: string
-                  ranges:
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        from:
-                          type: string
-                        until:
-                          type: string
-                  gaps:
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        from:
-                          type: string
-                        until:
-                          type: string
-                  unidentifiedUntil:
-                    type: string
-              openSlots:
-                type: array
-                items:
-                  type: object
-                  properties:
-                    pod:
-                      type: string
-                    slot:
-                      type: integer
-                    since:
-                      type: string
-              lastRebalance:
-                type: object
-                properties:
-                  request:
-                    type: string
-                  result:
-                    type: string
-                  message:
-                    type: string
-                  at:
-                    type: string
-              autoscaling:
-                type: object
-                properties:
-                  shards:
-                    type: integer
-                  memory:
-                    type: string
-                  message:
-                    type: string
-                  changedAt:
-                    type: string
-                  calmSince:
-                    type: string
-                  askedFor:
-                    type: string
-              sites:
-                type: object
-                properties:
-                  role:
-                    type: string
-                  primary:
-                    type: string
-                  epoch:
-                    type: integer
-                  link:
-                    type: string
-                  lagSeconds:
-                    type: integer
-                  shards:
-                    type: array
-                    items:
-                      type: object
-                      properties:
-                        shard:
-                          type: integer
-                        link:
-                          type: string
-                        lagSeconds:
-                          type: integer
-                        completeUntil:
-                          type: string
-                  lastPromotion:
-                    type: object
-                    properties:
-                      request:
-                        type: string
-                      result:
-                        type: string
-                      message:
-                        type: string
-                      at:
-                        type: string
-                  lastResync:
-                    type: object
-                    properties:
-                      request:
-                        type: string
-                      result:
-                        type: string
-                      message:
-                        type: string
-                      at:
-                        type: string
-              externalAddress:
-                type: string
-              selector:
-                type: string
-              members:
-                type: string
-              slots:
-                type: integer
-              memory:
-                type: string
-              figuresChangedAt:
-                type: string
-              conditions:
-                type: array
-                items:
-                  type: object
-                  required:
-                  - type
-                  - status
-                  - lastTransitionTime
-                  - reason
-                  - message
-                  properties:
-                    type:
-                      type: string
-                    status:
-                      type: string
-                      enum:
-                      - 'True'
-                      - 'False'
-                      - Unknown
-                    reason:
-                      type: string
-                    message:
-                      type: string
-                    observedGeneration:
-                      type: integer
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                x-kubernetes-list-type: map
-                x-kubernetes-list-map-keys:
-                - type
-              shards:
-                type: array
-                items:
-                  type: object
-                  properties:
-                    shard:
-                      type: integer
-                    state:
-                      type: string
-                    slots:
-                      type: string
-                    master:
-                      type: string
-                    durability:
-                      type: string
-                    dataLost:
-                      type: boolean
-                    members:
-                      type: array
-                      items:
-                        type: object
-                        properties:
-                          pod:
-                            type: string
-                          state:
-                            type: string
-                          role:
-                            type: string
-                          node:
-                            type: string
-                          nodeId:
-                            type: string
-                          restarts:
-                            type: integer
-                          memory:
-                            type: integer
-                          memoryUsed:
-                            type: string
-                          hitRate:
-                            type: integer
-                          evictedPerSecond:
-                            type: integer
-                          keys:
-                            type: integer
-                          indexedPercent:
-                            type: integer
-                          resumedEmpty:
-                            type: boolean
-                          divergedCopy:
-                            type: string
-              blockers:
-                type: array
-                items:
-                  type: object
-                  properties:
-                    reason:
-                      type: string
-                    evidence:
-                      type: string
-                    hint:
-                      type: string
-                    shard:
-                      type: integer
-              auth:
-                type: object
-                properties:
-                  secretName:
-                    type: string
-                  resourceVersion:
-                    type: string
-                  previousValidUntil:
-                    type: string
-                  nextChangeAt:
-                    type: string
-              users:
-                type: array
-                items:
-                  type: object
-                  properties:
-                    name:
-                      type: string
-                    secretName:
-                      type: string
-                    resourceVersion:
-                      type: string
-              originalDirectives:
-                type: object
-                additionalProperties:
-                  type: string
-              unknownDirectives:
-                type: array
-                items:
-                  type: string
-              refusedDirectives:
-                type: array
-                items:
-                  type: object
-                  properties:
-                    directive:
-                      type: string
-                    value:
-                      type: string
-                    message:
-                      type: string
-              notes:
-                type: array
-                items:
-                  type: string
-              warnings:
-                type: array
-                items:
-                  type: string
-              lastValidSpec:
-                type: string
-              lastWorkingSpec:
-                type: string
-              pausedUpdate:
-                type: object
-                properties:
-                  revision:
-                    type: string
-                  message:
-                    type: string
-                  since:
-                    type: string
-                  retryAt:
-                    type: string
-              replacedVolumes:
-                type: array
-                items:
-                  type: object
-                  properties:
-                    claim:
-                      type: string
-                    shard:
-                      type: integer
-                    reason:
-                      type: string
-                    at:
-                      type: string
-              maintenance:
-                type: object
-                properties:
-                  nextWindowAt:
-                    type: string
-                  message:
-                    type: string
-                  updating:
-                    type: boolean
-              lastFailover:
-                type: object
-                properties:
-                  shard:
-                    type: integer
-                  at:
-                    type: string
-                  from:
-                    type: string
-                  to:
-                    type: string
-                  unavailableSeconds:
-                    type: string
-              lastSwitchover:
-                type: object
-                properties:
-                  request:
-                    type: string
-                  result:
-                    type: string
-                  message:
-                    type: string
-                  at:
-                    type: string
-                  shard:
-                    type: integer
-                  from:
-                    type: string
-                  to:
-                    type: string
-              lastDataLossOverride:
-                type: object
-                properties:
-                  request:
-                    type: string
-                  result:
-                    type: string
-                  message:
-                    type: string
-                  at:
-                    type: string
-                  shard:
-                    type: integer
-  - name: v1beta1
-    served: true
-    storage: false
-    additionalPrinterColumns:
-    - name: Ready
-      type: string
-      jsonPath: .status.conditions[?(@.type=="Ready")].status
       description: Whether all slots are served and all replicas are in sync
     - name: Shards
       type: integer
@@ -2444,60 +76,69 @@ spec:
         required:
         - spec
         x-kubernetes-validations:
-        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?resources.?requests[?n].hasValue())
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?resources.?requests[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.requests
-        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?resources.?requests[?n]
-            in [optional.none(),dyn(oldSelf.spec).?resources.?requests[?n]])'
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?resources.?requests[?n]
+            in [optional.none(), dyn(oldSelf.spec).?resources.?requests[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.requests
-        - rule: has(self.status)||type(dyn(self.spec).?resources.?requests.?memory.orValue(0))!=string||!self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
+        - rule: has(self.status) || type(dyn(self.spec).?resources.?requests.?memory.orValue(0)) != string
+            || !self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.requests
-        - rule: type(dyn(self.spec).?resources.?requests.?memory.orValue(0))!=string||!self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?resources.?requests.?memory
-            in [dyn(oldSelf.spec).?resources.?requests.?memory]
+        - rule: type(dyn(self.spec).?resources.?requests.?memory.orValue(0)) != string || !self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
+            || dyn(self.spec).?resources.?requests.?memory in [dyn(oldSelf.spec).?resources.?requests.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.requests
-        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?resources.?limits[?n].hasValue())
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?resources.?limits[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.limits
-        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?resources.?limits[?n]
-            in [optional.none(),dyn(oldSelf.spec).?resources.?limits[?n]])'
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?resources.?limits[?n]
+            in [optional.none(), dyn(oldSelf.spec).?resources.?limits[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.resources.limits
-        - rule: has(self.status)||type(dyn(self.spec).?resources.?limits.?memory.orValue(0))!=string||!self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+        - rule: has(self.status) || type(dyn(self.spec).?resources.?limits.?memory.orValue(0)) != string
+            || !self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.limits
-        - rule: type(dyn(self.spec).?resources.?limits.?memory.orValue(0))!=string||!self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?resources.?limits.?memory
-            in [dyn(oldSelf.spec).?resources.?limits.?memory]
+        - rule: type(dyn(self.spec).?resources.?limits.?memory.orValue(0)) != string || !self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+            || dyn(self.spec).?resources.?limits.?memory in [dyn(oldSelf.spec).?resources.?limits.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.resources.limits
-        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?podTemplate.?resources.?requests[?n].hasValue())
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?podTemplate.?resources.?requests[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?podTemplate.?resources.?requests[?n]
-            in [optional.none(),dyn(oldSelf.spec).?podTemplate.?resources.?requests[?n]])'
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?podTemplate.?resources.?requests[?n]
+            in [optional.none(), dyn(oldSelf.spec).?podTemplate.?resources.?requests[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: has(self.status)||type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$')
+        - rule: has(self.status) || type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0))
+            != string || !self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?podTemplate.?resources.?requests.?memory
+        - rule: type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0)) != string ||
+            !self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$') || dyn(self.spec).?podTemplate.?resources.?requests.?memory
             in [dyn(oldSelf.spec).?podTemplate.?resources.?requests.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.requests
-        - rule: has(self.status)||['memroy','memeory','memoy','mem','Memory','cpus','CPU'].all(n,!dyn(self.spec).?podTemplate.?resources.?limits[?n].hasValue())
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?podTemplate.?resources.?limits[?n].hasValue())
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: '[''memroy'',''memeory'',''memoy'',''mem'',''Memory'',''cpus'',''CPU''].all(n,dyn(self.spec).?podTemplate.?resources.?limits[?n]
-            in [optional.none(),dyn(oldSelf.spec).?podTemplate.?resources.?limits[?n]])'
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?podTemplate.?resources.?limits[?n]
+            in [optional.none(), dyn(oldSelf.spec).?podTemplate.?resources.?limits[?n]])'
           message: a resource name is misspelled. Write memory or cpu
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: has(self.status)||type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+        - rule: has(self.status) || type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0))
+            != string || !self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.limits
-        - rule: type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0))!=string||!self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')||dyn(self.spec).?podTemplate.?resources.?limits.?memory
-            in [dyn(oldSelf.spec).?podTemplate.?resources.?limits.?memory]
+        - rule: type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0)) != string || !self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+            || dyn(self.spec).?podTemplate.?resources.?limits.?memory in [dyn(oldSelf.spec).?podTemplate.?resources.?limits.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.limits
         properties:
@@ -2576,14 +217,14 @@ spec:
                       min:
                         type: string
                         x-kubernetes-validations:
-                        - rule: isQuantity(self)&&self.matches('^[0-9.]')
+                        - rule: isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
                         description: Lower bound of the memory limit.
                       max:
                         type: string
                         x-kubernetes-validations:
-                        - rule: isQuantity(self)&&self.matches('^[0-9.]')
+                        - rule: isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
                         description: Upper bound of the memory limit.
@@ -2646,7 +287,7 @@ spec:
                     x-kubernetes-int-or-string: true
                     description: 'Deprecated: use `scaleDownDelay`.'
                 x-kubernetes-validations:
-                - rule: '!has(self.scaleDownDelay)||!has(self.calmFor)'
+                - rule: '!has(self.scaleDownDelay) || !has(self.calmFor)'
                   message: calmFor is the deprecated name of scaleDownDelay, so set only scaleDownDelay
                 description: Autoscaling of the memory limit and the shard count. Set `memory`, `shards`
                   or both.
@@ -2690,7 +331,7 @@ spec:
               maxReplicaLag:
                 type: string
                 x-kubernetes-validations:
-                - rule: isQuantity(self)&&self.matches('^[0-9.]')
+                - rule: isQuantity(self) && self.matches('^[0-9.]')
                   message: must be a number. Write 1Gi or 1G instead of 1GB
                 maxLength: 32
                 description: Maximum replication lag in bytes, such as `16Mi`, for a replica to receive
@@ -2722,35 +363,35 @@ spec:
                         x-kubernetes-int-or-string: true
                         description: Memory, such as `512Mi`.
                         x-kubernetes-validations:
-                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
+                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
                         description: Local ephemeral storage, such as `1Gi`.
                         x-kubernetes-validations:
-                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
+                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
-                        description: A typo.
+                        description: Misspelled name.
                       memeory:
                         x-kubernetes-int-or-string: true
-                        description: A typo.
+                        description: Misspelled name.
                       memoy:
                         x-kubernetes-int-or-string: true
-                        description: A typo.
+                        description: Misspelled name.
                       mem:
                         x-kubernetes-int-or-string: true
-                        description: A typo.
+                        description: Misspelled name.
                       Memory:
                         x-kubernetes-int-or-string: true
-                        description: A typo.
+                        description: Misspelled name.
                       cpus:
                         x-kubernetes-int-or-string: true
-                        description: A typo.
+                        description: Misspelled name.
                       CPU:
                         x-kubernetes-int-or-string: true
-                        description: A typo.
+                        description: Misspelled name.
                     description: CPU and memory requests.
                   limits:
                     type: object
@@ -2769,35 +410,35 @@ spec:
                         x-kubernetes-int-or-string: true
                         description: Memory, such as `512Mi`.
                         x-kubernetes-validations:
-                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
+                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
                         description: Local ephemeral storage, such as `1Gi`.
                         x-kubernetes-validations:
-                        - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
+                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
-                        description: A typo.
+                        description: Misspelled name.
                       memeory:
                         x-kubernetes-int-or-string: true
-                        description: A typo.
+                        description: Misspelled name.
                       memoy:
                         x-kubernetes-int-or-string: true
-                        description: A typo.
+                        description: Misspelled name.
                       mem:
                         x-kubernetes-int-or-string: true
-                        description: A typo.
+                        description: Misspelled name.
                       Memory:
                         x-kubernetes-int-or-string: true
-                        description: A typo.
+                        description: Misspelled name.
                       cpus:
                         x-kubernetes-int-or-string: true
-                        description: A typo.
+                        description: Misspelled name.
                       CPU:
                         x-kubernetes-int-or-string: true
-                        description: A typo.
+                        description: Misspelled name.
                     description: CPU and memory limits. A server's `maxmemory` derives from its memory
                       limit.
                 description: Compute resources of the `server` container. CPU changes and memory increases
@@ -2836,7 +477,7 @@ spec:
                   size:
                     type: string
                     x-kubernetes-validations:
-                    - rule: isQuantity(self)&&self.matches('^[0-9.]')
+                    - rule: isQuantity(self) && self.matches('^[0-9.]')
                       message: must be a number. Write 1Gi or 1G instead of 1GB
                     maxLength: 32
                     description: Size of each PersistentVolumeClaim. You can increase the size but not
@@ -2864,7 +505,7 @@ spec:
                   a member's data is lost with its Pod. Adding storage replaces the members in a rolling
                   update. Storage cannot be removed.
                 x-kubernetes-validations:
-                - rule: '!isQuantity(self.size)||!quantity(self.size).isLessThan(quantity(oldSelf.size))'
+                - rule: '!isQuantity(self.size) || !quantity(self.size).isLessThan(quantity(oldSelf.size))'
                   message: storage.size cannot be decreased
                   fieldPath: .size
               persistence:
@@ -2949,9 +590,10 @@ spec:
                       use dedicated ACL users with the `spec.auth` password. Defaults to `Enabled`.
                 description: Password authentication and password rotation for the `default` user.
                 x-kubernetes-validations:
-                - rule: '!has(self.secretKey)||self.secretKey==''password''||has(self.secretName)'
+                - rule: '!has(self.secretKey) || self.secretKey == ''password'' || has(self.secretName)'
                   message: secretKey requires secretName, because the generated Secret uses the key password
-                - rule: '!has(self.enabled)||self.enabled||!has(self.defaultUser)||self.defaultUser==''Enabled'''
+                - rule: '!has(self.enabled) || self.enabled || !has(self.defaultUser) || self.defaultUser
+                    == ''Enabled'''
                   message: 'enabled: false lets clients connect as default, so defaultUser must be Enabled'
               tls:
                 type: object
@@ -3023,11 +665,12 @@ spec:
                       a certificate URI. Defaults to `None`.
                 description: TLS and mTLS for client, replication, cluster bus and metrics traffic.
                 x-kubernetes-validations:
-                - rule: has(self.mode)||(!has(self.certificateSecretName)&&!has(self.issuerRef)&&!has(self.clientAuthentication))
+                - rule: has(self.mode) || (!has(self.certificateSecretName) && !has(self.issuerRef) &&
+                    !has(self.clientAuthentication))
                   message: tls.mode is required when any other tls field is set
-                - rule: '!has(self.certificateSecretName)||!has(self.issuerRef)'
+                - rule: '!has(self.certificateSecretName) || !has(self.issuerRef)'
                   message: 'tls: certificateSecretName and issuerRef are mutually exclusive'
-                - rule: has(self.issuerRef)||(!has(self.commonName)&&!has(self.keyType))
+                - rule: has(self.issuerRef) || (!has(self.commonName) && !has(self.keyType))
                   message: 'tls: commonName and keyType require issuerRef'
               expose:
                 type: object
@@ -3127,7 +770,7 @@ spec:
                       description: Name of the ACL user. The name must not contain whitespace, and `default`
                         is reserved.
                       x-kubernetes-validations:
-                      - rule: self!='default'
+                      - rule: self != 'default'
                         message: the name default is reserved, so use spec.auth to configure the default
                           user
                       - rule: '!self.startsWith(''redoubtuser.'')'
@@ -3151,9 +794,9 @@ spec:
                         rules, `on`, `off` and `reset` are not allowed. A user without rules has no permissions.
                         With `cert=URI`, a client certificate with that URI logs in as the user.
                       x-kubernetes-validations:
-                      - rule: '!self.exists(rule,rule.matches(''^([<>#!]|(?i:nopass|resetpass)$)''))'
+                      - rule: '!self.exists(rule, rule.matches(''^([<>#!]|(?i:nopass|resetpass)$)''))'
                         message: password rules are not allowed, so use passwordSecretName
-                      - rule: '!self.exists(rule,rule.matches(''^(?i:on|off|reset)$''))'
+                      - rule: '!self.exists(rule, rule.matches(''^(?i:on|off|reset)$''))'
                         message: on, off and reset are not allowed, so remove a user from the list to
                           disable it
                     limits:
@@ -3183,7 +826,7 @@ spec:
                   required:
                   - name
                   x-kubernetes-validations:
-                  - rule: has(self.passwordSecretName)||has(self.acl)&&self.acl.exists(rule,rule.startsWith('cert='))
+                  - rule: has(self.passwordSecretName) || has(self.acl) && self.acl.exists(rule, rule.startsWith('cert='))
                     message: passwordSecretName is required unless acl has a cert= rule
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
@@ -3377,9 +1020,9 @@ spec:
                     maximum: 100
                     description: 'Deprecated: use `maxConcurrentMigrations`.'
                 x-kubernetes-validations:
-                - rule: '!has(self.maxConcurrentShards)||!has(self.shardsAtOnce)'
+                - rule: '!has(self.maxConcurrentShards) || !has(self.shardsAtOnce)'
                   message: shardsAtOnce is the deprecated name of maxConcurrentShards, so set only maxConcurrentShards
-                - rule: '!has(self.maxConcurrentMigrations)||!has(self.movesAtOnce)'
+                - rule: '!has(self.maxConcurrentMigrations) || !has(self.movesAtOnce)'
                   message: movesAtOnce is the deprecated name of maxConcurrentMigrations, so set only
                     maxConcurrentMigrations
                 description: Concurrency limits for rolling updates and resharding.
@@ -3423,9 +1066,10 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must not be a reserved value.
+                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
+                            message: the name is reserved for the main container, so choose another name
                             messageExpression: self + ' is reserved for the main container, so choose
                               another name'
                         ports:
@@ -3440,7 +1084,7 @@ spec:
                                 type: integer
                                 description: Port number.
                                 x-kubernetes-validations:
-                                - rule: '!(self in [6379,6380,9121,16379,26379])'
+                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
                     description: Containers to run as native sidecars, which start before and stop after
@@ -3457,9 +1101,10 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must not be a reserved value.
+                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
+                            message: the name is reserved for the main container, so choose another name
                             messageExpression: self + ' is reserved for the main container, so choose
                               another name'
                         ports:
@@ -3474,7 +1119,7 @@ spec:
                                 type: integer
                                 description: Port number.
                                 x-kubernetes-validations:
-                                - rule: '!(self in [6379,6380,9121,16379,26379])'
+                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
                     description: Init containers, which run in order before the sidecars.
@@ -3490,9 +1135,11 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must not be a reserved value.
+                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
+                            message: the name is reserved for a volume of the operator, so choose another
+                              name
                             messageExpression: self + ' is reserved for a volume of the operator, so choose
                               another name'
                     description: Additional Pod volumes.
@@ -3508,9 +1155,11 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 253
-                          description: Must not be a reserved value.
+                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
+                            message: the mountPath would hide files that Redoubt needs, so choose another
+                              path
                             messageExpression: self + ' would hide files that Redoubt needs, so choose
                               another path'
                     description: Additional volume mounts of the main container.
@@ -3526,9 +1175,10 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must not be a reserved value.
+                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
+                            message: the name is set by the operator, so remove the variable
                             messageExpression: self + ' is set by the operator, so remove the variable'
                     description: Additional environment variables of the main container.
                   securityContext:
@@ -3547,7 +1197,7 @@ spec:
                       maxLength: 1000
                     description: Additional Pod labels. The prefix `redoubt.dev/` is reserved.
                     x-kubernetes-validations:
-                    - rule: self.all(name,!name.startsWith('redoubt.dev/'))
+                    - rule: self.all(name, !name.startsWith('redoubt.dev/'))
                       message: the prefix redoubt.dev/ is reserved
                   annotations:
                     type: object
@@ -3557,7 +1207,7 @@ spec:
                       maxLength: 1000
                     description: Additional Pod annotations. The prefix `redoubt.dev/` is reserved.
                     x-kubernetes-validations:
-                    - rule: self.all(name,!name.startsWith('redoubt.dev/'))
+                    - rule: self.all(name, !name.startsWith('redoubt.dev/'))
                       message: the prefix redoubt.dev/ is reserved
                   nodeSelector:
                     type: object
@@ -3651,35 +1301,35 @@ spec:
                             x-kubernetes-int-or-string: true
                             description: Memory, such as `512Mi`.
                             x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             description: Local ephemeral storage, such as `1Gi`.
                             x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
-                            description: A typo.
+                            description: Misspelled name.
                           memeory:
                             x-kubernetes-int-or-string: true
-                            description: A typo.
+                            description: Misspelled name.
                           memoy:
                             x-kubernetes-int-or-string: true
-                            description: A typo.
+                            description: Misspelled name.
                           mem:
                             x-kubernetes-int-or-string: true
-                            description: A typo.
+                            description: Misspelled name.
                           Memory:
                             x-kubernetes-int-or-string: true
-                            description: A typo.
+                            description: Misspelled name.
                           cpus:
                             x-kubernetes-int-or-string: true
-                            description: A typo.
+                            description: Misspelled name.
                           CPU:
                             x-kubernetes-int-or-string: true
-                            description: A typo.
+                            description: Misspelled name.
                         description: CPU and memory requests.
                       limits:
                         type: object
@@ -3698,35 +1348,35 @@ spec:
                             x-kubernetes-int-or-string: true
                             description: Memory, such as `512Mi`.
                             x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
                             description: Local ephemeral storage, such as `1Gi`.
                             x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
-                            description: A typo.
+                            description: Misspelled name.
                           memeory:
                             x-kubernetes-int-or-string: true
-                            description: A typo.
+                            description: Misspelled name.
                           memoy:
                             x-kubernetes-int-or-string: true
-                            description: A typo.
+                            description: Misspelled name.
                           mem:
                             x-kubernetes-int-or-string: true
-                            description: A typo.
+                            description: Misspelled name.
                           Memory:
                             x-kubernetes-int-or-string: true
-                            description: A typo.
+                            description: Misspelled name.
                           cpus:
                             x-kubernetes-int-or-string: true
-                            description: A typo.
+                            description: Misspelled name.
                           CPU:
                             x-kubernetes-int-or-string: true
-                            description: A typo.
+                            description: Misspelled name.
                         description: CPU and memory limits. A server's `maxmemory` derives from its memory
                           limit.
                     description: Requests and limits that override `spec.resources` or the defaults of
@@ -3748,27 +1398,29 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: See podTemplate.
+                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
+                            message: the name is reserved for the main container, so choose another name
                             messageExpression: self + ' is reserved for the main container, so choose
                               another name'
                         ports:
                           type: array
                           maxItems: 20
-                          description: See podTemplate.
+                          description: Ports of the container.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
                               containerPort:
                                 type: integer
-                                description: See podTemplate.
+                                description: Port number.
                                 x-kubernetes-validations:
-                                - rule: '!(self in [6379,6380,9121,16379,26379])'
+                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: See podTemplate.
+                    description: Containers to run as native sidecars, which start before and stop after
+                      the main container.
                   initContainers:
                     type: array
                     maxItems: 10
@@ -3781,27 +1433,28 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: See podTemplate.
+                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
+                            message: the name is reserved for the main container, so choose another name
                             messageExpression: self + ' is reserved for the main container, so choose
                               another name'
                         ports:
                           type: array
                           maxItems: 20
-                          description: See podTemplate.
+                          description: Ports of the container.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
                               containerPort:
                                 type: integer
-                                description: See podTemplate.
+                                description: Port number.
                                 x-kubernetes-validations:
-                                - rule: '!(self in [6379,6380,9121,16379,26379])'
+                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: See podTemplate.
+                    description: Init containers, which run in order before the sidecars.
                   volumes:
                     type: array
                     maxItems: 30
@@ -3814,12 +1467,14 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: See podTemplate.
+                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
+                            message: the name is reserved for a volume of the operator, so choose another
+                              name
                             messageExpression: self + ' is reserved for a volume of the operator, so choose
                               another name'
-                    description: See podTemplate.
+                    description: Additional Pod volumes.
                   volumeMounts:
                     type: array
                     maxItems: 30
@@ -3832,12 +1487,14 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 253
-                          description: See podTemplate.
+                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
+                            message: the mountPath would hide files that Redoubt needs, so choose another
+                              path
                             messageExpression: self + ' would hide files that Redoubt needs, so choose
                               another path'
-                    description: See podTemplate.
+                    description: Additional volume mounts of the main container.
                   env:
                     type: array
                     maxItems: 100
@@ -3850,106 +1507,116 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: See podTemplate.
+                          description: Must differ from the values that the operator uses.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
+                            message: the name is set by the operator, so remove the variable
                             messageExpression: self + ' is set by the operator, so remove the variable'
-                    description: See podTemplate.
+                    description: Additional environment variables of the main container.
                   securityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: See podTemplate.
+                    description: Fields that override the Pod's default security context.
                   containerSecurityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: See podTemplate.
+                    description: Fields that override the main container's default security context.
                   labels:
                     type: object
                     maxProperties: 100
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: See podTemplate.
+                    description: Additional Pod labels. The prefix `redoubt.dev/` is reserved.
                     x-kubernetes-validations:
-                    - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                      message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are reserved
+                    - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                        'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                      message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance and
+                        managed-by are reserved
                   annotations:
                     type: object
                     maxProperties: 100
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: See podTemplate.
+                    description: Additional Pod annotations. The prefix `redoubt.dev/` is reserved.
                     x-kubernetes-validations:
-                    - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                      message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are reserved
+                    - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                        'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                      message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance and
+                        managed-by are reserved
                   nodeSelector:
                     type: object
                     maxProperties: 100
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: See podTemplate.
+                    description: Node labels that a node must have to run the Pods.
                   tolerations:
                     type: array
                     maxItems: 50
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: See podTemplate.
+                    description: Tolerations of the Pods.
                   affinity:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: See podTemplate.
+                    description: Affinity rules of the Pods. A `podAntiAffinity` replaces the anti-affinity
+                      that `placement` generates.
                   topologySpreadConstraints:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: See podTemplate.
+                    description: Topology spread constraints to add to the constraints that `placement`
+                      generates.
                   imagePullSecrets:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: See podTemplate.
+                    description: References to Secrets for pulling images.
                   imagePullPolicy:
                     type: string
                     enum:
                     - Always
                     - IfNotPresent
                     - Never
-                    description: See podTemplate.
+                    description: Image pull policy of the main container.
                   priorityClassName:
                     type: string
                     maxLength: 253
-                    description: See podTemplate.
+                    description: Name of the Pods' PriorityClass.
                   serviceAccountName:
                     type: string
                     maxLength: 253
-                    description: See podTemplate.
+                    description: Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.
                   schedulerName:
                     type: string
                     maxLength: 253
-                    description: See podTemplate.
+                    description: Name of the scheduler for the Pods.
                   runtimeClassName:
                     type: string
                     maxLength: 253
-                    description: See podTemplate.
+                    description: Name of the Pods' RuntimeClass.
                   user:
                     type: string
                     enum:
                     - Image
                     - Platform
-                    description: See podTemplate.
+                    description: Source of the user and group IDs. `Image` runs as UID and GID 10001.
+                      `Platform` leaves the IDs to an admission controller, such as OpenShift's restricted-v2
+                      SCC. Defaults to `Image`.
                   terminationGracePeriodSeconds:
                     type: integer
                     format: int32
                     minimum: 5
                     maximum: 3600
-                    description: See podTemplate.
+                    description: Seconds allowed after SIGTERM, in which a member switches over and saves
+                      its final snapshot. Defaults to `30` for members and `10` for job Pods.
                   resources:
                     type: object
                     properties:
@@ -3965,20 +1632,20 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: See podTemplate.
+                            description: CPU cores, such as `0.5` or `500m`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: See podTemplate.
+                            description: Memory, such as `512Mi`.
                             x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: See podTemplate.
+                            description: Local ephemeral storage, such as `1Gi`.
                             x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
-                        description: See podTemplate.
+                        description: CPU and memory requests.
                       limits:
                         type: object
                         maxProperties: 10
@@ -3991,21 +1658,23 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: See podTemplate.
+                            description: CPU cores, such as `0.5` or `500m`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: See podTemplate.
+                            description: Memory, such as `512Mi`.
                             x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: See podTemplate.
+                            description: Local ephemeral storage, such as `1Gi`.
                             x-kubernetes-validations:
-                            - rule: type(self)!=string||isQuantity(self)&&self.matches('^[0-9.]')
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
-                        description: See podTemplate.
-                    description: See podTemplate.
+                        description: CPU and memory limits. A server's `maxmemory` derives from its memory
+                          limit.
+                    description: Requests and limits that override `spec.resources` or the defaults of
+                      a job Pod.
                 description: Settings for backup, archive, restore and migration Pods. These Pods inherit
                   the metadata, node selector, tolerations, priority class, ServiceAccount and security
                   contexts of `podTemplate`.
@@ -4023,9 +1692,10 @@ spec:
                           maxLength: 63
                         description: Additional labels.
                         x-kubernetes-validations:
-                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
-                            reserved
+                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
+                            and managed-by are reserved
                       annotations:
                         type: object
                         maxProperties: 100
@@ -4034,9 +1704,10 @@ spec:
                           maxLength: 1000
                         description: Additional annotations.
                         x-kubernetes-validations:
-                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
-                            reserved
+                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
+                            and managed-by are reserved
                     description: Metadata of every Service. `expose.annotations` takes precedence.
                   persistentVolumeClaims:
                     type: object
@@ -4049,9 +1720,10 @@ spec:
                           maxLength: 63
                         description: Additional labels.
                         x-kubernetes-validations:
-                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
-                            reserved
+                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
+                            and managed-by are reserved
                       annotations:
                         type: object
                         maxProperties: 100
@@ -4060,9 +1732,10 @@ spec:
                           maxLength: 1000
                         description: Additional annotations.
                         x-kubernetes-validations:
-                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
-                            reserved
+                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
+                            and managed-by are reserved
                     description: Metadata of every PersistentVolumeClaim.
                   secrets:
                     type: object
@@ -4075,9 +1748,10 @@ spec:
                           maxLength: 63
                         description: Additional labels.
                         x-kubernetes-validations:
-                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
-                            reserved
+                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
+                            and managed-by are reserved
                       annotations:
                         type: object
                         maxProperties: 100
@@ -4086,9 +1760,10 @@ spec:
                           maxLength: 1000
                         description: Additional annotations.
                         x-kubernetes-validations:
-                        - rule: self.all(key,!key.startsWith('redoubt.dev/')&&!(key in ['app.kubernetes.io/name','app.kubernetes.io/instance','app.kubernetes.io/managed-by']))
-                          message: redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are
-                            reserved
+                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
+                            and managed-by are reserved
                     description: Metadata of every generated Secret. Secrets that you provide are not
                       changed.
                 description: Labels and annotations for Services, PersistentVolumeClaims and Secrets.
@@ -4174,12 +1849,14 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: See archive.
+                                description: Name of the bucket.
                               credentialsSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.
+                                description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
+                                  and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore
+                                  Pods receive the credentials. Set one of this field, `role` and `workloadIdentity`.
                               role:
                                 type: object
                                 properties:
@@ -4187,21 +1864,24 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 500
-                                    description: See archive.
+                                    description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
                                   serviceAccountName:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: See archive.
+                                    description: Name of the ServiceAccount whose token may assume the
+                                      role.
                                   tokenEndpoint:
                                     type: string
                                     minLength: 1
                                     maxLength: 500
-                                    description: See archive.
+                                    description: URL of the STS endpoint, as `https://HOST[:PORT]`. If
+                                      unset, AWS STS is used.
                                 required:
                                 - arn
                                 - serviceAccountName
-                                description: See archive.
+                                description: IAM role to assume with a ServiceAccount token (web identity),
+                                  instead of static credentials.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -4209,45 +1889,50 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: See archive.
+                                    description: Name of the ServiceAccount that is bound to the cloud
+                                      identity.
                                 required:
                                 - serviceAccountName
-                                description: See archive.
+                                description: Authenticates with EKS Pod Identity or IRSA instead of a
+                                  Secret.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See archive.
+                                description: Key prefix (directory) for all objects.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See archive.
+                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
+                                  unset, Amazon S3 is used.
                               region:
                                 type: string
                                 minLength: 1
                                 maxLength: 100
-                                description: See archive.
+                                description: Region of the bucket. Defaults to `us-east-1`.
                               virtualHosted:
                                 type: boolean
-                                description: See archive.
+                                description: Uses virtual-hosted-style URLs with `endpoint`, which put
+                                  the bucket name in the hostname. Defaults to `false`.
                               caSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.
+                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
+                                  certificate. If unset, the system CA bundle is used.
                               authoritiesSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.
+                                description: 'Deprecated: use `caSecretName`.'
                             required:
                             - bucket
                             x-kubernetes-validations:
-                            - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
+                            - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: See archive.
+                            description: Amazon S3 or S3-compatible bucket.
                           gcs:
                             type: object
                             properties:
@@ -4255,12 +1940,14 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: See archive.
+                                description: Name of the bucket.
                               credentialsSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.
+                                description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry
+                                  holds a service account key in JSON format. Only backup, archive and
+                                  restore Pods receive the credentials.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -4268,37 +1955,41 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: See archive.
+                                    description: Name of the ServiceAccount that is bound to the cloud
+                                      identity.
                                 required:
                                 - serviceAccountName
-                                description: See archive.
+                                description: Authenticates with Workload Identity Federation for GKE instead
+                                  of a Secret.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See archive.
+                                description: Key prefix (directory) for all objects.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See archive.
+                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
+                                  unset, Google Cloud Storage is used.
                               caSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.
+                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
+                                  certificate. If unset, the system CA bundle is used.
                               authoritiesSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.
+                                description: 'Deprecated: use `caSecretName`.'
                             required:
                             - bucket
                             x-kubernetes-validations:
-                            - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
+                            - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: See archive.
+                            description: Google Cloud Storage bucket.
                           azure:
                             type: object
                             properties:
@@ -4306,12 +1997,14 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: See archive.
+                                description: Name of the container.
                               credentialsSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.
+                                description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either
+                                  `AZURE_STORAGE_ACCOUNT_KEY` or `AZURE_STORAGE_SAS_TOKEN`. Only backup,
+                                  archive and restore Pods receive the credentials.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -4319,57 +2012,66 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 253
-                                    description: See archive.
+                                    description: Name of the ServiceAccount that is bound to the cloud
+                                      identity.
                                   storageAccount:
                                     type: string
                                     minLength: 1
                                     maxLength: 63
-                                    description: See archive.
+                                    description: Name of the storage account.
                                 required:
                                 - serviceAccountName
                                 - storageAccount
-                                description: See archive.
+                                description: Authenticates with Microsoft Entra Workload ID instead of
+                                  a Secret.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See archive.
+                                description: Key prefix (directory) for all objects.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See archive.
+                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
+                                  unset, `<account>.blob.core.windows.net` is used.
                               caSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.
+                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
+                                  certificate. If unset, the system CA bundle is used.
                               authoritiesSecretName:
                                 type: string
                                 minLength: 1
                                 maxLength: 253
-                                description: See archive.
+                                description: 'Deprecated: use `caSecretName`.'
                             required:
                             - container
                             x-kubernetes-validations:
-                            - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
+                            - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: See archive.
+                            description: Azure Blob Storage container.
                           claimName:
                             type: string
                             minLength: 1
                             maxLength: 253
-                            description: See archive.
+                            description: Name of a PersistentVolumeClaim to use instead of an object store.
+                              Backup, archive and restore Pods mount the volume.
                         description: Object store or volume to restore from.
                         x-kubernetes-validations:
-                        - rule: '[has(self.s3),has(self.gcs),has(self.azure),has(self.claimName)].filter(one,one).size()==1'
+                        - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
+                            one).size() == 1'
                           message: 'store: expected one of s3, gcs, azure and claimName'
-                        - rule: '!has(self.s3)||[has(self.s3.credentialsSecretName),has(self.s3.role),has(self.s3.workloadIdentity)].filter(one,one).size()==1'
+                        - rule: '!has(self.s3) || [has(self.s3.credentialsSecretName), has(self.s3.role),
+                            has(self.s3.workloadIdentity)].filter(one, one).size() == 1'
                           message: 'store.s3: expected one of credentialsSecretName, role and workloadIdentity'
-                        - rule: '!has(self.gcs)||[has(self.gcs.credentialsSecretName),has(self.gcs.workloadIdentity)].filter(one,one).size()==1'
+                        - rule: '!has(self.gcs) || [has(self.gcs.credentialsSecretName), has(self.gcs.workloadIdentity)].filter(one,
+                            one).size() == 1'
                           message: 'store.gcs: expected one of credentialsSecretName and workloadIdentity'
-                        - rule: '!has(self.azure)||[has(self.azure.credentialsSecretName),has(self.azure.workloadIdentity)].filter(one,one).size()==1'
+                        - rule: '!has(self.azure) || [has(self.azure.credentialsSecretName), has(self.azure.workloadIdentity)].filter(one,
+                            one).size() == 1'
                           message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
                       encryptionSecretName:
                         type: string
@@ -4382,7 +2084,7 @@ spec:
                     description: Restores a backup or a point in time. The shard count can differ from
                       that of the backup. The cluster becomes Ready when the restore is complete.
                     x-kubernetes-validations:
-                    - rule: has(self.name)||has(self.time)
+                    - rule: has(self.name) || has(self.time)
                       message: 'bootstrap.backup: expected a name, a time or both'
                   replicaOf:
                     type: object
@@ -4441,7 +2143,7 @@ spec:
                             description: Name of a `kubernetes.io/tls` Secret with the client certificate,
                               if the source requires mTLS.
                         x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
+                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
                         description: Enables TLS for connections to the source. Set `{}` to use the system
@@ -4454,7 +2156,7 @@ spec:
                 description: Initial data of a new cluster, from a backup or a running server. If unset,
                   the cluster starts empty. This field is immutable.
                 x-kubernetes-validations:
-                - rule: '!has(self.backup)||!has(self.replicaOf)'
+                - rule: '!has(self.backup) || !has(self.replicaOf)'
                   message: 'bootstrap: expected one of backup and replicaOf'
               archive:
                 type: object
@@ -4546,7 +2248,7 @@ spec:
                         required:
                         - bucket
                         x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
+                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
                         description: Amazon S3 or S3-compatible bucket.
@@ -4602,7 +2304,7 @@ spec:
                         required:
                         - bucket
                         x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
+                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
                         description: Google Cloud Storage bucket.
@@ -4663,7 +2365,7 @@ spec:
                         required:
                         - container
                         x-kubernetes-validations:
-                        - rule: '!has(self.caSecretName)||!has(self.authoritiesSecretName)'
+                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
                         description: Azure Blob Storage container.
@@ -4676,13 +2378,17 @@ spec:
                     description: Object store or volume that holds the archive. Several clusters can share
                       a prefix.
                     x-kubernetes-validations:
-                    - rule: '[has(self.s3),has(self.gcs),has(self.azure),has(self.claimName)].filter(one,one).size()==1'
+                    - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
+                        one).size() == 1'
                       message: 'store: expected one of s3, gcs, azure and claimName'
-                    - rule: '!has(self.s3)||[has(self.s3.credentialsSecretName),has(self.s3.role),has(self.s3.workloadIdentity)].filter(one,one).size()==1'
+                    - rule: '!has(self.s3) || [has(self.s3.credentialsSecretName), has(self.s3.role),
+                        has(self.s3.workloadIdentity)].filter(one, one).size() == 1'
                       message: 'store.s3: expected one of credentialsSecretName, role and workloadIdentity'
-                    - rule: '!has(self.gcs)||[has(self.gcs.credentialsSecretName),has(self.gcs.workloadIdentity)].filter(one,one).size()==1'
+                    - rule: '!has(self.gcs) || [has(self.gcs.credentialsSecretName), has(self.gcs.workloadIdentity)].filter(one,
+                        one).size() == 1'
                       message: 'store.gcs: expected one of credentialsSecretName and workloadIdentity'
-                    - rule: '!has(self.azure)||[has(self.azure.credentialsSecretName),has(self.azure.workloadIdentity)].filter(one,one).size()==1'
+                    - rule: '!has(self.azure) || [has(self.azure.credentialsSecretName), has(self.azure.workloadIdentity)].filter(one,
+                        one).size() == 1'
                       message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
                   encryptionSecretName:
                     type: string
@@ -4745,9 +2451,9 @@ spec:
                 required:
                 - store
                 x-kubernetes-validations:
-                - rule: '!has(self.uploadInterval)||!has(self.every)'
+                - rule: '!has(self.uploadInterval) || !has(self.every)'
                   message: every is the deprecated name of uploadInterval, so set only uploadInterval
-                - rule: '!has(self.baseBackupInterval)||!has(self.anew)'
+                - rule: '!has(self.baseBackupInterval) || !has(self.anew)'
                   message: anew is the deprecated name of baseBackupInterval, so set only baseBackupInterval
                 description: Continuous archiving of all writes, for point-in-time recovery (PITR).
               sites:
@@ -4806,33 +2512,51 @@ spec:
                 - passwordSecretName
                 description: Standby clusters in other regions.
                 x-kubernetes-validations:
-                - rule: '[self.self,self.primary].all(n,self.members.exists(m,m.name==n))'
+                - rule: '[self.self, self.primary].all(n, self.members.exists(m, m.name == n))'
                   message: self and primary must be names in members
-                - rule: self.self==oldSelf.self
+                - rule: self.self == oldSelf.self
                   message: sites.self cannot change
             description: Desired state of the cluster.
             x-kubernetes-validations:
-            - rule: has(self.storage)||!has(oldSelf.storage)
+            - rule: has(self.storage) || !has(oldSelf.storage)
               message: storage cannot be removed from an existing cluster
-            - rule: has(self.bootstrap)==has(oldSelf.bootstrap)&&(!has(self.bootstrap)||self.bootstrap==oldSelf.bootstrap)
+            - rule: has(self.bootstrap) == has(oldSelf.bootstrap) && (!has(self.bootstrap) || self.bootstrap
+                == oldSelf.bootstrap)
               message: bootstrap is immutable, so create a new cluster to use other initial data
-            - rule: '!has(self.memory)||!has(self.memory.percentOfLimit)||(has(self.resources)&&has(self.resources.limits)&&has(self.resources.limits.memory))||(has(self.podTemplate)&&has(self.podTemplate.resources)&&has(self.podTemplate.resources.limits)&&has(self.podTemplate.resources.limits.memory))'
+            - rule: '!has(self.memory) || !has(self.memory.percentOfLimit) || (has(self.resources) &&
+                has(self.resources.limits) && has(self.resources.limits.memory)) || (has(self.podTemplate)
+                && has(self.podTemplate.resources) && has(self.podTemplate.resources.limits) && has(self.podTemplate.resources.limits.memory))'
               message: memory.percentOfLimit requires resources.limits.memory
-            - rule: '!has(self.tls)||!has(self.tls.mode)||self.tls.mode==''Off''||![''tls-auth-clients'',''tls-ca-cert-dir'',''tls-ca-cert-file'',''tls-cert-file'',''tls-client-cert-file'',''tls-client-key-file'',''tls-client-key-file-pass'',''tls-key-file'',''tls-key-file-pass''].exists(name,dyn(self).?config[?name].hasValue())'
+            - rule: '!has(self.tls) || !has(self.tls.mode) || self.tls.mode == ''Off'' || ![''tls-auth-clients'',
+                ''tls-ca-cert-dir'', ''tls-ca-cert-file'', ''tls-cert-file'', ''tls-client-cert-file'',
+                ''tls-client-key-file'', ''tls-client-key-file-pass'', ''tls-key-file'', ''tls-key-file-pass''].exists(name,
+                dyn(self).?config[?name].hasValue())'
               message: while TLS is enabled, config must not set tls-auth-clients, tls-ca-cert-dir, tls-ca-cert-file,
                 tls-cert-file, tls-client-cert-file, tls-client-key-file, tls-client-key-file-pass, tls-key-file,
                 tls-key-file-pass
-            - rule: '!has(self.topology)||self.topology!=''Replicated''||!has(self.shards)||self.shards==1'
+            - rule: '!has(self.topology) || self.topology != ''Replicated'' || !has(self.shards) || self.shards
+                == 1'
               message: the Replicated topology has one shard, so remove shards or set topology to Cluster
-            - rule: '!has(self.expose)||(self.expose.type==''HostPort'')==has(self.expose.hostPort)'
+            - rule: '!has(self.expose) || (self.expose.type == ''HostPort'') == has(self.expose.hostPort)'
               message: expose.hostPort is required with type HostPort and not allowed with other types
-            - rule: '!has(self.expose)||(self.expose.type==''Gateway'')==has(self.expose.gateway)'
+            - rule: '!has(self.expose) || (self.expose.type == ''Gateway'') == has(self.expose.gateway)'
               message: expose.gateway is required with type Gateway and not allowed with other types
-            - rule: '!has(self.expose)||self.expose.type!=''Gateway''||(has(self.tls)&&has(self.tls.mode)&&self.tls.mode!=''Off'')'
+            - rule: '!has(self.expose) || self.expose.type != ''Gateway'' || (has(self.tls) && has(self.tls.mode)
+                && self.tls.mode != ''Off'')'
               message: type Gateway routes by TLS hostname and requires tls.mode Allowed or Required
-            - rule: '!has(self.expose)||self.expose.type!=''HostPort''||!has(self.topology)||self.topology!=''Replicated'''
+            - rule: '!has(self.expose) || self.expose.type != ''HostPort'' || !has(self.topology) || self.topology
+                != ''Replicated'''
               message: type HostPort is not supported in the Replicated topology
-            - rule: '[''aclfile'',''appendfsync'',''appendonly'',''await-role'',''bind'',''bind-source-addr'',''cluster-allow-replica-migration'',''cluster-announce-bus-port'',''cluster-announce-hostname'',''cluster-announce-ip'',''cluster-announce-port'',''cluster-announce-tls-port'',''cluster-config-file'',''cluster-enabled'',''cluster-node-timeout'',''cluster-port'',''cluster-replica-no-failover'',''cluster-replica-validity-factor'',''cluster-slave-no-failover'',''cluster-slave-validity-factor'',''daemonize'',''dir'',''include'',''masterauth'',''masterauth-file'',''masteruser'',''maxmemory'',''maxmemory-policy'',''metrics-port'',''pidfile'',''port'',''protected-mode'',''repl-backlog-ttl'',''repl-diskless-sync-delay'',''replica-announce-ip'',''replica-announce-port'',''replicaof'',''requirepass'',''requirepass-file'',''slaveof'',''unixsocket'',''user''].filter(name,dyn(self).?config[?name].hasValue()).size()==0'
+            - rule: '[''aclfile'', ''appendfsync'', ''appendonly'', ''await-role'', ''bind'', ''bind-source-addr'',
+                ''cluster-allow-replica-migration'', ''cluster-announce-bus-port'', ''cluster-announce-hostname'',
+                ''cluster-announce-ip'', ''cluster-announce-port'', ''cluster-announce-tls-port'', ''cluster-config-file'',
+                ''cluster-enabled'', ''cluster-node-timeout'', ''cluster-port'', ''cluster-replica-no-failover'',
+                ''cluster-replica-validity-factor'', ''cluster-slave-no-failover'', ''cluster-slave-validity-factor'',
+                ''daemonize'', ''dir'', ''include'', ''masterauth'', ''masterauth-file'', ''masteruser'',
+                ''maxmemory'', ''maxmemory-policy'', ''metrics-port'', ''pidfile'', ''port'', ''protected-mode'',
+                ''repl-backlog-ttl'', ''repl-diskless-sync-delay'', ''replica-announce-ip'', ''replica-announce-port'',
+                ''replicaof'', ''requirepass'', ''requirepass-file'', ''slaveof'', ''unixsocket'', ''user''].filter(name,
+                dyn(self).?config[?name].hasValue()).size() == 0'
               message: a directive is managed by the operator and cannot be set in config
               fieldPath: .config
               messageExpression: '[''aclfile'', ''appendfsync'', ''appendonly'', ''await-role'', ''bind'',
@@ -4846,14 +2570,18 @@ spec:
                 ''replica-announce-ip'', ''replica-announce-port'', ''replicaof'', ''requirepass'', ''requirepass-file'',
                 ''slaveof'', ''unixsocket'', ''user''].filter(name, dyn(self).?config[?name].hasValue())[0]
                 + '' is managed by the operator and cannot be set in config'''
-            - rule: '!has(self.durability)||has(self.durability.mode)||!(has(self.durability.replicas)||has(self.durability.whenUnavailable)||has(self.durability.fsync))'
+            - rule: '!has(self.durability) || has(self.durability.mode) || !(has(self.durability.replicas)
+                || has(self.durability.whenUnavailable) || has(self.durability.fsync))'
               message: durability.mode is required with other durability settings
-            - rule: self.?durability.?mode.orValue('')!='Synchronous'||self.durability.?replicas.orValue(1)
+            - rule: self.?durability.?mode.orValue('') != 'Synchronous' || self.durability.?replicas.orValue(1)
                 <= self.?replicasPerShard.orValue(1)
               message: durability.replicas must not exceed replicasPerShard
-            - rule: self.?durability.?mode.orValue('')!='Synchronous'||!self.durability.?fsync.orValue(false)||(has(self.storage)&&self.?persistence.?mode.orValue('')=='aof'&&self.?persistence.?fsync.orValue('')=='always')
+            - rule: self.?durability.?mode.orValue('') != 'Synchronous' || !self.durability.?fsync.orValue(false)
+                || (has(self.storage) && self.?persistence.?mode.orValue('') == 'aof' && self.?persistence.?fsync.orValue('')
+                == 'always')
               message: durability.fsync requires storage, persistence.mode aof and persistence.fsync always
-            - rule: self.?durability.?mode.orValue('')!='Synchronous'||!['replica-read-only','slave-read-only'].exists(name,dyn(self).?config[?name].hasValue())
+            - rule: self.?durability.?mode.orValue('') != 'Synchronous' || !['replica-read-only', 'slave-read-only'].exists(name,
+                dyn(self).?config[?name].hasValue())
               message: durability.mode Synchronous does not allow replica-read-only in config
           status:
             type: object
@@ -4971,10 +2699,10 @@ spec:
                     description: Problem that does not stop archiving, such as a denied delete request.
               archivedUntil:
                 type: string
-                description: Newest recoverable time in the archive.
+                description: Newest recoverable time in the archive. Updated once a minute.
               recoverable:
                 type: object
-                description: Recovery window of the archive.
+                description: Recovery window of the archive. Updated once a minute.
                 properties:
                   source:
                     type: string
@@ -4984,7 +2712,7 @@ spec:
                     description: Store that holds the archive.
                   ranges:
                     type: array
-                    description: The newest 20 recoverable ranges, oldest first.
+                    description: The newest 20 recoverable ranges, oldest first. Both ends are recoverable.
                     items:
                       type: object
                       properties:
@@ -5062,7 +2790,8 @@ spec:
                     description: Start of the current `scaleDownDelay` window.
                   askedFor:
                     type: string
-                    description: Size that the spec requests.
+                    description: Size that the spec requests. When the requested size changes, autoscaling
+                      restarts from the new size.
               sites:
                 type: object
                 description: State of `spec.sites`.
@@ -5134,7 +2863,7 @@ spec:
                         description: Time of the result.
               externalAddress:
                 type: string
-                description: '`HOST:PORT` seed address for external clients.'
+                description: '`HOST:PORT` seed address for external clients. Present only with `spec.expose`.'
               selector:
                 type: string
                 description: Label selector of the master Pods, for the scale subresource.
@@ -5152,7 +2881,8 @@ spec:
                 description: Time when the member metrics in `shards` were last updated.
               conditions:
                 type: array
-                description: Conditions of the cluster.
+                description: Conditions of the cluster. Ready, Reconciling and Stalled follow the kstatus
+                  conventions.
                 items:
                   type: object
                   required:
@@ -5190,7 +2920,8 @@ spec:
                 - type
               shards:
                 type: array
-                description: State of each shard.
+                description: State of each shard. Member metrics are updated only after a significant
+                  change, and at most every 30 seconds.
                 items:
                   type: object
                   properties:
@@ -5210,10 +2941,11 @@ spec:
                     durability:
                       type: string
                       description: 'Current guarantee: Synchronous, Pending, Asynchronous, Degraded or
-                        Blocked.'
+                        Blocked. Present only with `spec.durability.mode: Synchronous`.'
                     dataLost:
                       type: boolean
-                      description: Whether all copies of the shard's data are lost.
+                      description: Whether all copies of the shard's data are lost. The operator then
+                        recreates the shard empty.
                     members:
                       type: array
                       description: State of each member of the shard.
@@ -5225,7 +2957,10 @@ spec:
                             description: Name of the Pod.
                           state:
                             type: string
-                            description: State of the member.
+                            description: State of the member. A healthy master is Serving and a healthy
+                              replica is InSync. Other states include Syncing, Loading, LinkDown, Astray
+                              (not replicating from the shard's master), Awaiting (no role yet), Yielding
+                              (restarted master that waits for a failover) and Terminating.
                           role:
                             type: string
                             description: 'Role: `master` or `replica`.'
@@ -5255,7 +2990,7 @@ spec:
                             description: Number of keys.
                           indexedPercent:
                             type: integer
-                            description: Progress of the search indexes.
+                            description: Progress of the search indexes. Present only during a build.
                           resumedEmpty:
                             type: boolean
                             description: Whether the member restarted with missing data.
@@ -5296,7 +3031,7 @@ spec:
                     description: Time when the previous password expires.
                   nextChangeAt:
                     type: string
-                    description: Time of the next automatic rotation.
+                    description: Time of the next automatic rotation. Present only with `spec.auth.rotateEvery`.
               users:
                 type: array
                 description: ACL users from `spec.users` that the operator has applied.
@@ -5325,7 +3060,8 @@ spec:
                   type: string
               refusedDirectives:
                 type: array
-                description: Directives in `spec.config` whose value a server rejected.
+                description: Directives in `spec.config` whose value a server rejected. The operator omits
+                  these directives from `redis.conf`.
                 items:
                   type: object
                   properties:
@@ -5353,7 +3089,8 @@ spec:
                 description: The last valid spec as JSON, which stays in effect while `spec` is invalid.
               lastWorkingSpec:
                 type: string
-                description: The spec before a rolling update as JSON.
+                description: The spec before a rolling update as JSON. New Pods use its template if the
+                  update halts.
               pausedUpdate:
                 type: object
                 description: Rolling update that waits for a retry.
@@ -5394,7 +3131,7 @@ spec:
                 properties:
                   nextWindowAt:
                     type: string
-                    description: Time when the next window opens.
+                    description: Time when the next window opens. Absent while a window is open.
                   message:
                     type: string
                     description: The work that waits for the next window.
@@ -5419,7 +3156,3192 @@ spec:
                     description: Pod of the new master.
                   unavailableSeconds:
                     type: string
-                    description: Time in seconds without a serving master.
+                    description: Time in seconds without a serving master. An estimate if the master froze
+                      or was cut off.
+              lastSwitchover:
+                type: object
+                description: Most recent request through the `redoubt.dev/switchover` annotation.
+                properties:
+                  request:
+                    type: string
+                    description: Value of the annotation.
+                  result:
+                    type: string
+                    description: 'Result: Accepted, Done, Refused or Failed.'
+                  message:
+                    type: string
+                    description: Human-readable details of the result.
+                  at:
+                    type: string
+                    description: Time when `result` last changed.
+                  shard:
+                    type: integer
+                    description: Index of the shard.
+                  from:
+                    type: string
+                    description: Pod that was the master at the time of the request.
+                  to:
+                    type: string
+                    description: Pod selected for promotion.
+              lastDataLossOverride:
+                type: object
+                description: Most recent request through the `redoubt.dev/accept-data-loss` annotation.
+                properties:
+                  request:
+                    type: string
+                    description: Value of the annotation.
+                  result:
+                    type: string
+                    description: 'Result: Accepted, Done, Refused or Failed.'
+                  message:
+                    type: string
+                    description: Human-readable details of the result.
+                  at:
+                    type: string
+                    description: Time when `result` last changed.
+                  shard:
+                    type: integer
+                    description: Index of the shard.
+  - name: v1beta1
+    served: true
+    storage: false
+    additionalPrinterColumns:
+    - name: Ready
+      type: string
+      jsonPath: .status.conditions[?(@.type=="Ready")].status
+      description: Whether all slots are served and all replicas are in sync
+    - name: Shards
+      type: integer
+      jsonPath: .status.currentShards
+      description: Current number of shards
+    - name: Masters/Replicas
+      type: string
+      jsonPath: .status.members
+      description: Serving masters and replicas in sync
+    - name: Slots
+      type: integer
+      jsonPath: .status.slots
+      description: Number of served slots, out of 16384
+    - name: Memory
+      type: string
+      jsonPath: .status.memory
+      description: Highest maxmemory usage of any member
+    - name: Evicting
+      type: string
+      jsonPath: .status.conditions[?(@.type=="Evicting")].status
+      description: Whether keys are being evicted
+    - name: Status
+      type: string
+      jsonPath: .status.message
+      description: Summary of the current state
+    - name: Phase
+      type: string
+      jsonPath: .status.phase
+      priority: 1
+      description: Lifecycle phase
+    - name: Image
+      type: string
+      jsonPath: .spec.image
+      priority: 1
+      description: Server image
+    - name: Age
+      type: date
+      jsonPath: .metadata.creationTimestamp
+    subresources:
+      status: {}
+      scale:
+        specReplicasPath: .spec.shards
+        statusReplicasPath: .status.currentShards
+        labelSelectorPath: .status.selector
+    schema:
+      openAPIV3Schema:
+        type: object
+        description: RedoubtCluster is a Redis-compatible cluster that the operator manages.
+        required:
+        - spec
+        x-kubernetes-validations:
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?resources.?requests[?n].hasValue())
+          message: a resource name is misspelled. Write memory or cpu
+          fieldPath: .spec.resources.requests
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?resources.?requests[?n]
+            in [optional.none(), dyn(oldSelf.spec).?resources.?requests[?n]])'
+          message: a resource name is misspelled. Write memory or cpu
+          fieldPath: .spec.resources.requests
+        - rule: has(self.status) || type(dyn(self.spec).?resources.?requests.?memory.orValue(0)) != string
+            || !self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
+          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
+          fieldPath: .spec.resources.requests
+        - rule: type(dyn(self.spec).?resources.?requests.?memory.orValue(0)) != string || !self.spec.resources.requests.memory.matches('^[0-9.]{1,7}m$')
+            || dyn(self.spec).?resources.?requests.?memory in [dyn(oldSelf.spec).?resources.?requests.?memory]
+          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
+          fieldPath: .spec.resources.requests
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?resources.?limits[?n].hasValue())
+          message: a resource name is misspelled. Write memory or cpu
+          fieldPath: .spec.resources.limits
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?resources.?limits[?n]
+            in [optional.none(), dyn(oldSelf.spec).?resources.?limits[?n]])'
+          message: a resource name is misspelled. Write memory or cpu
+          fieldPath: .spec.resources.limits
+        - rule: has(self.status) || type(dyn(self.spec).?resources.?limits.?memory.orValue(0)) != string
+            || !self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
+          fieldPath: .spec.resources.limits
+        - rule: type(dyn(self.spec).?resources.?limits.?memory.orValue(0)) != string || !self.spec.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+            || dyn(self.spec).?resources.?limits.?memory in [dyn(oldSelf.spec).?resources.?limits.?memory]
+          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
+          fieldPath: .spec.resources.limits
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?podTemplate.?resources.?requests[?n].hasValue())
+          message: a resource name is misspelled. Write memory or cpu
+          fieldPath: .spec.podTemplate.resources.requests
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?podTemplate.?resources.?requests[?n]
+            in [optional.none(), dyn(oldSelf.spec).?podTemplate.?resources.?requests[?n]])'
+          message: a resource name is misspelled. Write memory or cpu
+          fieldPath: .spec.podTemplate.resources.requests
+        - rule: has(self.status) || type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0))
+            != string || !self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$')
+          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
+          fieldPath: .spec.podTemplate.resources.requests
+        - rule: type(dyn(self.spec).?podTemplate.?resources.?requests.?memory.orValue(0)) != string ||
+            !self.spec.podTemplate.resources.requests.memory.matches('^[0-9.]{1,7}m$') || dyn(self.spec).?podTemplate.?resources.?requests.?memory
+            in [dyn(oldSelf.spec).?podTemplate.?resources.?requests.?memory]
+          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
+          fieldPath: .spec.podTemplate.resources.requests
+        - rule: has(self.status) || ['memroy', 'memeory', 'memoy', 'mem', 'Memory', 'cpus', 'CPU'].all(n,
+            !dyn(self.spec).?podTemplate.?resources.?limits[?n].hasValue())
+          message: a resource name is misspelled. Write memory or cpu
+          fieldPath: .spec.podTemplate.resources.limits
+        - rule: '[''memroy'', ''memeory'', ''memoy'', ''mem'', ''Memory'', ''cpus'', ''CPU''].all(n, dyn(self.spec).?podTemplate.?resources.?limits[?n]
+            in [optional.none(), dyn(oldSelf.spec).?podTemplate.?resources.?limits[?n]])'
+          message: a resource name is misspelled. Write memory or cpu
+          fieldPath: .spec.podTemplate.resources.limits
+        - rule: has(self.status) || type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0))
+            != string || !self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
+          fieldPath: .spec.podTemplate.resources.limits
+        - rule: type(dyn(self.spec).?podTemplate.?resources.?limits.?memory.orValue(0)) != string || !self.spec.podTemplate.resources.limits.memory.matches('^[0-9.]{1,7}m$')
+            || dyn(self.spec).?podTemplate.?resources.?limits.?memory in [dyn(oldSelf.spec).?podTemplate.?resources.?limits.?memory]
+          message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
+          fieldPath: .spec.podTemplate.resources.limits
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+            properties:
+              name:
+                type: string
+                maxLength: 40
+                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+          spec:
+            type: object
+            properties:
+              topology:
+                type: string
+                enum:
+                - Cluster
+                - Replicated
+                description: '`Cluster` distributes the hash slots across shards and requires cluster-aware
+                  clients. `Replicated` runs one master with replicas and works with any Redis client.
+                  Changing the topology causes a rolling update. Defaults to `Cluster`.'
+              hibernate:
+                type: boolean
+                description: 'Hibernates the cluster: the operator saves the data, stops all Pods and
+                  keeps the volumes. Set `false` to resume. Requires `storage` and persistence. Defaults
+                  to `false`.'
+              hibernationSchedule:
+                type: object
+                properties:
+                  sleep:
+                    type: string
+                    minLength: 1
+                    maxLength: 200
+                    description: Schedule for hibernating, in five-field cron format. For example, `0
+                      20 * * 1-5` stops all Pods at 20:00 on weekdays.
+                  wake:
+                    type: string
+                    minLength: 1
+                    maxLength: 200
+                    description: Schedule for resuming, in five-field cron format.
+                  timeZone:
+                    type: string
+                    minLength: 1
+                    maxLength: 100
+                    description: IANA time zone of both schedules, such as `Europe/Berlin`. Defaults to
+                      `UTC`.
+                required:
+                - sleep
+                - wake
+                description: Schedule for automatic hibernation and resumption.
+              shards:
+                type: integer
+                format: int32
+                minimum: 1
+                maximum: 100
+                description: Number of shards, each with one master. Changing the number reshards the
+                  cluster online. Scale-in drains and removes the highest-numbered shards. In the Replicated
+                  topology, the value must be 1 or unset. Defaults to `3`.
+              autoscaling:
+                type: object
+                properties:
+                  mode:
+                    type: string
+                    enum:
+                    - Apply
+                    - Recommend
+                    description: '`Apply` scales the cluster. `Recommend` only reports a recommendation
+                      in `status.autoscaling`. Defaults to `Apply`.'
+                  memory:
+                    type: object
+                    properties:
+                      min:
+                        type: string
+                        x-kubernetes-validations:
+                        - rule: isQuantity(self) && self.matches('^[0-9.]')
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
+                        maxLength: 32
+                        description: Lower bound of the memory limit.
+                      max:
+                        type: string
+                        x-kubernetes-validations:
+                        - rule: isQuantity(self) && self.matches('^[0-9.]')
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
+                        maxLength: 32
+                        description: Upper bound of the memory limit.
+                    required:
+                    - min
+                    - max
+                    description: Bounds for vertical scaling of `spec.resources.limits.memory`, which
+                      must be set. An increase resizes the Pods in place on Kubernetes 1.33 or later.
+                      A decrease, or an increase that Kubernetes cannot apply in place, causes a rolling
+                      update. If unset, the memory limit is not autoscaled.
+                  shards:
+                    type: object
+                    properties:
+                      min:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        maximum: 100
+                        description: Lower bound of the shard count.
+                      max:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        maximum: 100
+                        description: Upper bound of the shard count.
+                    required:
+                    - min
+                    - max
+                    description: Bounds for horizontal scaling. The operator adds shards when the memory
+                      limit cannot grow further or a master exceeds `commandsPerSecond`. Not allowed in
+                      the Replicated topology. If unset, the shard count is not autoscaled.
+                  commandsPerSecond:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 100000000
+                    description: Throughput threshold per master. The operator adds shards when a master
+                      exceeds the threshold. If unset, throughput does not trigger scaling.
+                  evictionsPerSecond:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 100000000
+                    description: Eviction rate threshold per member. The operator adds memory, and then
+                      shards, when a member exceeds the threshold. With an `allkeys-*` eviction policy,
+                      only this field and `commandsPerSecond` trigger a scale-up.
+                  scaleDownDelay:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
+                    x-kubernetes-int-or-string: true
+                    description: 'Stabilization window: how long a smaller size must have been sufficient
+                      before the operator scales down by one step. Defaults to `10m`.'
+                  calmFor:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
+                    x-kubernetes-int-or-string: true
+                    description: 'Deprecated: use `scaleDownDelay`.'
+                x-kubernetes-validations:
+                - rule: '!has(self.scaleDownDelay) || !has(self.calmFor)'
+                  message: calmFor is the deprecated name of scaleDownDelay, so set only scaleDownDelay
+                description: Autoscaling of the memory limit and the shard count. Set `memory`, `shards`
+                  or both.
+              replicasPerShard:
+                type: integer
+                format: int32
+                minimum: 0
+                maximum: 5
+                description: Number of replicas for each master. High availability requires at least 1.
+                  Defaults to `1`.
+              durability:
+                type: object
+                properties:
+                  mode:
+                    type: string
+                    enum:
+                    - Asynchronous
+                    - Synchronous
+                    description: '`Synchronous` acknowledges a write after replicas have confirmed the
+                      write, and promotes only a member that has every acknowledged write. `Asynchronous`
+                      ignores the other settings. Defaults to `Asynchronous`.'
+                  replicas:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    description: Number of replicas that must confirm each write. At most `replicasPerShard`.
+                      Defaults to `1`.
+                  whenUnavailable:
+                    type: string
+                    enum:
+                    - Block
+                    - Degrade
+                    description: Behavior of a shard with too few replicas. `Block` rejects writes with
+                      NOREPLICAS. `Degrade` acknowledges writes with fewer copies. Defaults to `Block`.
+                  fsync:
+                    type: boolean
+                    description: 'Also waits until the master and the confirming replicas have fsynced
+                      the write. Requires `storage`, `persistence.mode: aof` and `persistence.fsync: always`.
+                      Defaults to `false`.'
+                description: Synchronous replication. Changes apply without a restart.
+              maxReplicaLag:
+                type: string
+                x-kubernetes-validations:
+                - rule: isQuantity(self) && self.matches('^[0-9.]')
+                  message: must be a number. Write 1Gi or 1G instead of 1GB
+                maxLength: 32
+                description: Maximum replication lag in bytes, such as `16Mi`, for a replica to receive
+                  traffic from the Service `<cluster>-replicas`. If unset, lag is not limited.
+              image:
+                type: string
+                minLength: 1
+                maxLength: 500
+                description: Container image of the server. Changing the image causes a rolling update.
+                  If unset, new Pods use the operator's default image (`REDOUBT_SERVER_IMAGE`) and running
+                  Pods keep their image.
+              resources:
+                type: object
+                properties:
+                  requests:
+                    type: object
+                    maxProperties: 10
+                    x-kubernetes-preserve-unknown-fields: true
+                    properties:
+                      cpu:
+                        x-kubernetes-preserve-unknown-fields: true
+                        pattern: ^(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]+))?$
+                        minItems: 1
+                        maxItems: 0
+                        minProperties: 1
+                        maxProperties: 0
+                        description: CPU cores, such as `0.5` or `500m`.
+                      memory:
+                        x-kubernetes-int-or-string: true
+                        description: Memory, such as `512Mi`.
+                        x-kubernetes-validations:
+                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
+                      ephemeral-storage:
+                        x-kubernetes-int-or-string: true
+                        description: Local ephemeral storage, such as `1Gi`.
+                        x-kubernetes-validations:
+                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
+                      memroy:
+                        x-kubernetes-int-or-string: true
+                        description: Misspelled name.
+                      memeory:
+                        x-kubernetes-int-or-string: true
+                        description: Misspelled name.
+                      memoy:
+                        x-kubernetes-int-or-string: true
+                        description: Misspelled name.
+                      mem:
+                        x-kubernetes-int-or-string: true
+                        description: Misspelled name.
+                      Memory:
+                        x-kubernetes-int-or-string: true
+                        description: Misspelled name.
+                      cpus:
+                        x-kubernetes-int-or-string: true
+                        description: Misspelled name.
+                      CPU:
+                        x-kubernetes-int-or-string: true
+                        description: Misspelled name.
+                    description: CPU and memory requests.
+                  limits:
+                    type: object
+                    maxProperties: 10
+                    x-kubernetes-preserve-unknown-fields: true
+                    properties:
+                      cpu:
+                        x-kubernetes-preserve-unknown-fields: true
+                        pattern: ^(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]+))?$
+                        minItems: 1
+                        maxItems: 0
+                        minProperties: 1
+                        maxProperties: 0
+                        description: CPU cores, such as `0.5` or `500m`.
+                      memory:
+                        x-kubernetes-int-or-string: true
+                        description: Memory, such as `512Mi`.
+                        x-kubernetes-validations:
+                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
+                      ephemeral-storage:
+                        x-kubernetes-int-or-string: true
+                        description: Local ephemeral storage, such as `1Gi`.
+                        x-kubernetes-validations:
+                        - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                          message: must be a number. Write 1Gi or 1G instead of 1GB
+                      memroy:
+                        x-kubernetes-int-or-string: true
+                        description: Misspelled name.
+                      memeory:
+                        x-kubernetes-int-or-string: true
+                        description: Misspelled name.
+                      memoy:
+                        x-kubernetes-int-or-string: true
+                        description: Misspelled name.
+                      mem:
+                        x-kubernetes-int-or-string: true
+                        description: Misspelled name.
+                      Memory:
+                        x-kubernetes-int-or-string: true
+                        description: Misspelled name.
+                      cpus:
+                        x-kubernetes-int-or-string: true
+                        description: Misspelled name.
+                      CPU:
+                        x-kubernetes-int-or-string: true
+                        description: Misspelled name.
+                    description: CPU and memory limits. A server's `maxmemory` derives from its memory
+                      limit.
+                description: Compute resources of the `server` container. CPU changes and memory increases
+                  resize the Pods in place on Kubernetes 1.33 or later. A memory decrease, or a change
+                  that Kubernetes cannot apply in place, causes a rolling update.
+              memory:
+                type: object
+                properties:
+                  percentOfLimit:
+                    type: integer
+                    format: int32
+                    minimum: 10
+                    maximum: 90
+                    description: '`maxmemory` as a percentage of the container''s memory limit. If unset,
+                      the operator computes `maxmemory` by subtracting headroom for the process, buffers
+                      and snapshots.'
+                  evictionPolicy:
+                    type: string
+                    enum:
+                    - noeviction
+                    - allkeys-lru
+                    - volatile-lru
+                    - allkeys-lfu
+                    - volatile-lfu
+                    - allkeys-random
+                    - volatile-random
+                    - volatile-ttl
+                    - allkeys-lrm
+                    - volatile-lrm
+                    description: Eviction policy (`maxmemory-policy`) that applies when a server reaches
+                      `maxmemory`. Defaults to `noeviction`.
+                description: '`maxmemory` and eviction policy. Changes apply without a restart.'
+              storage:
+                type: object
+                properties:
+                  size:
+                    type: string
+                    x-kubernetes-validations:
+                    - rule: isQuantity(self) && self.matches('^[0-9.]')
+                      message: must be a number. Write 1Gi or 1G instead of 1GB
+                    maxLength: 32
+                    description: Size of each PersistentVolumeClaim. You can increase the size but not
+                      decrease it.
+                  className:
+                    type: string
+                    maxLength: 253
+                    description: Name of the StorageClass. If unset, the default StorageClass is used.
+                      Changing this field replaces the members in a rolling update.
+                  reclaim:
+                    type: string
+                    enum:
+                    - Retain
+                    - Delete
+                    description: Retention policy for PersistentVolumeClaims when the RedoubtCluster is
+                      deleted. `Retain` keeps the claims, and a new RedoubtCluster with the same name
+                      adopts the claims. `Delete` deletes the claims and their data. Defaults to `Retain`.
+                  autoReplace:
+                    type: boolean
+                    description: Replaces a member whose volume is on a lost node or has damaged files,
+                      if the master has the data. `reclaim` applies to the old claim. Defaults to `true`.
+                required:
+                - size
+                description: Persistent storage, with one PersistentVolumeClaim for each member. If unset,
+                  a member's data is lost with its Pod. Adding storage replaces the members in a rolling
+                  update. Storage cannot be removed.
+                x-kubernetes-validations:
+                - rule: '!isQuantity(self.size) || !quantity(self.size).isLessThan(quantity(oldSelf.size))'
+                  message: storage.size cannot be decreased
+                  fieldPath: .size
+              persistence:
+                type: object
+                properties:
+                  mode:
+                    type: string
+                    enum:
+                    - none
+                    - rdb
+                    - aof
+                    description: '`none` disables persistence. `rdb` writes RDB snapshots at shutdown
+                      and at the save points in `config.save` (by default `3600 1 300 100 60 10000`).
+                      `aof` adds an append-only file (AOF). Changes apply without a restart. If unset,
+                      the mode is `rdb` with `storage` and `none` without. Without `storage`, the files
+                      are lost with the Pod.'
+                  fsync:
+                    type: string
+                    enum:
+                    - always
+                    - everysec
+                    - 'no'
+                    description: AOF fsync policy (`appendfsync`). Applies only in mode `aof`. Defaults
+                      to `everysec`.
+                description: RDB and AOF persistence in `/data`.
+              config:
+                type: object
+                maxProperties: 100
+                additionalProperties:
+                  x-kubernetes-preserve-unknown-fields: true
+                  pattern: ^[^\r\n]*$
+                  minItems: 1
+                  maxItems: 0
+                  minProperties: 1
+                  maxProperties: 0
+                  maxLength: 1000
+                description: Additional `redis.conf` directives. Most directives apply without a restart.
+                  Directives that the operator manages are rejected.
+              auth:
+                type: object
+                properties:
+                  enabled:
+                    type: boolean
+                    description: Whether the `default` user needs a password. With `false`, every client
+                      that reaches the cluster has all permissions. The operator and the members keep
+                      using the password. Defaults to `true`.
+                  secretName:
+                    type: string
+                    minLength: 1
+                    maxLength: 253
+                    description: Name of a Secret that holds the password of the `default` user. If unset,
+                      the operator generates the Secret `<cluster>-auth`.
+                  secretKey:
+                    type: string
+                    minLength: 1
+                    maxLength: 253
+                    description: Key of the password in the Secret `secretName`. Defaults to `password`.
+                  keepPreviousFor:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
+                    x-kubernetes-int-or-string: true
+                    description: Grace period during which the previous password stays valid after a rotation.
+                      Set `0` to revoke a leaked password immediately. Defaults to `1h`.
+                  rotateEvery:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
+                    x-kubernetes-int-or-string: true
+                    description: Interval for automatic rotation of the generated password in `<cluster>-auth`,
+                      such as `90d`. Must be at least `1m`. The operator never rotates a Secret that you
+                      created. If unset, automatic rotation is off.
+                  defaultUser:
+                    type: string
+                    enum:
+                    - Enabled
+                    - Disabled
+                    description: Whether clients can authenticate as the `default` user. With `Disabled`,
+                      clients must use an ACL user from `spec.users`. The operator and the members then
+                      use dedicated ACL users with the `spec.auth` password. Defaults to `Enabled`.
+                description: Password authentication and password rotation for the `default` user.
+                x-kubernetes-validations:
+                - rule: '!has(self.secretKey) || self.secretKey == ''password'' || has(self.secretName)'
+                  message: secretKey requires secretName, because the generated Secret uses the key password
+                - rule: '!has(self.enabled) || self.enabled || !has(self.defaultUser) || self.defaultUser
+                    == ''Enabled'''
+                  message: 'enabled: false lets clients connect as default, so defaultUser must be Enabled'
+              tls:
+                type: object
+                properties:
+                  mode:
+                    type: string
+                    enum:
+                    - 'Off'
+                    - Allowed
+                    - Required
+                    description: '`Allowed` accepts TLS and plaintext on the client and metrics ports,
+                      and encrypts traffic between members. `Required` accepts only TLS. `Off` disables
+                      TLS and needs quotes in YAML. You must set `mode` if you set any other `tls` field.
+                      Defaults to `Off`.'
+                  certificateSecretName:
+                    type: string
+                    minLength: 1
+                    maxLength: 253
+                    description: Name of a `kubernetes.io/tls` Secret with `tls.crt`, `tls.key` and `ca.crt`
+                      for the members. If neither this field nor `issuerRef` is set, the operator issues
+                      a certificate from a self-signed CA.
+                  issuerRef:
+                    type: object
+                    properties:
+                      name:
+                        type: string
+                        minLength: 1
+                        maxLength: 253
+                        description: Name of the issuer.
+                      kind:
+                        type: string
+                        minLength: 1
+                        maxLength: 63
+                        description: 'Kind of the issuer: `Issuer` (in the cluster''s namespace), `ClusterIssuer`,
+                          or an external issuer kind in `group`. Defaults to `Issuer`.'
+                      group:
+                        type: string
+                        minLength: 1
+                        maxLength: 253
+                        description: API group of the issuer. Defaults to `cert-manager.io`.
+                    required:
+                    - name
+                    description: cert-manager issuer for the members' certificate. Mutually exclusive
+                      with `certificateSecretName`.
+                  commonName:
+                    type: string
+                    maxLength: 64
+                    description: Common name to request from `issuerRef`. An empty string requests none.
+                      If unset, a new Certificate uses the name of the cluster.
+                  keyType:
+                    type: string
+                    enum:
+                    - RSA-2048
+                    - RSA-3072
+                    - RSA-4096
+                    - ECDSA-256
+                    - ECDSA-384
+                    description: Algorithm and size of the private key for `issuerRef`. If unset, a new
+                      Certificate uses `RSA-2048`.
+                  clientAuthentication:
+                    type: string
+                    enum:
+                    - None
+                    - Optional
+                    - Required
+                    description: Client certificate authentication (mTLS). `Required` makes TLS clients
+                      present a certificate signed by `ca.crt`. `Optional` verifies a certificate only
+                      if the client presents one. Clients still need a password, unless their user has
+                      a certificate URI. Defaults to `None`.
+                description: TLS and mTLS for client, replication, cluster bus and metrics traffic.
+                x-kubernetes-validations:
+                - rule: has(self.mode) || (!has(self.certificateSecretName) && !has(self.issuerRef) &&
+                    !has(self.clientAuthentication))
+                  message: tls.mode is required when any other tls field is set
+                - rule: '!has(self.certificateSecretName) || !has(self.issuerRef)'
+                  message: 'tls: certificateSecretName and issuerRef are mutually exclusive'
+                - rule: has(self.issuerRef) || (!has(self.commonName) && !has(self.keyType))
+                  message: 'tls: commonName and keyType require issuerRef'
+              expose:
+                type: object
+                properties:
+                  type:
+                    type: string
+                    enum:
+                    - NodePort
+                    - LoadBalancer
+                    - HostPort
+                    - Gateway
+                    description: How external clients reach the members. `NodePort` and `LoadBalancer`
+                      create a Service for each member. `HostPort` opens a port on each member's node
+                      without a Service. `Gateway` routes by TLS hostname (SNI) through a shared Gateway.
+                  nodeAddress:
+                    type: string
+                    enum:
+                    - InternalIP
+                    - ExternalIP
+                    description: Node address type to advertise to external clients with `NodePort` and
+                      `HostPort`. `ExternalIP` requires the operator's optional permission to read Nodes.
+                      Defaults to `InternalIP`.
+                  hostPort:
+                    type: integer
+                    format: int32
+                    minimum: 1024
+                    maximum: 60000
+                    description: First port of the host port range. Required with type `HostPort`. Each
+                      shard uses 16 ports. Changing this field causes a rolling update.
+                  gateway:
+                    type: object
+                    properties:
+                      name:
+                        type: string
+                        minLength: 1
+                        maxLength: 253
+                        description: Name of the Gateway. The Gateway needs a TLS listener in Passthrough
+                          mode.
+                      domain:
+                        type: string
+                        minLength: 3
+                        maxLength: 200
+                        description: DNS domain for the members' hostnames, such as `redis.example.com`.
+                          A wildcard DNS record for the domain must point to the Gateway.
+                      namespace:
+                        type: string
+                        minLength: 1
+                        maxLength: 63
+                        description: Namespace of the Gateway. If unset, the cluster's namespace is used.
+                      sectionName:
+                        type: string
+                        minLength: 1
+                        maxLength: 253
+                        description: Name of the listener to attach to, if the Gateway has several listeners.
+                      port:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        maximum: 65535
+                        description: Port of the listener. Defaults to `6379`.
+                    required:
+                    - name
+                    - domain
+                    description: Gateway API settings. Required with type `Gateway`.
+                  annotations:
+                    type: object
+                    maxProperties: 100
+                    additionalProperties:
+                      type: string
+                      maxLength: 1000
+                    description: Annotations for the external Services, such as cloud load balancer settings.
+                  loadBalancerClass:
+                    type: string
+                    minLength: 1
+                    maxLength: 253
+                    description: '`loadBalancerClass` of the external Services.'
+                  sourceRanges:
+                    type: array
+                    maxItems: 100
+                    items:
+                      type: string
+                      maxLength: 50
+                    description: CIDR ranges that may connect with type `LoadBalancer`, such as `10.0.0.0/8`.
+                required:
+                - type
+                description: External access for clients outside Kubernetes. If unset, the operator creates
+                  only in-cluster Services.
+              users:
+                type: array
+                maxItems: 100
+                items:
+                  type: object
+                  properties:
+                    name:
+                      type: string
+                      maxLength: 128
+                      description: Name of the ACL user. The name must not contain whitespace, and `default`
+                        is reserved.
+                      x-kubernetes-validations:
+                      - rule: self != 'default'
+                        message: the name default is reserved, so use spec.auth to configure the default
+                          user
+                      - rule: '!self.startsWith(''redoubtuser.'')'
+                        message: the prefix redoubtuser. is reserved for RedoubtUsers
+                      - rule: self.matches('^\\S+$')
+                        message: a user name must not contain whitespace
+                    passwordSecretName:
+                      type: string
+                      minLength: 1
+                      maxLength: 253
+                      description: Name of the Secret with the user's passwords. Every value in the Secret
+                        is a valid password, so old and new passwords can overlap during a rotation. Required
+                        unless `acl` has a `cert=` rule.
+                    acl:
+                      type: array
+                      maxItems: 100
+                      items:
+                        type: string
+                        maxLength: 256
+                      description: ACL rules in `ACL SETUSER` syntax, such as `~app:*` and `+@read`. Password
+                        rules, `on`, `off` and `reset` are not allowed. A user without rules has no permissions.
+                        With `cert=URI`, a client certificate with that URI logs in as the user.
+                      x-kubernetes-validations:
+                      - rule: '!self.exists(rule, rule.matches(''^([<>#!]|(?i:nopass|resetpass)$)''))'
+                        message: password rules are not allowed, so use passwordSecretName
+                      - rule: '!self.exists(rule, rule.matches(''^(?i:on|off|reset)$''))'
+                        message: on, off and reset are not allowed, so remove a user from the list to
+                          disable it
+                    limits:
+                      type: object
+                      properties:
+                        connections:
+                          type: integer
+                          format: int32
+                          minimum: 1
+                          description: Open connections.
+                        commandsPerSecond:
+                          type: integer
+                          format: int32
+                          minimum: 1
+                          description: Commands per second.
+                        cpu:
+                          x-kubernetes-int-or-string: true
+                          minimum: 1
+                          pattern: ^[1-9][0-9]{0,5}m?$
+                          description: CPU time, such as `250m`.
+                        bandwidth:
+                          x-kubernetes-int-or-string: true
+                          minimum: 1
+                          pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
+                          description: Bytes per second, such as `50Mi`.
+                      description: Limits of the user on each server.
+                  required:
+                  - name
+                  x-kubernetes-validations:
+                  - rule: has(self.passwordSecretName) || has(self.acl) && self.acl.exists(rule, rule.startsWith('cert='))
+                    message: passwordSecretName is required unless acl has a cert= rule
+                x-kubernetes-list-type: map
+                x-kubernetes-list-map-keys:
+                - name
+                description: ACL users in addition to `default`. The operator applies changes to every
+                  member without a restart.
+              userPolicy:
+                type: object
+                properties:
+                  namespaces:
+                    type: array
+                    maxItems: 100
+                    items:
+                      type: string
+                      maxLength: 63
+                      pattern: ^(\*|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
+                    description: Namespaces whose RedoubtUsers the cluster accepts. `*` allows every namespace,
+                      and an empty list allows none. If unset, only the cluster's own namespace is allowed.
+                  keys:
+                    type: array
+                    maxItems: 100
+                    items:
+                      type: string
+                      maxLength: 128
+                      pattern: ^[!#-\[\]-~]+$
+                    description: Key patterns that a user may request. `app:*` also allows narrower patterns
+                      such as `app:cart:*`. `$(NAMESPACE)` stands for the user's namespace. Defaults to
+                      `[*]`.
+                  channels:
+                    type: array
+                    maxItems: 100
+                    items:
+                      type: string
+                      maxLength: 128
+                      pattern: ^[!#-\[\]-~]+$
+                    description: Pub/Sub channel patterns that a user may request. If unset, the patterns
+                      in `keys` apply.
+                  commands:
+                    type: array
+                    maxItems: 100
+                    items:
+                      type: string
+                      maxLength: 40
+                      pattern: ^(@[a-z]+|[a-z][-a-z0-9_.]*(\|[-a-z0-9_]+)?)$
+                    description: Commands and categories that a user may request, in lowercase. `@all`
+                      allows any request. A command that both this list and the user name is exempt from
+                      denied categories. Defaults to `[@all, info]`.
+                  deniedCommands:
+                    type: array
+                    maxItems: 32
+                    items:
+                      type: string
+                      maxLength: 40
+                      pattern: ^(@[a-z]+|[a-z][-a-z0-9_.]*(\|[-a-z0-9_]+)?)$
+                    description: Commands and categories that are removed from every user, in lowercase.
+                      `@admin` is always removed. Defaults to `[@dangerous, function]`.
+                  certificateUri:
+                    type: string
+                    maxLength: 256
+                    description: URI of the client certificate that logs in as a RedoubtUser, such as
+                      `spiffe://cluster.local/ns/$(NAMESPACE)/sa/$(NAME)`. The variables stand for the
+                      namespace and the name of the RedoubtUser. Needs `tls.clientAuthentication`. If
+                      unset, users need a password.
+                    pattern: ^[a-z]+://([-.:@_a-zA-Z0-9]+/)*\$\(NAMESPACE\)/([-.:@_a-zA-Z0-9]+/)*\$\(NAME\)$
+                  defaultLimits:
+                    type: object
+                    properties:
+                      connections:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        description: Open connections.
+                      commandsPerSecond:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        description: Commands per second.
+                      cpu:
+                        x-kubernetes-int-or-string: true
+                        minimum: 1
+                        pattern: ^[1-9][0-9]{0,5}m?$
+                        description: CPU time, such as `250m`.
+                      bandwidth:
+                        x-kubernetes-int-or-string: true
+                        minimum: 1
+                        pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
+                        description: Bytes per second, such as `50Mi`.
+                    description: Limits on each server that apply unless a user sets its own.
+                  maxLimits:
+                    type: object
+                    properties:
+                      connections:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        description: Open connections.
+                      commandsPerSecond:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        description: Commands per second.
+                      cpu:
+                        x-kubernetes-int-or-string: true
+                        minimum: 1
+                        pattern: ^[1-9][0-9]{0,5}m?$
+                        description: CPU time, such as `250m`.
+                      bandwidth:
+                        x-kubernetes-int-or-string: true
+                        minimum: 1
+                        pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
+                        description: Bytes per second, such as `50Mi`.
+                    description: Maximum limits. A higher or missing limit is lowered to these.
+                description: Namespaces that may create RedoubtUsers, and the maximum permissions of those
+                  users.
+              placement:
+                type: object
+                properties:
+                  antiAffinity:
+                    type: string
+                    enum:
+                    - Preferred
+                    - Required
+                    - None
+                    description: Node anti-affinity between the members of a shard. `spread.nodes` takes
+                      precedence. Defaults to `Preferred`.
+                  zoneKey:
+                    type: string
+                    minLength: 1
+                    maxLength: 317
+                    description: Node label that identifies the zone. If unset, the label is `topology.kubernetes.io/zone`.
+                  spread:
+                    type: object
+                    properties:
+                      nodes:
+                        type: string
+                        enum:
+                        - Required
+                        - Preferred
+                        - 'Off'
+                        description: Node anti-affinity between the members of a shard. With `Required`,
+                          a Pod stays Pending if no separate node is available. If unset, `placement.antiAffinity`
+                          applies.
+                      zones:
+                        type: string
+                        enum:
+                        - Required
+                        - Preferred
+                        - 'Off'
+                        description: Zone spreading of the members of a shard. With `Required`, a Pod
+                          stays Pending if no suitable zone is available. If unset, the value is `Preferred`
+                          when `placement.zoneKey` is set, and otherwise `Off`.
+                      masters:
+                        type: string
+                        enum:
+                        - Preferred
+                        - 'Off'
+                        description: '`Preferred` balances masters across zones and then across nodes.
+                          The operator performs one switchover at a time while the cluster is otherwise
+                          stable. `Off` disables balancing. Defaults to `Preferred`.'
+                    description: Spreading of members and masters across nodes and zones.
+                description: Anti-affinity and zone spreading of the Pods.
+              update:
+                type: object
+                properties:
+                  maxConcurrentShards:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 100
+                    description: Maximum number of shards that a rolling update processes in parallel,
+                      after the first updated Pod is healthy. Each replaced Pod can cost its master a
+                      full sync. Defaults to `4`.
+                  shardsAtOnce:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 100
+                    description: 'Deprecated: use `maxConcurrentShards`.'
+                  maxConcurrentMigrations:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 100
+                    description: Maximum number of slot migrations that run in parallel during resharding.
+                      A shard sends slots to one other shard at a time. Each migration uses CPU and memory
+                      on both masters. Defaults to `2`.
+                  movesAtOnce:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 100
+                    description: 'Deprecated: use `maxConcurrentMigrations`.'
+                x-kubernetes-validations:
+                - rule: '!has(self.maxConcurrentShards) || !has(self.shardsAtOnce)'
+                  message: shardsAtOnce is the deprecated name of maxConcurrentShards, so set only maxConcurrentShards
+                - rule: '!has(self.maxConcurrentMigrations) || !has(self.movesAtOnce)'
+                  message: movesAtOnce is the deprecated name of maxConcurrentMigrations, so set only
+                    maxConcurrentMigrations
+                description: Concurrency limits for rolling updates and resharding.
+              maintenanceWindow:
+                type: object
+                properties:
+                  schedule:
+                    type: string
+                    minLength: 1
+                    maxLength: 200
+                    description: Start of each window, in five-field cron format. For example, `0 2 *
+                      * SUN` is 02:00 on Sundays.
+                  duration:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
+                    x-kubernetes-int-or-string: true
+                    description: Length of each window, from `1m` to `31d`. Defaults to `1h`.
+                  timeZone:
+                    type: string
+                    minLength: 1
+                    maxLength: 100
+                    description: IANA time zone of `schedule`, such as `Europe/Berlin`. Defaults to `UTC`.
+                required:
+                - schedule
+                description: Recurring period in which planned rolling updates and rebalancing start.
+                  Repairs never wait. If unset, planned work starts immediately.
+              podTemplate:
+                type: object
+                properties:
+                  sidecars:
+                    type: array
+                    maxItems: 10
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - name
+                      properties:
+                        name:
+                          type: string
+                          maxLength: 253
+                          description: Must differ from the values that the operator uses.
+                          x-kubernetes-validations:
+                          - rule: '!self.matches(''^(server|backup)$'')'
+                            message: the name is reserved for the main container, so choose another name
+                            messageExpression: self + ' is reserved for the main container, so choose
+                              another name'
+                        ports:
+                          type: array
+                          maxItems: 20
+                          description: Ports of the container.
+                          items:
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                            properties:
+                              containerPort:
+                                type: integer
+                                description: Port number.
+                                x-kubernetes-validations:
+                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
+                                  message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
+                                    choose another port
+                    description: Containers to run as native sidecars, which start before and stop after
+                      the main container.
+                  initContainers:
+                    type: array
+                    maxItems: 10
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - name
+                      properties:
+                        name:
+                          type: string
+                          maxLength: 253
+                          description: Must differ from the values that the operator uses.
+                          x-kubernetes-validations:
+                          - rule: '!self.matches(''^(server|backup)$'')'
+                            message: the name is reserved for the main container, so choose another name
+                            messageExpression: self + ' is reserved for the main container, so choose
+                              another name'
+                        ports:
+                          type: array
+                          maxItems: 20
+                          description: Ports of the container.
+                          items:
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                            properties:
+                              containerPort:
+                                type: integer
+                                description: Port number.
+                                x-kubernetes-validations:
+                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
+                                  message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
+                                    choose another port
+                    description: Init containers, which run in order before the sidecars.
+                  volumes:
+                    type: array
+                    maxItems: 30
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - name
+                      properties:
+                        name:
+                          type: string
+                          maxLength: 253
+                          description: Must differ from the values that the operator uses.
+                          x-kubernetes-validations:
+                          - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
+                            message: the name is reserved for a volume of the operator, so choose another
+                              name
+                            messageExpression: self + ' is reserved for a volume of the operator, so choose
+                              another name'
+                    description: Additional Pod volumes.
+                  volumeMounts:
+                    type: array
+                    maxItems: 30
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - mountPath
+                      properties:
+                        mountPath:
+                          type: string
+                          maxLength: 253
+                          description: Must differ from the values that the operator uses.
+                          x-kubernetes-validations:
+                          - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
+                            message: the mountPath would hide files that Redoubt needs, so choose another
+                              path
+                            messageExpression: self + ' would hide files that Redoubt needs, so choose
+                              another path'
+                    description: Additional volume mounts of the main container.
+                  env:
+                    type: array
+                    maxItems: 100
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - name
+                      properties:
+                        name:
+                          type: string
+                          maxLength: 253
+                          description: Must differ from the values that the operator uses.
+                          x-kubernetes-validations:
+                          - rule: '!self.matches(''^POD_IP$'')'
+                            message: the name is set by the operator, so remove the variable
+                            messageExpression: self + ' is set by the operator, so remove the variable'
+                    description: Additional environment variables of the main container.
+                  securityContext:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                    description: Fields that override the Pod's default security context.
+                  containerSecurityContext:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                    description: Fields that override the main container's default security context.
+                  labels:
+                    type: object
+                    maxProperties: 100
+                    additionalProperties:
+                      type: string
+                      maxLength: 1000
+                    description: Additional Pod labels. The prefix `redoubt.dev/` is reserved.
+                    x-kubernetes-validations:
+                    - rule: self.all(name, !name.startsWith('redoubt.dev/'))
+                      message: the prefix redoubt.dev/ is reserved
+                  annotations:
+                    type: object
+                    maxProperties: 100
+                    additionalProperties:
+                      type: string
+                      maxLength: 1000
+                    description: Additional Pod annotations. The prefix `redoubt.dev/` is reserved.
+                    x-kubernetes-validations:
+                    - rule: self.all(name, !name.startsWith('redoubt.dev/'))
+                      message: the prefix redoubt.dev/ is reserved
+                  nodeSelector:
+                    type: object
+                    maxProperties: 100
+                    additionalProperties:
+                      type: string
+                      maxLength: 1000
+                    description: Node labels that a node must have to run the Pods.
+                  tolerations:
+                    type: array
+                    maxItems: 50
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: Tolerations of the Pods.
+                  affinity:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                    description: Affinity rules of the Pods. A `podAntiAffinity` replaces the anti-affinity
+                      that `placement` generates.
+                  topologySpreadConstraints:
+                    type: array
+                    maxItems: 20
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: Topology spread constraints to add to the constraints that `placement`
+                      generates.
+                  imagePullSecrets:
+                    type: array
+                    maxItems: 20
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: References to Secrets for pulling images.
+                  imagePullPolicy:
+                    type: string
+                    enum:
+                    - Always
+                    - IfNotPresent
+                    - Never
+                    description: Image pull policy of the main container.
+                  priorityClassName:
+                    type: string
+                    maxLength: 253
+                    description: Name of the Pods' PriorityClass.
+                  serviceAccountName:
+                    type: string
+                    maxLength: 253
+                    description: Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.
+                  schedulerName:
+                    type: string
+                    maxLength: 253
+                    description: Name of the scheduler for the Pods.
+                  runtimeClassName:
+                    type: string
+                    maxLength: 253
+                    description: Name of the Pods' RuntimeClass.
+                  user:
+                    type: string
+                    enum:
+                    - Image
+                    - Platform
+                    description: Source of the user and group IDs. `Image` runs as UID and GID 10001.
+                      `Platform` leaves the IDs to an admission controller, such as OpenShift's restricted-v2
+                      SCC. Defaults to `Image`.
+                  terminationGracePeriodSeconds:
+                    type: integer
+                    format: int32
+                    minimum: 5
+                    maximum: 3600
+                    description: Seconds allowed after SIGTERM, in which a member switches over and saves
+                      its final snapshot. Defaults to `30` for members and `10` for job Pods.
+                  resources:
+                    type: object
+                    properties:
+                      requests:
+                        type: object
+                        maxProperties: 10
+                        x-kubernetes-preserve-unknown-fields: true
+                        properties:
+                          cpu:
+                            x-kubernetes-preserve-unknown-fields: true
+                            pattern: ^(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]+))?$
+                            minItems: 1
+                            maxItems: 0
+                            minProperties: 1
+                            maxProperties: 0
+                            description: CPU cores, such as `0.5` or `500m`.
+                          memory:
+                            x-kubernetes-int-or-string: true
+                            description: Memory, such as `512Mi`.
+                            x-kubernetes-validations:
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
+                          ephemeral-storage:
+                            x-kubernetes-int-or-string: true
+                            description: Local ephemeral storage, such as `1Gi`.
+                            x-kubernetes-validations:
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
+                          memroy:
+                            x-kubernetes-int-or-string: true
+                            description: Misspelled name.
+                          memeory:
+                            x-kubernetes-int-or-string: true
+                            description: Misspelled name.
+                          memoy:
+                            x-kubernetes-int-or-string: true
+                            description: Misspelled name.
+                          mem:
+                            x-kubernetes-int-or-string: true
+                            description: Misspelled name.
+                          Memory:
+                            x-kubernetes-int-or-string: true
+                            description: Misspelled name.
+                          cpus:
+                            x-kubernetes-int-or-string: true
+                            description: Misspelled name.
+                          CPU:
+                            x-kubernetes-int-or-string: true
+                            description: Misspelled name.
+                        description: CPU and memory requests.
+                      limits:
+                        type: object
+                        maxProperties: 10
+                        x-kubernetes-preserve-unknown-fields: true
+                        properties:
+                          cpu:
+                            x-kubernetes-preserve-unknown-fields: true
+                            pattern: ^(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]+))?$
+                            minItems: 1
+                            maxItems: 0
+                            minProperties: 1
+                            maxProperties: 0
+                            description: CPU cores, such as `0.5` or `500m`.
+                          memory:
+                            x-kubernetes-int-or-string: true
+                            description: Memory, such as `512Mi`.
+                            x-kubernetes-validations:
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
+                          ephemeral-storage:
+                            x-kubernetes-int-or-string: true
+                            description: Local ephemeral storage, such as `1Gi`.
+                            x-kubernetes-validations:
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
+                          memroy:
+                            x-kubernetes-int-or-string: true
+                            description: Misspelled name.
+                          memeory:
+                            x-kubernetes-int-or-string: true
+                            description: Misspelled name.
+                          memoy:
+                            x-kubernetes-int-or-string: true
+                            description: Misspelled name.
+                          mem:
+                            x-kubernetes-int-or-string: true
+                            description: Misspelled name.
+                          Memory:
+                            x-kubernetes-int-or-string: true
+                            description: Misspelled name.
+                          cpus:
+                            x-kubernetes-int-or-string: true
+                            description: Misspelled name.
+                          CPU:
+                            x-kubernetes-int-or-string: true
+                            description: Misspelled name.
+                        description: CPU and memory limits. A server's `maxmemory` derives from its memory
+                          limit.
+                    description: Requests and limits that override `spec.resources` or the defaults of
+                      a job Pod.
+                description: Settings that the operator merges into every member's Pod. Changes cause
+                  a rolling update.
+              jobPodTemplate:
+                type: object
+                properties:
+                  sidecars:
+                    type: array
+                    maxItems: 10
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - name
+                      properties:
+                        name:
+                          type: string
+                          maxLength: 253
+                          description: Must differ from the values that the operator uses.
+                          x-kubernetes-validations:
+                          - rule: '!self.matches(''^(server|backup)$'')'
+                            message: the name is reserved for the main container, so choose another name
+                            messageExpression: self + ' is reserved for the main container, so choose
+                              another name'
+                        ports:
+                          type: array
+                          maxItems: 20
+                          description: Ports of the container.
+                          items:
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                            properties:
+                              containerPort:
+                                type: integer
+                                description: Port number.
+                                x-kubernetes-validations:
+                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
+                                  message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
+                                    choose another port
+                    description: Containers to run as native sidecars, which start before and stop after
+                      the main container.
+                  initContainers:
+                    type: array
+                    maxItems: 10
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - name
+                      properties:
+                        name:
+                          type: string
+                          maxLength: 253
+                          description: Must differ from the values that the operator uses.
+                          x-kubernetes-validations:
+                          - rule: '!self.matches(''^(server|backup)$'')'
+                            message: the name is reserved for the main container, so choose another name
+                            messageExpression: self + ' is reserved for the main container, so choose
+                              another name'
+                        ports:
+                          type: array
+                          maxItems: 20
+                          description: Ports of the container.
+                          items:
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                            properties:
+                              containerPort:
+                                type: integer
+                                description: Port number.
+                                x-kubernetes-validations:
+                                - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
+                                  message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
+                                    choose another port
+                    description: Init containers, which run in order before the sidecars.
+                  volumes:
+                    type: array
+                    maxItems: 30
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - name
+                      properties:
+                        name:
+                          type: string
+                          maxLength: 253
+                          description: Must differ from the values that the operator uses.
+                          x-kubernetes-validations:
+                          - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
+                            message: the name is reserved for a volume of the operator, so choose another
+                              name
+                            messageExpression: self + ' is reserved for a volume of the operator, so choose
+                              another name'
+                    description: Additional Pod volumes.
+                  volumeMounts:
+                    type: array
+                    maxItems: 30
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - mountPath
+                      properties:
+                        mountPath:
+                          type: string
+                          maxLength: 253
+                          description: Must differ from the values that the operator uses.
+                          x-kubernetes-validations:
+                          - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
+                            message: the mountPath would hide files that Redoubt needs, so choose another
+                              path
+                            messageExpression: self + ' would hide files that Redoubt needs, so choose
+                              another path'
+                    description: Additional volume mounts of the main container.
+                  env:
+                    type: array
+                    maxItems: 100
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - name
+                      properties:
+                        name:
+                          type: string
+                          maxLength: 253
+                          description: Must differ from the values that the operator uses.
+                          x-kubernetes-validations:
+                          - rule: '!self.matches(''^POD_IP$'')'
+                            message: the name is set by the operator, so remove the variable
+                            messageExpression: self + ' is set by the operator, so remove the variable'
+                    description: Additional environment variables of the main container.
+                  securityContext:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                    description: Fields that override the Pod's default security context.
+                  containerSecurityContext:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                    description: Fields that override the main container's default security context.
+                  labels:
+                    type: object
+                    maxProperties: 100
+                    additionalProperties:
+                      type: string
+                      maxLength: 1000
+                    description: Additional Pod labels. The prefix `redoubt.dev/` is reserved.
+                    x-kubernetes-validations:
+                    - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                        'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                      message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance and
+                        managed-by are reserved
+                  annotations:
+                    type: object
+                    maxProperties: 100
+                    additionalProperties:
+                      type: string
+                      maxLength: 1000
+                    description: Additional Pod annotations. The prefix `redoubt.dev/` is reserved.
+                    x-kubernetes-validations:
+                    - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                        'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                      message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance and
+                        managed-by are reserved
+                  nodeSelector:
+                    type: object
+                    maxProperties: 100
+                    additionalProperties:
+                      type: string
+                      maxLength: 1000
+                    description: Node labels that a node must have to run the Pods.
+                  tolerations:
+                    type: array
+                    maxItems: 50
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: Tolerations of the Pods.
+                  affinity:
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                    description: Affinity rules of the Pods. A `podAntiAffinity` replaces the anti-affinity
+                      that `placement` generates.
+                  topologySpreadConstraints:
+                    type: array
+                    maxItems: 20
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: Topology spread constraints to add to the constraints that `placement`
+                      generates.
+                  imagePullSecrets:
+                    type: array
+                    maxItems: 20
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: References to Secrets for pulling images.
+                  imagePullPolicy:
+                    type: string
+                    enum:
+                    - Always
+                    - IfNotPresent
+                    - Never
+                    description: Image pull policy of the main container.
+                  priorityClassName:
+                    type: string
+                    maxLength: 253
+                    description: Name of the Pods' PriorityClass.
+                  serviceAccountName:
+                    type: string
+                    maxLength: 253
+                    description: Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.
+                  schedulerName:
+                    type: string
+                    maxLength: 253
+                    description: Name of the scheduler for the Pods.
+                  runtimeClassName:
+                    type: string
+                    maxLength: 253
+                    description: Name of the Pods' RuntimeClass.
+                  user:
+                    type: string
+                    enum:
+                    - Image
+                    - Platform
+                    description: Source of the user and group IDs. `Image` runs as UID and GID 10001.
+                      `Platform` leaves the IDs to an admission controller, such as OpenShift's restricted-v2
+                      SCC. Defaults to `Image`.
+                  terminationGracePeriodSeconds:
+                    type: integer
+                    format: int32
+                    minimum: 5
+                    maximum: 3600
+                    description: Seconds allowed after SIGTERM, in which a member switches over and saves
+                      its final snapshot. Defaults to `30` for members and `10` for job Pods.
+                  resources:
+                    type: object
+                    properties:
+                      requests:
+                        type: object
+                        maxProperties: 10
+                        x-kubernetes-preserve-unknown-fields: true
+                        properties:
+                          cpu:
+                            x-kubernetes-preserve-unknown-fields: true
+                            pattern: ^(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]+))?$
+                            minItems: 1
+                            maxItems: 0
+                            minProperties: 1
+                            maxProperties: 0
+                            description: CPU cores, such as `0.5` or `500m`.
+                          memory:
+                            x-kubernetes-int-or-string: true
+                            description: Memory, such as `512Mi`.
+                            x-kubernetes-validations:
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
+                          ephemeral-storage:
+                            x-kubernetes-int-or-string: true
+                            description: Local ephemeral storage, such as `1Gi`.
+                            x-kubernetes-validations:
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
+                        description: CPU and memory requests.
+                      limits:
+                        type: object
+                        maxProperties: 10
+                        x-kubernetes-preserve-unknown-fields: true
+                        properties:
+                          cpu:
+                            x-kubernetes-preserve-unknown-fields: true
+                            pattern: ^(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]+))?$
+                            minItems: 1
+                            maxItems: 0
+                            minProperties: 1
+                            maxProperties: 0
+                            description: CPU cores, such as `0.5` or `500m`.
+                          memory:
+                            x-kubernetes-int-or-string: true
+                            description: Memory, such as `512Mi`.
+                            x-kubernetes-validations:
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
+                          ephemeral-storage:
+                            x-kubernetes-int-or-string: true
+                            description: Local ephemeral storage, such as `1Gi`.
+                            x-kubernetes-validations:
+                            - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
+                              message: must be a number. Write 1Gi or 1G instead of 1GB
+                        description: CPU and memory limits. A server's `maxmemory` derives from its memory
+                          limit.
+                    description: Requests and limits that override `spec.resources` or the defaults of
+                      a job Pod.
+                description: Settings for backup, archive, restore and migration Pods. These Pods inherit
+                  the metadata, node selector, tolerations, priority class, ServiceAccount and security
+                  contexts of `podTemplate`.
+              objectMetadata:
+                type: object
+                properties:
+                  services:
+                    type: object
+                    properties:
+                      labels:
+                        type: object
+                        maxProperties: 100
+                        additionalProperties:
+                          type: string
+                          maxLength: 63
+                        description: Additional labels.
+                        x-kubernetes-validations:
+                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
+                            and managed-by are reserved
+                      annotations:
+                        type: object
+                        maxProperties: 100
+                        additionalProperties:
+                          type: string
+                          maxLength: 1000
+                        description: Additional annotations.
+                        x-kubernetes-validations:
+                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
+                            and managed-by are reserved
+                    description: Metadata of every Service. `expose.annotations` takes precedence.
+                  persistentVolumeClaims:
+                    type: object
+                    properties:
+                      labels:
+                        type: object
+                        maxProperties: 100
+                        additionalProperties:
+                          type: string
+                          maxLength: 63
+                        description: Additional labels.
+                        x-kubernetes-validations:
+                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
+                            and managed-by are reserved
+                      annotations:
+                        type: object
+                        maxProperties: 100
+                        additionalProperties:
+                          type: string
+                          maxLength: 1000
+                        description: Additional annotations.
+                        x-kubernetes-validations:
+                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
+                            and managed-by are reserved
+                    description: Metadata of every PersistentVolumeClaim.
+                  secrets:
+                    type: object
+                    properties:
+                      labels:
+                        type: object
+                        maxProperties: 100
+                        additionalProperties:
+                          type: string
+                          maxLength: 63
+                        description: Additional labels.
+                        x-kubernetes-validations:
+                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
+                            and managed-by are reserved
+                      annotations:
+                        type: object
+                        maxProperties: 100
+                        additionalProperties:
+                          type: string
+                          maxLength: 1000
+                        description: Additional annotations.
+                        x-kubernetes-validations:
+                        - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
+                            'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
+                          message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
+                            and managed-by are reserved
+                    description: Metadata of every generated Secret. Secrets that you provide are not
+                      changed.
+                description: Labels and annotations for Services, PersistentVolumeClaims and Secrets.
+              network:
+                type: object
+                properties:
+                  ipFamilyPolicy:
+                    type: string
+                    enum:
+                    - SingleStack
+                    - PreferDualStack
+                    - RequireDualStack
+                    description: IP family policy of every Service. Enabling dual-stack causes a rolling
+                      update.
+                  ipFamilies:
+                    type: array
+                    maxItems: 2
+                    items:
+                      type: string
+                      maxLength: 4
+                      enum:
+                      - IPv4
+                      - IPv6
+                    description: IP families of every Service, in order. Setting this field causes a rolling
+                      update. Kubernetes cannot change the first family of an existing Service.
+                  appProtocol:
+                    type: string
+                    minLength: 1
+                    maxLength: 253
+                    description: '`appProtocol` of the client and Sentinel ports of every Service, such
+                      as `tcp`.'
+                  clusterDomain:
+                    type: string
+                    maxLength: 128
+                    description: DNS domain of the Kubernetes cluster, for the names in certificates.
+                      If unset, the operator detects the domain from its own DNS search list.
+                    x-kubernetes-validations:
+                    - rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                      message: expected a domain such as cluster.local
+                description: IP families, `appProtocol` and the cluster domain.
+              monitor:
+                type: object
+                properties:
+                  intervalSeconds:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 300
+                    description: Interval in seconds at which the operator scrapes each member. Defaults
+                      to `5`.
+                description: Settings for the operator's own scraping of member metrics.
+              bootstrap:
+                type: object
+                properties:
+                  backup:
+                    type: object
+                    properties:
+                      name:
+                        type: string
+                        minLength: 1
+                        maxLength: 200
+                        description: Name of the backup in the store. Optional if `time` is set.
+                      time:
+                        type: string
+                        minLength: 1
+                        maxLength: 64
+                        description: Target time for point-in-time recovery from an archive, such as `2026-01-31T14:05:00Z`,
+                          or `latest` for the newest recoverable time. A time without a zone is UTC.
+                      source:
+                        type: string
+                        minLength: 1
+                        maxLength: 200
+                        description: 'Source identity of the archive: `NAMESPACE/NAME` of a RedoubtCluster,
+                          or the `--source` of `redoubt-backup archive`. Required with `time` if several
+                          sources share the prefix.'
+                      store:
+                        type: object
+                        properties:
+                          s3:
+                            type: object
+                            properties:
+                              bucket:
+                                type: string
+                                minLength: 1
+                                maxLength: 255
+                                description: Name of the bucket.
+                              credentialsSecretName:
+                                type: string
+                                minLength: 1
+                                maxLength: 253
+                                description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
+                                  and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore
+                                  Pods receive the credentials. Set one of this field, `role` and `workloadIdentity`.
+                              role:
+                                type: object
+                                properties:
+                                  arn:
+                                    type: string
+                                    minLength: 1
+                                    maxLength: 500
+                                    description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
+                                  serviceAccountName:
+                                    type: string
+                                    minLength: 1
+                                    maxLength: 253
+                                    description: Name of the ServiceAccount whose token may assume the
+                                      role.
+                                  tokenEndpoint:
+                                    type: string
+                                    minLength: 1
+                                    maxLength: 500
+                                    description: URL of the STS endpoint, as `https://HOST[:PORT]`. If
+                                      unset, AWS STS is used.
+                                required:
+                                - arn
+                                - serviceAccountName
+                                description: IAM role to assume with a ServiceAccount token (web identity),
+                                  instead of static credentials.
+                              workloadIdentity:
+                                type: object
+                                properties:
+                                  serviceAccountName:
+                                    type: string
+                                    minLength: 1
+                                    maxLength: 253
+                                    description: Name of the ServiceAccount that is bound to the cloud
+                                      identity.
+                                required:
+                                - serviceAccountName
+                                description: Authenticates with EKS Pod Identity or IRSA instead of a
+                                  Secret.
+                              prefix:
+                                type: string
+                                minLength: 1
+                                maxLength: 500
+                                description: Key prefix (directory) for all objects.
+                              endpoint:
+                                type: string
+                                minLength: 1
+                                maxLength: 500
+                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
+                                  unset, Amazon S3 is used.
+                              region:
+                                type: string
+                                minLength: 1
+                                maxLength: 100
+                                description: Region of the bucket. Defaults to `us-east-1`.
+                              virtualHosted:
+                                type: boolean
+                                description: Uses virtual-hosted-style URLs with `endpoint`, which put
+                                  the bucket name in the hostname. Defaults to `false`.
+                              caSecretName:
+                                type: string
+                                minLength: 1
+                                maxLength: 253
+                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
+                                  certificate. If unset, the system CA bundle is used.
+                              authoritiesSecretName:
+                                type: string
+                                minLength: 1
+                                maxLength: 253
+                                description: 'Deprecated: use `caSecretName`.'
+                            required:
+                            - bucket
+                            x-kubernetes-validations:
+                            - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                              message: authoritiesSecretName is the deprecated name of caSecretName, so
+                                set only caSecretName
+                            description: Amazon S3 or S3-compatible bucket.
+                          gcs:
+                            type: object
+                            properties:
+                              bucket:
+                                type: string
+                                minLength: 1
+                                maxLength: 255
+                                description: Name of the bucket.
+                              credentialsSecretName:
+                                type: string
+                                minLength: 1
+                                maxLength: 253
+                                description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry
+                                  holds a service account key in JSON format. Only backup, archive and
+                                  restore Pods receive the credentials.
+                              workloadIdentity:
+                                type: object
+                                properties:
+                                  serviceAccountName:
+                                    type: string
+                                    minLength: 1
+                                    maxLength: 253
+                                    description: Name of the ServiceAccount that is bound to the cloud
+                                      identity.
+                                required:
+                                - serviceAccountName
+                                description: Authenticates with Workload Identity Federation for GKE instead
+                                  of a Secret.
+                              prefix:
+                                type: string
+                                minLength: 1
+                                maxLength: 500
+                                description: Key prefix (directory) for all objects.
+                              endpoint:
+                                type: string
+                                minLength: 1
+                                maxLength: 500
+                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
+                                  unset, Google Cloud Storage is used.
+                              caSecretName:
+                                type: string
+                                minLength: 1
+                                maxLength: 253
+                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
+                                  certificate. If unset, the system CA bundle is used.
+                              authoritiesSecretName:
+                                type: string
+                                minLength: 1
+                                maxLength: 253
+                                description: 'Deprecated: use `caSecretName`.'
+                            required:
+                            - bucket
+                            x-kubernetes-validations:
+                            - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                              message: authoritiesSecretName is the deprecated name of caSecretName, so
+                                set only caSecretName
+                            description: Google Cloud Storage bucket.
+                          azure:
+                            type: object
+                            properties:
+                              container:
+                                type: string
+                                minLength: 1
+                                maxLength: 255
+                                description: Name of the container.
+                              credentialsSecretName:
+                                type: string
+                                minLength: 1
+                                maxLength: 253
+                                description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either
+                                  `AZURE_STORAGE_ACCOUNT_KEY` or `AZURE_STORAGE_SAS_TOKEN`. Only backup,
+                                  archive and restore Pods receive the credentials.
+                              workloadIdentity:
+                                type: object
+                                properties:
+                                  serviceAccountName:
+                                    type: string
+                                    minLength: 1
+                                    maxLength: 253
+                                    description: Name of the ServiceAccount that is bound to the cloud
+                                      identity.
+                                  storageAccount:
+                                    type: string
+                                    minLength: 1
+                                    maxLength: 63
+                                    description: Name of the storage account.
+                                required:
+                                - serviceAccountName
+                                - storageAccount
+                                description: Authenticates with Microsoft Entra Workload ID instead of
+                                  a Secret.
+                              prefix:
+                                type: string
+                                minLength: 1
+                                maxLength: 500
+                                description: Key prefix (directory) for all objects.
+                              endpoint:
+                                type: string
+                                minLength: 1
+                                maxLength: 500
+                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
+                                  unset, `<account>.blob.core.windows.net` is used.
+                              caSecretName:
+                                type: string
+                                minLength: 1
+                                maxLength: 253
+                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
+                                  certificate. If unset, the system CA bundle is used.
+                              authoritiesSecretName:
+                                type: string
+                                minLength: 1
+                                maxLength: 253
+                                description: 'Deprecated: use `caSecretName`.'
+                            required:
+                            - container
+                            x-kubernetes-validations:
+                            - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                              message: authoritiesSecretName is the deprecated name of caSecretName, so
+                                set only caSecretName
+                            description: Azure Blob Storage container.
+                          claimName:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            description: Name of a PersistentVolumeClaim to use instead of an object store.
+                              Backup, archive and restore Pods mount the volume.
+                        description: Object store or volume to restore from.
+                        x-kubernetes-validations:
+                        - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
+                            one).size() == 1'
+                          message: 'store: expected one of s3, gcs, azure and claimName'
+                        - rule: '!has(self.s3) || [has(self.s3.credentialsSecretName), has(self.s3.role),
+                            has(self.s3.workloadIdentity)].filter(one, one).size() == 1'
+                          message: 'store.s3: expected one of credentialsSecretName, role and workloadIdentity'
+                        - rule: '!has(self.gcs) || [has(self.gcs.credentialsSecretName), has(self.gcs.workloadIdentity)].filter(one,
+                            one).size() == 1'
+                          message: 'store.gcs: expected one of credentialsSecretName and workloadIdentity'
+                        - rule: '!has(self.azure) || [has(self.azure.credentialsSecretName), has(self.azure.workloadIdentity)].filter(one,
+                            one).size() == 1'
+                          message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
+                      encryptionSecretName:
+                        type: string
+                        minLength: 1
+                        maxLength: 253
+                        description: Name of a Secret whose `key` entry holds the private key that decrypts
+                          the backup.
+                    required:
+                    - store
+                    description: Restores a backup or a point in time. The shard count can differ from
+                      that of the backup. The cluster becomes Ready when the restore is complete.
+                    x-kubernetes-validations:
+                    - rule: has(self.name) || has(self.time)
+                      message: 'bootstrap.backup: expected a name, a time or both'
+                  replicaOf:
+                    type: object
+                    properties:
+                      addresses:
+                        type: array
+                        maxItems: 20
+                        items:
+                          type: string
+                          maxLength: 300
+                        description: '`HOST:PORT` addresses of a standalone server, of cluster nodes,
+                          or of Sentinels.'
+                      masterName:
+                        type: string
+                        minLength: 1
+                        maxLength: 200
+                        description: Master name to look up if `addresses` lists Sentinels.
+                      username:
+                        type: string
+                        minLength: 1
+                        maxLength: 200
+                        description: ACL user to authenticate as. If unset, the user is `default`.
+                      passwordSecretName:
+                        type: string
+                        minLength: 1
+                        maxLength: 253
+                        description: Name of a Secret whose `password` entry holds the source's password.
+                      databases:
+                        type: array
+                        maxItems: 100
+                        items:
+                          type: integer
+                          format: int32
+                          minimum: 0
+                        description: Numbers of the databases to migrate. If unset, all databases are
+                          migrated. The Cluster topology needs `cluster-databases` for databases other
+                          than 0.
+                      tls:
+                        type: object
+                        properties:
+                          caSecretName:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            description: Name of a Secret whose `ca.crt` entry verifies the source's certificate.
+                              If unset, the system CA bundle is used.
+                          authoritiesSecretName:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            description: 'Deprecated: use `caSecretName`.'
+                          certificateSecretName:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            description: Name of a `kubernetes.io/tls` Secret with the client certificate,
+                              if the source requires mTLS.
+                        x-kubernetes-validations:
+                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                          message: authoritiesSecretName is the deprecated name of caSecretName, so set
+                            only caSecretName
+                        description: Enables TLS for connections to the source. Set `{}` to use the system
+                          CA bundle.
+                    required:
+                    - addresses
+                    description: Migrates from a running Redis, Valkey or Redoubt. The operator copies
+                      the data and replicates new writes until you run `kubectl redoubt cutover`. The
+                      cluster becomes Ready after the cutover.
+                description: Initial data of a new cluster, from a backup or a running server. If unset,
+                  the cluster starts empty. This field is immutable.
+                x-kubernetes-validations:
+                - rule: '!has(self.backup) || !has(self.replicaOf)'
+                  message: 'bootstrap: expected one of backup and replicaOf'
+              archive:
+                type: object
+                properties:
+                  store:
+                    type: object
+                    properties:
+                      s3:
+                        type: object
+                        properties:
+                          bucket:
+                            type: string
+                            minLength: 1
+                            maxLength: 255
+                            description: Name of the bucket.
+                          credentialsSecretName:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
+                              and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore Pods
+                              receive the credentials. Set one of this field, `role` and `workloadIdentity`.
+                          role:
+                            type: object
+                            properties:
+                              arn:
+                                type: string
+                                minLength: 1
+                                maxLength: 500
+                                description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
+                              serviceAccountName:
+                                type: string
+                                minLength: 1
+                                maxLength: 253
+                                description: Name of the ServiceAccount whose token may assume the role.
+                              tokenEndpoint:
+                                type: string
+                                minLength: 1
+                                maxLength: 500
+                                description: URL of the STS endpoint, as `https://HOST[:PORT]`. If unset,
+                                  AWS STS is used.
+                            required:
+                            - arn
+                            - serviceAccountName
+                            description: IAM role to assume with a ServiceAccount token (web identity),
+                              instead of static credentials.
+                          workloadIdentity:
+                            type: object
+                            properties:
+                              serviceAccountName:
+                                type: string
+                                minLength: 1
+                                maxLength: 253
+                                description: Name of the ServiceAccount that is bound to the cloud identity.
+                            required:
+                            - serviceAccountName
+                            description: Authenticates with EKS Pod Identity or IRSA instead of a Secret.
+                          prefix:
+                            type: string
+                            minLength: 1
+                            maxLength: 500
+                            description: Key prefix (directory) for all objects.
+                          endpoint:
+                            type: string
+                            minLength: 1
+                            maxLength: 500
+                            description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If unset,
+                              Amazon S3 is used.
+                          region:
+                            type: string
+                            minLength: 1
+                            maxLength: 100
+                            description: Region of the bucket. Defaults to `us-east-1`.
+                          virtualHosted:
+                            type: boolean
+                            description: Uses virtual-hosted-style URLs with `endpoint`, which put the
+                              bucket name in the hostname. Defaults to `false`.
+                          caSecretName:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
+                              certificate. If unset, the system CA bundle is used.
+                          authoritiesSecretName:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            description: 'Deprecated: use `caSecretName`.'
+                        required:
+                        - bucket
+                        x-kubernetes-validations:
+                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                          message: authoritiesSecretName is the deprecated name of caSecretName, so set
+                            only caSecretName
+                        description: Amazon S3 or S3-compatible bucket.
+                      gcs:
+                        type: object
+                        properties:
+                          bucket:
+                            type: string
+                            minLength: 1
+                            maxLength: 255
+                            description: Name of the bucket.
+                          credentialsSecretName:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry holds
+                              a service account key in JSON format. Only backup, archive and restore Pods
+                              receive the credentials.
+                          workloadIdentity:
+                            type: object
+                            properties:
+                              serviceAccountName:
+                                type: string
+                                minLength: 1
+                                maxLength: 253
+                                description: Name of the ServiceAccount that is bound to the cloud identity.
+                            required:
+                            - serviceAccountName
+                            description: Authenticates with Workload Identity Federation for GKE instead
+                              of a Secret.
+                          prefix:
+                            type: string
+                            minLength: 1
+                            maxLength: 500
+                            description: Key prefix (directory) for all objects.
+                          endpoint:
+                            type: string
+                            minLength: 1
+                            maxLength: 500
+                            description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If unset,
+                              Google Cloud Storage is used.
+                          caSecretName:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
+                              certificate. If unset, the system CA bundle is used.
+                          authoritiesSecretName:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            description: 'Deprecated: use `caSecretName`.'
+                        required:
+                        - bucket
+                        x-kubernetes-validations:
+                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                          message: authoritiesSecretName is the deprecated name of caSecretName, so set
+                            only caSecretName
+                        description: Google Cloud Storage bucket.
+                      azure:
+                        type: object
+                        properties:
+                          container:
+                            type: string
+                            minLength: 1
+                            maxLength: 255
+                            description: Name of the container.
+                          credentialsSecretName:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either
+                              `AZURE_STORAGE_ACCOUNT_KEY` or `AZURE_STORAGE_SAS_TOKEN`. Only backup, archive
+                              and restore Pods receive the credentials.
+                          workloadIdentity:
+                            type: object
+                            properties:
+                              serviceAccountName:
+                                type: string
+                                minLength: 1
+                                maxLength: 253
+                                description: Name of the ServiceAccount that is bound to the cloud identity.
+                              storageAccount:
+                                type: string
+                                minLength: 1
+                                maxLength: 63
+                                description: Name of the storage account.
+                            required:
+                            - serviceAccountName
+                            - storageAccount
+                            description: Authenticates with Microsoft Entra Workload ID instead of a Secret.
+                          prefix:
+                            type: string
+                            minLength: 1
+                            maxLength: 500
+                            description: Key prefix (directory) for all objects.
+                          endpoint:
+                            type: string
+                            minLength: 1
+                            maxLength: 500
+                            description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If unset,
+                              `<account>.blob.core.windows.net` is used.
+                          caSecretName:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
+                              certificate. If unset, the system CA bundle is used.
+                          authoritiesSecretName:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            description: 'Deprecated: use `caSecretName`.'
+                        required:
+                        - container
+                        x-kubernetes-validations:
+                        - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
+                          message: authoritiesSecretName is the deprecated name of caSecretName, so set
+                            only caSecretName
+                        description: Azure Blob Storage container.
+                      claimName:
+                        type: string
+                        minLength: 1
+                        maxLength: 253
+                        description: Name of a PersistentVolumeClaim to use instead of an object store.
+                          Backup, archive and restore Pods mount the volume.
+                    description: Object store or volume that holds the archive. Several clusters can share
+                      a prefix.
+                    x-kubernetes-validations:
+                    - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
+                        one).size() == 1'
+                      message: 'store: expected one of s3, gcs, azure and claimName'
+                    - rule: '!has(self.s3) || [has(self.s3.credentialsSecretName), has(self.s3.role),
+                        has(self.s3.workloadIdentity)].filter(one, one).size() == 1'
+                      message: 'store.s3: expected one of credentialsSecretName, role and workloadIdentity'
+                    - rule: '!has(self.gcs) || [has(self.gcs.credentialsSecretName), has(self.gcs.workloadIdentity)].filter(one,
+                        one).size() == 1'
+                      message: 'store.gcs: expected one of credentialsSecretName and workloadIdentity'
+                    - rule: '!has(self.azure) || [has(self.azure.credentialsSecretName), has(self.azure.workloadIdentity)].filter(one,
+                        one).size() == 1'
+                      message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
+                  encryptionSecretName:
+                    type: string
+                    minLength: 1
+                    maxLength: 253
+                    description: Name of a Secret whose `key` entry holds the output of `redoubt-backup
+                      key`. The public key is sufficient. If unset, the archive is not encrypted.
+                  uploadInterval:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
+                    x-kubernetes-int-or-string: true
+                    description: 'Interval between uploads of new writes. This interval sets the recovery
+                      point objective (RPO): losing the whole cluster loses the writes since the last
+                      upload. Defaults to `5s`.'
+                  every:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
+                    x-kubernetes-int-or-string: true
+                    description: 'Deprecated: use `uploadInterval`.'
+                  baseBackupInterval:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
+                    x-kubernetes-int-or-string: true
+                    description: Interval between base backups. Must be longer than `uploadInterval`.
+                      A restore replays all writes since the preceding base backup. Defaults to `1d`.
+                  anew:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
+                    x-kubernetes-int-or-string: true
+                    description: 'Deprecated: use `baseBackupInterval`.'
+                  keep:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 1000
+                    description: Retention period as a multiple of `baseBackupInterval`. Ignored if `retention`
+                      is set. Defaults to `7`.
+                  retention:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
+                    x-kubernetes-int-or-string: true
+                    description: 'Retention period: how far back a restore must be possible, such as `30d`.
+                      Older timelines of this cluster are deleted. If unset, the period is `keep` times
+                      `baseBackupInterval`.'
+                  pruneUnidentified:
+                    type: boolean
+                    description: Also applies the retention period to timelines without a source identity.
+                      Enable this field only if no other cluster has archived to the same prefix. Otherwise
+                      the other cluster's timelines are deleted, too. Defaults to `false`.
+                required:
+                - store
+                x-kubernetes-validations:
+                - rule: '!has(self.uploadInterval) || !has(self.every)'
+                  message: every is the deprecated name of uploadInterval, so set only uploadInterval
+                - rule: '!has(self.baseBackupInterval) || !has(self.anew)'
+                  message: anew is the deprecated name of baseBackupInterval, so set only baseBackupInterval
+                description: Continuous archiving of all writes, for point-in-time recovery (PITR).
+              sites:
+                type: object
+                properties:
+                  self:
+                    type: string
+                    maxLength: 63
+                    description: Name of this site. Immutable.
+                  primary:
+                    type: string
+                    maxLength: 63
+                    description: Site that accepts writes. To switch over, change this field at both sites.
+                  members:
+                    type: array
+                    maxItems: 5
+                    items:
+                      type: object
+                      properties:
+                        name:
+                          type: string
+                          maxLength: 63
+                          description: Name of the site.
+                        addresses:
+                          type: array
+                          maxItems: 20
+                          items:
+                            type: string
+                            maxLength: 300
+                          description: '`HOST:PORT` addresses, such as `status.externalAddress`.'
+                      required:
+                      - name
+                      - addresses
+                    x-kubernetes-list-type: map
+                    x-kubernetes-list-map-keys:
+                    - name
+                    description: All sites, including this site.
+                  passwordSecretName:
+                    type: string
+                    minLength: 1
+                    maxLength: 253
+                    description: Secret whose `password` is the same at every site.
+                  caSecretName:
+                    type: string
+                    minLength: 1
+                    maxLength: 253
+                    description: Secret whose `ca.crt` verifies the other sites. Defaults to the CA of
+                      `tls`.
+                  compression:
+                    type: boolean
+                    description: Compresses the stream between sites. Defaults to `false`.
+                required:
+                - self
+                - primary
+                - members
+                - passwordSecretName
+                description: Standby clusters in other regions.
+                x-kubernetes-validations:
+                - rule: '[self.self, self.primary].all(n, self.members.exists(m, m.name == n))'
+                  message: self and primary must be names in members
+                - rule: self.self == oldSelf.self
+                  message: sites.self cannot change
+            description: Desired state of the cluster.
+            x-kubernetes-validations:
+            - rule: has(self.storage) || !has(oldSelf.storage)
+              message: storage cannot be removed from an existing cluster
+            - rule: has(self.bootstrap) == has(oldSelf.bootstrap) && (!has(self.bootstrap) || self.bootstrap
+                == oldSelf.bootstrap)
+              message: bootstrap is immutable, so create a new cluster to use other initial data
+            - rule: '!has(self.memory) || !has(self.memory.percentOfLimit) || (has(self.resources) &&
+                has(self.resources.limits) && has(self.resources.limits.memory)) || (has(self.podTemplate)
+                && has(self.podTemplate.resources) && has(self.podTemplate.resources.limits) && has(self.podTemplate.resources.limits.memory))'
+              message: memory.percentOfLimit requires resources.limits.memory
+            - rule: '!has(self.tls) || !has(self.tls.mode) || self.tls.mode == ''Off'' || ![''tls-auth-clients'',
+                ''tls-ca-cert-dir'', ''tls-ca-cert-file'', ''tls-cert-file'', ''tls-client-cert-file'',
+                ''tls-client-key-file'', ''tls-client-key-file-pass'', ''tls-key-file'', ''tls-key-file-pass''].exists(name,
+                dyn(self).?config[?name].hasValue())'
+              message: while TLS is enabled, config must not set tls-auth-clients, tls-ca-cert-dir, tls-ca-cert-file,
+                tls-cert-file, tls-client-cert-file, tls-client-key-file, tls-client-key-file-pass, tls-key-file,
+                tls-key-file-pass
+            - rule: '!has(self.topology) || self.topology != ''Replicated'' || !has(self.shards) || self.shards
+                == 1'
+              message: the Replicated topology has one shard, so remove shards or set topology to Cluster
+            - rule: '!has(self.expose) || (self.expose.type == ''HostPort'') == has(self.expose.hostPort)'
+              message: expose.hostPort is required with type HostPort and not allowed with other types
+            - rule: '!has(self.expose) || (self.expose.type == ''Gateway'') == has(self.expose.gateway)'
+              message: expose.gateway is required with type Gateway and not allowed with other types
+            - rule: '!has(self.expose) || self.expose.type != ''Gateway'' || (has(self.tls) && has(self.tls.mode)
+                && self.tls.mode != ''Off'')'
+              message: type Gateway routes by TLS hostname and requires tls.mode Allowed or Required
+            - rule: '!has(self.expose) || self.expose.type != ''HostPort'' || !has(self.topology) || self.topology
+                != ''Replicated'''
+              message: type HostPort is not supported in the Replicated topology
+            - rule: '[''aclfile'', ''appendfsync'', ''appendonly'', ''await-role'', ''bind'', ''bind-source-addr'',
+                ''cluster-allow-replica-migration'', ''cluster-announce-bus-port'', ''cluster-announce-hostname'',
+                ''cluster-announce-ip'', ''cluster-announce-port'', ''cluster-announce-tls-port'', ''cluster-config-file'',
+                ''cluster-enabled'', ''cluster-node-timeout'', ''cluster-port'', ''cluster-replica-no-failover'',
+                ''cluster-replica-validity-factor'', ''cluster-slave-no-failover'', ''cluster-slave-validity-factor'',
+                ''daemonize'', ''dir'', ''include'', ''masterauth'', ''masterauth-file'', ''masteruser'',
+                ''maxmemory'', ''maxmemory-policy'', ''metrics-port'', ''pidfile'', ''port'', ''protected-mode'',
+                ''repl-backlog-ttl'', ''repl-diskless-sync-delay'', ''replica-announce-ip'', ''replica-announce-port'',
+                ''replicaof'', ''requirepass'', ''requirepass-file'', ''slaveof'', ''unixsocket'', ''user''].filter(name,
+                dyn(self).?config[?name].hasValue()).size() == 0'
+              message: a directive is managed by the operator and cannot be set in config
+              fieldPath: .config
+              messageExpression: '[''aclfile'', ''appendfsync'', ''appendonly'', ''await-role'', ''bind'',
+                ''bind-source-addr'', ''cluster-allow-replica-migration'', ''cluster-announce-bus-port'',
+                ''cluster-announce-hostname'', ''cluster-announce-ip'', ''cluster-announce-port'', ''cluster-announce-tls-port'',
+                ''cluster-config-file'', ''cluster-enabled'', ''cluster-node-timeout'', ''cluster-port'',
+                ''cluster-replica-no-failover'', ''cluster-replica-validity-factor'', ''cluster-slave-no-failover'',
+                ''cluster-slave-validity-factor'', ''daemonize'', ''dir'', ''include'', ''masterauth'',
+                ''masterauth-file'', ''masteruser'', ''maxmemory'', ''maxmemory-policy'', ''metrics-port'',
+                ''pidfile'', ''port'', ''protected-mode'', ''repl-backlog-ttl'', ''repl-diskless-sync-delay'',
+                ''replica-announce-ip'', ''replica-announce-port'', ''replicaof'', ''requirepass'', ''requirepass-file'',
+                ''slaveof'', ''unixsocket'', ''user''].filter(name, dyn(self).?config[?name].hasValue())[0]
+                + '' is managed by the operator and cannot be set in config'''
+            - rule: '!has(self.durability) || has(self.durability.mode) || !(has(self.durability.replicas)
+                || has(self.durability.whenUnavailable) || has(self.durability.fsync))'
+              message: durability.mode is required with other durability settings
+            - rule: self.?durability.?mode.orValue('') != 'Synchronous' || self.durability.?replicas.orValue(1)
+                <= self.?replicasPerShard.orValue(1)
+              message: durability.replicas must not exceed replicasPerShard
+            - rule: self.?durability.?mode.orValue('') != 'Synchronous' || !self.durability.?fsync.orValue(false)
+                || (has(self.storage) && self.?persistence.?mode.orValue('') == 'aof' && self.?persistence.?fsync.orValue('')
+                == 'always')
+              message: durability.fsync requires storage, persistence.mode aof and persistence.fsync always
+            - rule: self.?durability.?mode.orValue('') != 'Synchronous' || !['replica-read-only', 'slave-read-only'].exists(name,
+                dyn(self).?config[?name].hasValue())
+              message: durability.mode Synchronous does not allow replica-read-only in config
+          status:
+            type: object
+            description: Observed state. Only the operator writes the status.
+            default:
+              observedGeneration: -1
+            properties:
+              observedGeneration:
+                type: integer
+                format: int64
+                description: Most recent `metadata.generation` that the operator has reconciled, or -1
+                  before the first reconcile.
+              phase:
+                type: string
+                description: 'Lifecycle phase: Creating, Running, Updating, FailingOver, Degraded, Hibernating,
+                  Hibernated, Waking, Paused or Invalid.'
+              message:
+                type: string
+                description: Human-readable summary of the current state.
+              topology:
+                type: string
+                description: 'Topology currently in effect: Cluster or Replicated.'
+              currentShards:
+                type: integer
+                description: Current number of shards, including shards that are being removed.
+              targetShards:
+                type: integer
+                description: Number of shards after the migrations in `moves` complete.
+              moves:
+                type: array
+                description: Slot migrations of the current resharding or rebalance, with one entry for
+                  each pair of shards.
+                items:
+                  type: object
+                  properties:
+                    from:
+                      type: integer
+                      description: Source shard.
+                    to:
+                      type: integer
+                      description: Target shard.
+                    slots:
+                      type: string
+                      description: Slot ranges to migrate.
+                    count:
+                      type: integer
+                      description: Number of slots.
+                    keys:
+                      type: integer
+                      description: Number of keys in the slots when the migration was planned.
+                    state:
+                      type: string
+                      description: 'State: Waiting, Moving or Moved.'
+                    failures:
+                      type: integer
+                      description: Number of failed attempts.
+                    message:
+                      type: string
+                      description: Error of the last failed attempt.
+                    retryAt:
+                      type: string
+                      description: Time of the next attempt.
+              restore:
+                type: object
+                description: Progress of the restore or migration in `spec.bootstrap`.
+                properties:
+                  phase:
+                    type: string
+                    description: 'Phase: Pending, Running, Complete or Failed.'
+                  attempts:
+                    type: integer
+                    description: Number of attempts.
+                  reason:
+                    type: string
+                    description: Machine-readable reason for the current phase.
+                  message:
+                    type: string
+                    description: Human-readable summary of the current state.
+                  startedAt:
+                    type: string
+                    description: Start time of the first attempt.
+                  finishedAt:
+                    type: string
+                    description: Time of completion or final failure.
+                  retryAt:
+                    type: string
+                    description: Time of the next attempt.
+              archive:
+                type: object
+                description: State of the archive Pod.
+                properties:
+                  phase:
+                    type: string
+                    description: 'Phase: Pending, Running, Complete or Failed.'
+                  attempts:
+                    type: integer
+                    description: Number of attempts.
+                  reason:
+                    type: string
+                    description: Machine-readable reason for the current phase.
+                  message:
+                    type: string
+                    description: Human-readable summary of the current state.
+                  startedAt:
+                    type: string
+                    description: Start time of the first attempt.
+                  finishedAt:
+                    type: string
+                    description: Time of completion or final failure.
+                  retryAt:
+                    type: string
+                    description: Time of the next attempt.
+                  warning:
+                    type: string
+                    description: Problem that does not stop archiving, such as a denied delete request.
+              archivedUntil:
+                type: string
+                description: Newest recoverable time in the archive. Updated once a minute.
+              recoverable:
+                type: object
+                description: Recovery window of the archive. Updated once a minute.
+                properties:
+                  source:
+                    type: string
+                    description: Source identity of the archive, for use in `spec.bootstrap.backup.source`.
+                  store:
+                    type: string
+                    description: Store that holds the archive.
+                  ranges:
+                    type: array
+                    description: The newest 20 recoverable ranges, oldest first. Both ends are recoverable.
+                    items:
+                      type: object
+                      properties:
+                        from:
+                          type: string
+                          description: Start time.
+                        until:
+                          type: string
+                          description: End time.
+                  gaps:
+                    type: array
+                    description: Unrecoverable periods between the ranges.
+                    items:
+                      type: object
+                      properties:
+                        from:
+                          type: string
+                          description: Start time.
+                        until:
+                          type: string
+                          description: End time.
+                  unidentifiedUntil:
+                    type: string
+                    description: Latest time that timelines without a source identity may cover.
+              openSlots:
+                type: array
+                description: Slots that a manual `CLUSTER SETSLOT` left in the importing or migrating
+                  state.
+                items:
+                  type: object
+                  properties:
+                    pod:
+                      type: string
+                      description: Pod of the master on which the slot is open.
+                    slot:
+                      type: integer
+                      description: Slot number.
+                    since:
+                      type: string
+                      description: Time when the operator first observed the open slot.
+              lastRebalance:
+                type: object
+                description: Most recent request through the `redoubt.dev/rebalance` annotation.
+                properties:
+                  request:
+                    type: string
+                    description: Value of the annotation.
+                  result:
+                    type: string
+                    description: 'Result: Deferred, Accepted, Done or Refused.'
+                  message:
+                    type: string
+                    description: Human-readable details of the result.
+                  at:
+                    type: string
+                    description: Time when `result` last changed.
+              autoscaling:
+                type: object
+                description: State of the autoscaler.
+                properties:
+                  shards:
+                    type: integer
+                    description: Shard count in effect.
+                  memory:
+                    type: string
+                    description: Memory limit in effect for each member.
+                  message:
+                    type: string
+                    description: Reason for the last scaling step, or the recommendation in mode `Recommend`.
+                  changedAt:
+                    type: string
+                    description: Time of the last scaling step.
+                  calmSince:
+                    type: string
+                    description: Start of the current `scaleDownDelay` window.
+                  askedFor:
+                    type: string
+                    description: Size that the spec requests. When the requested size changes, autoscaling
+                      restarts from the new size.
+              sites:
+                type: object
+                description: State of `spec.sites`.
+                properties:
+                  role:
+                    type: string
+                    description: Primary, Standby or Promoting.
+                  primary:
+                    type: string
+                    description: Current primary site.
+                  epoch:
+                    type: integer
+                    description: Number of the primary's term.
+                  link:
+                    type: string
+                    description: 'Worst link: Up, Syncing or Down.'
+                  lagSeconds:
+                    type: integer
+                    description: Lag of the standby, rounded down.
+                  shards:
+                    type: array
+                    description: Link of each shard.
+                    items:
+                      type: object
+                      properties:
+                        shard:
+                          type: integer
+                          description: Index of the shard.
+                        link:
+                          type: string
+                          description: 'Worst link: Up, Syncing or Down.'
+                        lagSeconds:
+                          type: integer
+                          description: Lag of the standby, rounded down.
+                        completeUntil:
+                          type: string
+                          description: Every earlier write was replicated.
+                  lastPromotion:
+                    type: object
+                    description: Last `redoubt.dev/force-promotion`.
+                    properties:
+                      request:
+                        type: string
+                        description: Value of the annotation.
+                      result:
+                        type: string
+                        description: Accepted, Done, Refused or Failed.
+                      message:
+                        type: string
+                        description: Details of the result.
+                      at:
+                        type: string
+                        description: Time of the result.
+                  lastResync:
+                    type: object
+                    description: Last `redoubt.dev/resync`.
+                    properties:
+                      request:
+                        type: string
+                        description: Value of the annotation.
+                      result:
+                        type: string
+                        description: Accepted, Done, Refused or Failed.
+                      message:
+                        type: string
+                        description: Details of the result.
+                      at:
+                        type: string
+                        description: Time of the result.
+              externalAddress:
+                type: string
+                description: '`HOST:PORT` seed address for external clients. Present only with `spec.expose`.'
+              selector:
+                type: string
+                description: Label selector of the master Pods, for the scale subresource.
+              members:
+                type: string
+                description: Number of serving masters and of in-sync replicas, such as `3/3`.
+              slots:
+                type: integer
+                description: Number of served hash slots, out of 16384.
+              memory:
+                type: string
+                description: Highest `maxmemory` usage of any member, such as `41%`.
+              figuresChangedAt:
+                type: string
+                description: Time when the member metrics in `shards` were last updated.
+              conditions:
+                type: array
+                description: Conditions of the cluster. Ready, Reconciling and Stalled follow the kstatus
+                  conventions.
+                items:
+                  type: object
+                  required:
+                  - type
+                  - status
+                  - lastTransitionTime
+                  - reason
+                  - message
+                  properties:
+                    type:
+                      type: string
+                      description: Type of the condition.
+                    status:
+                      type: string
+                      description: Status of the condition.
+                      enum:
+                      - 'True'
+                      - 'False'
+                      - Unknown
+                    reason:
+                      type: string
+                      description: Machine-readable reason for the status.
+                    message:
+                      type: string
+                      description: Human-readable details.
+                    observedGeneration:
+                      type: integer
+                      description: '`metadata.generation` on which the condition is based.'
+                    lastTransitionTime:
+                      type: string
+                      description: Time when `status` last changed.
+                      format: date-time
+                x-kubernetes-list-type: map
+                x-kubernetes-list-map-keys:
+                - type
+              shards:
+                type: array
+                description: State of each shard. Member metrics are updated only after a significant
+                  change, and at most every 30 seconds.
+                items:
+                  type: object
+                  properties:
+                    shard:
+                      type: integer
+                      description: Index of the shard.
+                    state:
+                      type: string
+                      description: 'State: Serving, ClusterDown, NoMaster, Forming, Joining, Draining,
+                        Leaving or Hibernated.'
+                    slots:
+                      type: string
+                      description: Slot ranges that the shard owns.
+                    master:
+                      type: string
+                      description: Pod of the master, or of the last master if the shard has no master.
+                    durability:
+                      type: string
+                      description: 'Current guarantee: Synchronous, Pending, Asynchronous, Degraded or
+                        Blocked. Present only with `spec.durability.mode: Synchronous`.'
+                    dataLost:
+                      type: boolean
+                      description: Whether all copies of the shard's data are lost. The operator then
+                        recreates the shard empty.
+                    members:
+                      type: array
+                      description: State of each member of the shard.
+                      items:
+                        type: object
+                        properties:
+                          pod:
+                            type: string
+                            description: Name of the Pod.
+                          state:
+                            type: string
+                            description: State of the member. A healthy master is Serving and a healthy
+                              replica is InSync. Other states include Syncing, Loading, LinkDown, Astray
+                              (not replicating from the shard's master), Awaiting (no role yet), Yielding
+                              (restarted master that waits for a failover) and Terminating.
+                          role:
+                            type: string
+                            description: 'Role: `master` or `replica`.'
+                          node:
+                            type: string
+                            description: Name of the Kubernetes node.
+                          nodeId:
+                            type: string
+                            description: Cluster node ID, as in `CLUSTER MYID`.
+                          restarts:
+                            type: integer
+                            description: Last observed restart count of the container.
+                          memory:
+                            type: integer
+                            description: Used memory as a percentage of `maxmemory`.
+                          memoryUsed:
+                            type: string
+                            description: Used memory, such as `40Mi`.
+                          hitRate:
+                            type: integer
+                            description: Keyspace hit rate in percent.
+                          evictedPerSecond:
+                            type: integer
+                            description: Keys evicted per second.
+                          keys:
+                            type: integer
+                            description: Number of keys.
+                          indexedPercent:
+                            type: integer
+                            description: Progress of the search indexes. Present only during a build.
+                          resumedEmpty:
+                            type: boolean
+                            description: Whether the member restarted with missing data.
+                          divergedCopy:
+                            type: string
+                            description: File that preserves a former master's data, including writes
+                              lost in a failover.
+              blockers:
+                type: array
+                description: Problems that prevent the operator from making progress.
+                items:
+                  type: object
+                  properties:
+                    reason:
+                      type: string
+                      description: Machine-readable reason.
+                    evidence:
+                      type: string
+                      description: Human-readable description of the problem.
+                    hint:
+                      type: string
+                      description: Suggested action.
+                    shard:
+                      type: integer
+                      description: Index of the affected shard.
+              auth:
+                type: object
+                description: Password of the `default` user that is in effect on every member.
+                properties:
+                  secretName:
+                    type: string
+                    description: Name of the Secret that holds the password.
+                  resourceVersion:
+                    type: string
+                    description: '`resourceVersion` of the Secret that is in effect.'
+                  previousValidUntil:
+                    type: string
+                    description: Time when the previous password expires.
+                  nextChangeAt:
+                    type: string
+                    description: Time of the next automatic rotation. Present only with `spec.auth.rotateEvery`.
+              users:
+                type: array
+                description: ACL users from `spec.users` that the operator has applied.
+                items:
+                  type: object
+                  properties:
+                    name:
+                      type: string
+                      description: Name of the ACL user.
+                    secretName:
+                      type: string
+                      description: Name of the Secret that holds the user's passwords.
+                    resourceVersion:
+                      type: string
+                      description: '`resourceVersion` of the Secret that is in effect on every member.'
+              originalDirectives:
+                type: object
+                description: Values that directives return to when you remove them from `spec.config`.
+                additionalProperties:
+                  type: string
+              unknownDirectives:
+                type: array
+                description: Directives in `spec.config` that are ignored because the server does not
+                  support them or the operator withholds them.
+                items:
+                  type: string
+              refusedDirectives:
+                type: array
+                description: Directives in `spec.config` whose value a server rejected. The operator omits
+                  these directives from `redis.conf`.
+                items:
+                  type: object
+                  properties:
+                    directive:
+                      type: string
+                      description: Name of the directive.
+                    value:
+                      type: string
+                      description: Rejected value.
+                    message:
+                      type: string
+                      description: Error that the server returned.
+              notes:
+                type: array
+                description: Non-blocking limitations, such as a missing optional permission.
+                items:
+                  type: string
+              warnings:
+                type: array
+                description: Likely mistakes in the spec, each with its fix.
+                items:
+                  type: string
+              lastValidSpec:
+                type: string
+                description: The last valid spec as JSON, which stays in effect while `spec` is invalid.
+              lastWorkingSpec:
+                type: string
+                description: The spec before a rolling update as JSON. New Pods use its template if the
+                  update halts.
+              pausedUpdate:
+                type: object
+                description: Rolling update that waits for a retry.
+                properties:
+                  revision:
+                    type: string
+                    description: Revision that failed.
+                  message:
+                    type: string
+                    description: Last failure.
+                  since:
+                    type: string
+                    description: Time of the first failure.
+                  retryAt:
+                    type: string
+                    description: Time of the next attempt.
+              replacedVolumes:
+                type: array
+                description: Most recent automatic volume replacements.
+                items:
+                  type: object
+                  properties:
+                    claim:
+                      type: string
+                      description: Name of the old PersistentVolumeClaim.
+                    shard:
+                      type: integer
+                      description: Index of the shard.
+                    reason:
+                      type: string
+                      description: 'Reason: NodeLost or FilesDamaged.'
+                    at:
+                      type: string
+                      description: Time of the replacement.
+              maintenance:
+                type: object
+                description: State of `spec.maintenanceWindow`.
+                properties:
+                  nextWindowAt:
+                    type: string
+                    description: Time when the next window opens. Absent while a window is open.
+                  message:
+                    type: string
+                    description: The work that waits for the next window.
+                  updating:
+                    type: boolean
+                    description: Whether a rolling update has started.
+              lastFailover:
+                type: object
+                description: Most recent change of master, by failover or switchover.
+                properties:
+                  shard:
+                    type: integer
+                    description: Index of the shard.
+                  at:
+                    type: string
+                    description: Time when the new master started serving.
+                  from:
+                    type: string
+                    description: Pod of the old master.
+                  to:
+                    type: string
+                    description: Pod of the new master.
+                  unavailableSeconds:
+                    type: string
+                    description: Time in seconds without a serving master. An estimate if the master froze
+                      or was cut off.
               lastSwitchover:
                 type: object
                 description: Most recent request through the `redoubt.dev/switchover` annotation.

@@ -14,7 +14,9 @@ from redoubt_operator.resource.parsing import camel
 
 # Argo CD would prune a retained volume that has the instance label.
 RESERVED_KEY: Final = "^(redoubt[.]dev/|app[.]kubernetes[.]io/(name|instance|managed-by)$)"
-KEY_PROBLEM: Final = "redoubt.dev/* and app.kubernetes.io/{name,instance,managed-by} are reserved"
+KEY_PROBLEM: Final = (
+    "the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance and managed-by are reserved"
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -43,8 +43,6 @@ def test_what_the_charts_take_from_the_fields_is_current():
 def test_all_versions_have_one_schema_so_that_nothing_is_lost_between_them():
     old, new = crd()["spec"]["versions"]
     assert (old["name"], old["storage"], new["name"], new["storage"]) == ("v1alpha1", True, "v1beta1", False)
-    for node in nodes([old, new]):
-        node.pop("description", None)
     differing = {"name": "", "storage": None}
     assert {**old, **differing} == {**new, **differing}
     assert crd()["spec"]["conversion"] == {"strategy": "None"}
@@ -80,10 +78,10 @@ def test_every_field_is_described():
                 assert field.get("description"), name
 
 
-def test_the_crd_takes_less_than_60_percent_of_the_annotation_of_a_client_side_apply():
+def test_the_crd_takes_less_than_85_percent_of_the_annotation_of_a_client_side_apply():
     text = json.dumps(crd(), separators=(",", ":"))
     escapes_bytes = sum(map(text.count, "<>&")) * (len(r"\u0026") - 1)  # kubectl escapes these characters.
-    assert len(text) + escapes_bytes < 0.6 * 256 * 1024
+    assert len(text) + escapes_bytes < 0.85 * 256 * 1024
 
 
 def test_scale_means_shards():

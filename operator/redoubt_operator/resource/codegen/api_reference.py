@@ -31,7 +31,7 @@ This page lists every field of the `{names.KIND}` custom resource (short name `r
 see the [samples](samples.md). `kubectl explain rdc.spec` prints the same descriptions.
 
 - **Versions:** `{names.API_VERSION}` and `{names.GROUP}/{names.VERSION_NEWER}` have identical fields. You can
-  read and write a resource in either version. Only `{names.VERSION_NEWER}` has descriptions in its schema.
+  read and write a resource in either version.
 - **Name:** `metadata.name` is a DNS label of at most {NAME_MAX} characters that starts with a letter.
 - **Defaults:** The operator applies a default when a field is unset. Defaults are never written to the
   resource, so GitOps tools see no drift.

@@ -7,14 +7,12 @@ applied resource. CEL rules reject values that can never be valid. Errors that o
 set the Stalled condition.
 
 `kubectl apply` stores the whole CRD in an annotation of at most 256 KiB, and each version repeats the schema.
-Each description therefore appears once, and similar rules share one expression.
+A test keeps the CRD below 85% of that size.
 
 Source: Kubernetes documentation, "Extend the Kubernetes API with CustomResourceDefinitions".
 """
 
-import re
 import sys
-from collections.abc import Iterator
 from copy import deepcopy
 from dataclasses import Field, is_dataclass
 from enum import StrEnum
@@ -153,7 +151,7 @@ def _version(name: str, *, is_stored: bool) -> Schema:
         "name": name,
         "served": True,
         "storage": is_stored,
-        "additionalPrinterColumns": _columns(is_described=name == names.VERSION_NEWER),
+        "additionalPrinterColumns": _columns(),
         "subresources": {
             "status": {},
             "scale": {
@@ -162,14 +160,12 @@ def _version(name: str, *, is_stored: bool) -> Schema:
                 "labelSelectorPath": ".status.selector",
             },
         },
-        # `kubectl explain` reads the newest version.
-        "schema": {"openAPIV3Schema": _root_schema(is_described=name == names.VERSION_NEWER)},
+        "schema": {"openAPIV3Schema": _root_schema()},
     }
 
 
-def _root_schema(*, is_described: bool) -> Schema:
-    spec = spec_schema()
-    schema = {
+def _root_schema() -> Schema:
+    return {
         "type": "object",
         "description": "RedoubtCluster is a Redis-compatible cluster that the operator manages.",
         "required": ["spec"],
@@ -178,41 +174,10 @@ def _root_schema(*, is_described: bool) -> Schema:
             "apiVersion": {"type": "string"},
             "kind": {"type": "string"},
             "metadata": {"type": "object", "properties": {"name": _name()}},
-            "spec": spec,
+            "spec": spec_schema(),
             "status": status_schema(),
         },
     }
-    _shorten(schema)
-    if not is_described:
-        for one in (schema, *_descendants(schema)):
-            one.pop("description", None)
-    return schema
-
-
-def _shorten(schema: Schema) -> None:
-    """Remove repeated text from the root schema. The API reference has the complete text."""
-    fields = schema["properties"]["spec"]["properties"]
-    restored_from = fields["bootstrap"]["properties"]["backup"]["properties"]["store"]
-    for repeated, original in ((fields["jobPodTemplate"], "podTemplate"), (restored_from, "archive")):
-        for one in _descendants(repeated):
-            if "description" in one:
-                one["description"] = f"See {original}."
-    for one in _descendants(schema["properties"]["status"]):
-        if "description" in one:
-            one["description"] = re.split(r"(?<=\.) (?=[A-Z`])", one["description"])[0]
-    for one in (schema, *_descendants(schema)):
-        for rule in one.get("x-kubernetes-validations", ()):
-            # The pattern matches string literals first, which therefore keep their spaces.
-            rule["rule"] = re.sub(r"('[^']*')| (\|\||&&|==|!=) |(,) ", r"\1\2\3", rule["rule"])
-            if rule.get("messageExpression", "").startswith("self + "):
-                del rule["message"]  # Only a failed expression needs it, and this one cannot fail.
-
-
-def _descendants(schema: Schema) -> Iterator[Schema]:
-    inner = [schema[key] for key in ("items", "additionalProperties") if key in schema]
-    for child in (*schema.get("properties", {}).values(), *inner):
-        yield child
-        yield from _descendants(child)
 
 
 def _name() -> Schema:
@@ -220,7 +185,7 @@ def _name() -> Schema:
     return {"type": "string", "maxLength": NAME_MAX, "pattern": "^[a-z]([-a-z0-9]*[a-z0-9])?$"}
 
 
-def _columns(*, is_described: bool) -> list[Schema]:
+def _columns() -> list[Schema]:
     def condition(type_: str) -> str:
         return f'.status.conditions[?(@.type=="{type_}")].status'
 
@@ -247,7 +212,7 @@ def _columns(*, is_described: bool) -> list[Schema]:
         column: Schema = {"name": name, "type": kind, "jsonPath": path}
         if priority:
             column["priority"] = priority
-        if description and is_described:
+        if description:
             column["description"] = description
         rendered.append(column)
     return rendered

@@ -14,7 +14,7 @@ Schema = dict[str, Any]
 
 QUANTITY: Final = r"^(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?[0-9]+))?$"
 MISSPELLINGS: Final = ("memroy", "memeory", "memoy", "mem", "Memory", "cpus", "CPU")
-MISSPELLED: Final = "A typo."
+MISSPELLED: Final = "Misspelled name."
 RESOURCES_MAX: Final = 10
 OPEN: Final = "x-kubernetes-preserve-unknown-fields"
 INT_OR_STRING: Final = "x-kubernetes-int-or-string"
