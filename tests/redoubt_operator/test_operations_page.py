@@ -12,10 +12,10 @@ import pytest
 
 import redoubt_operator
 from redoubt_operator.act import execute
+from redoubt_operator.model.conditions import CONDITIONS
 from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import MemberStatus
 from redoubt_operator.model.sample import Sample
-from redoubt_operator.plan.status import events
 from redoubt_operator.runtime.settings import read_settings
 from redoubt_operator.telemetry.metrics import Metrics, PodSample
 
@@ -64,7 +64,8 @@ def texts(tree: ast.AST) -> set[str]:
 def reasons() -> set[str]:
     """Return the reason of every Event that the operator's sources can make, without those of blockers."""
     sources = {path: ast.parse(path.read_text()) for path in SOURCES.rglob("*.py")}
-    found = {reason for _, reason in (*execute._EVENTS.values(), *events.TRANSITIONS.values())}
+    declared = [event for one in CONDITIONS.values() for event in (one.on_true, one.on_false) if event]
+    found = {reason for _, reason in (*execute._EVENTS.values(), *declared)}
     answers = {
         "Switchover": sources[SOURCES / "plan/failover/switchover.py"],
         "Rebalance": sources[SOURCES / "plan/scaling/resharding.py"],

@@ -26,6 +26,7 @@ from redoubt_operator.kubectl.overview.entry import Tone
 from redoubt_operator.kubectl.overview.related_entries import related_entries
 from redoubt_operator.kubectl.overview.status_entries import COVERED_CONDITIONS, status_entries
 from redoubt_operator.kubectl.table import Column, Row, hidden_columns_line, lay_out
+from redoubt_operator.model.conditions import CONDITIONS
 from redoubt_operator.model.durability import durability_by_shard
 from redoubt_operator.model.slots import parse_slots, slots_in
 from redoubt_operator.observe.samples import EVICTED, HITS, KEYS, LIMIT, MISSES, USED
@@ -33,27 +34,7 @@ from redoubt_operator.plan.core.messages import named
 
 MIB: Final = 1024 * 1024
 # The conditions of a healthy cluster. The page shows any deviation.
-EXPECTED: Final = {
-    "Ready": "True",
-    "Reconciling": "False",
-    "Stalled": "False",
-    "SlotsCovered": "True",
-    "ReplicationHealthy": "True",
-    "DurabilityHealthy": "True",
-    "MemoryHealthy": "True",
-    "Evicting": "False",
-    "PersistenceHealthy": "True",
-    "ConfigApplied": "True",
-    "UsersApplied": "True",
-    "TLSApplied": "True",
-    "CertificateExpires": "False",
-    "Archived": "True",
-    "SearchReady": "True",
-    "SitesLinked": "True",
-    "PrimarySiteApplied": "True",
-    "Paused": "False",
-    "DataLost": "False",
-}
+EXPECTED: Final = {name: one.healthy for name, one in CONDITIONS.items() if one.healthy}
 # In these phases, unhealthy conditions are expected.
 ASLEEP: Final = ("Hibernating", "Hibernated")
 STYLES: Final = {Tone.WAITING: "yellow", Tone.BAD: "red"}

@@ -24,6 +24,7 @@ from redoubt_operator.kubectl.ages import format_duration
 from redoubt_operator.kubectl.cluster_page import EXPECTED, headline, move_lines
 from redoubt_operator.kubectl.event_log import event_lines
 from redoubt_operator.kubectl.overview.sites import SITE_REQUESTS
+from redoubt_operator.model.conditions import CONDITIONS
 from redoubt_operator.model.slot_migrations import MigrationState
 from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.plan.failover.switchover import ACCEPTED
@@ -32,7 +33,7 @@ from redoubt_operator.plan.scaling.hibernation import HIBERNATED
 EVENTS_SHOWN: Final = 5  # The newest Events. The `events` subcommand shows all.
 LEADING_CONDITIONS: Final = frozenset({"Ready", "Reconciling", "Stalled", "Paused"})
 """The conditions that get their own lines before the others."""
-INDEPENDENT_OF_PODS: Final = frozenset({"DataLost", "DataRestored", "CertificateExpires"})
+INDEPENDENT_OF_PODS: Final = frozenset(name for name, one in CONDITIONS.items() if not one.needs_pods)
 """The conditions that can report a problem while all Pods are stopped."""
 
 

@@ -8,9 +8,10 @@ from typing import Any, Final
 
 from prometheus_client import CollectorRegistry, Gauge
 
+from redoubt_operator.model.conditions import CONDITIONS
 from redoubt_operator.model.names import Key
 
-EXPORTED: Final = frozenset({"Ready", "Stalled", "ReplicationHealthy", "SitesLinked", "PrimarySiteApplied"})
+EXPORTED: Final = frozenset(name for name, one in CONDITIONS.items() if one.is_exported)
 
 
 class ConditionGauge:

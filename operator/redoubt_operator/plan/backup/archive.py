@@ -11,10 +11,12 @@ from typing import Any, Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import CreatePod, DeletePod, RecordEvent
+from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.conditions import Archived, Ready
 from redoubt_operator.model.observation import JobPod, Observation, Unknown
 from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.plan.backup.recovery_window import carry_over, reaches_further_back, with_ranges
-from redoubt_operator.plan.core.conditions import Condition, age_s, previous_condition, slots_covered
+from redoubt_operator.plan.core.conditions import age_s, previous_condition, slots_covered
 from redoubt_operator.plan.core.draft import WAITING_S, Draft
 from redoubt_operator.plan.core.jobs import (
     EXIT_TEMPFAIL,
@@ -131,7 +133,7 @@ def _was_healthy(before: JobStatus, view: ClusterView, now_s: float) -> bool:
 
 def _obstacle(view: ClusterView, journal: JobStatus) -> str:
     """Explain why no Pod can start now. The first Pod waits for Ready, to find all members and all data."""
-    ready = previous_condition(view.seen, "Ready")
+    ready = previous_condition(view.seen, Ready.name)
     if not journal.attempts and ready.get("status") != "True":
         return str(ready.get("message", "The cluster is starting."))
     covered = slots_covered(view)
@@ -147,8 +149,8 @@ def _why_replace(work: JobPod, wanted: Mapping[str, Any], view: ClusterView, now
         and work.revision != wanted["metadata"]["annotations"][names.ANNOTATION_REVISION]
     ):
         return "the spec or the operator version has changed"
-    is_lost = previous_condition(view.seen, "Archived").get("reason") == LOST_SOURCE
-    if is_lost and work.progress and age_s(view.seen, "Archived", "False", now_s) > SOURCE_TIMEOUT_S:
+    is_lost = previous_condition(view.seen, Archived.name).get("reason") == LOST_SOURCE
+    if is_lost and work.progress and age_s(view.seen, Archived.name, "False", now_s) > SOURCE_TIMEOUT_S:
         return "the Pod cannot reach any member"
     return ""
 
@@ -223,7 +225,7 @@ def archive_conditions(spec: ClusterSpec, view: ClusterView, draft: Draft) -> tu
     if spec.archive is None or row is None:
         return ()
     message = f"{row['message']} Warning: {row['warning']}" if row.get("warning") else row["message"]
-    return (Condition("Archived", str(row["reason"] == ARCHIVING), row["reason"], message),)
+    return (Archived.relay(str(row["reason"] == ARCHIVING), row["reason"], message),)
 
 
 def archive_lag(

@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.observation import JobPod, Manifest
 from redoubt_operator.model.timestamps import rfc3339
-from redoubt_operator.plan.core.conditions import Condition
 from redoubt_operator.plan.core.jobs import (
     BACKOFF_FIRST_S,
     BACKOFF_MAX_S,

@@ -11,10 +11,10 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from redoubt_operator.model import names
+from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.observation import Manifest
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.backup.backups import render_backup_conditions
-from redoubt_operator.plan.core.conditions import Condition
 from redoubt_operator.plan.core.jobs import Phase, read_job_status
 from redoubt_operator.plan.core.messages import abridged, sentences
 from redoubt_operator.resource import duration

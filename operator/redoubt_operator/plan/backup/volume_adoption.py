@@ -13,6 +13,7 @@ from dataclasses import replace
 from typing import Final
 
 from redoubt_operator.model.actions import PatchClaim
+from redoubt_operator.model.conditions import DataLost
 from redoubt_operator.model.names import ANNOTATION_BOOTSTRAP, NOT_BOOTSTRAPPED
 from redoubt_operator.plan.core.conditions import (
     ADOPTED,
@@ -82,7 +83,7 @@ def adopt_volumes(
         )
         hint = f"To keep the data as it is, delete the key {own_key}. {START_OVER}"
         return _block(journal, MARKER_FOUND, evidence, hint, draft)
-    if draft.losses or previous_condition(view.seen, "DataLost").get("status") == "True":
+    if draft.losses or previous_condition(view.seen, DataLost.name).get("status") == "True":
         if not keys:
             return None  # Nothing is left that a bootstrap could overwrite.
         evidence = "The retained volumes hold only part of the data. Condition DataLost names the shards."

@@ -6,6 +6,7 @@ only after a running server has accepted it, or if the directive cannot be tried
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import ApplyObject
+from redoubt_operator.model.conditions import ConfigApplied
 from redoubt_operator.model.observation import Manifest, Unknown
 from redoubt_operator.plan.config.live_config import (
     TRIAL_S,
@@ -40,7 +41,7 @@ def reconcile_config_map(spec: ClusterSpec, view: ClusterView, draft: Draft, now
         for one in refused_directives(spec, view)
         if f"{one.directive} {one.value}" in lines or not live
     )
-    is_tried = age_s(view.seen, "ConfigApplied", "False", now_s) >= TRIAL_S
+    is_tried = age_s(view.seen, ConfigApplied.name, "False", now_s) >= TRIAL_S
     unsettled = unsettled_directives(spec, view, is_tried=is_tried)
     left_out = {*unknown_directives(spec, view), *refused, *unsupported_sentinel_directives(view, lines)}
     durability = durability_directives(spec, view)

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from redoubt_operator.model.actions import SetConfig
+from redoubt_operator.model.conditions import ConfigApplied
 from redoubt_operator.model.names import member_host
 from redoubt_operator.model.observation import ClusterMeta, ConfigRefusal, Unknown
 from redoubt_operator.plan.config.container_limit import sized_for, with_sizes
@@ -62,9 +63,9 @@ def reconcile_live_config(
     A rejected value is not sent again. If a server rejected several directives in one command, the operator
     sends them separately to find the invalid value.
     """
-    is_overdue = age_s(view.seen, "ConfigApplied", "False", now_s) > APPLY_TIMEOUT_S
+    is_overdue = age_s(view.seen, ConfigApplied.name, "False", now_s) > APPLY_TIMEOUT_S
     overdue_differences = (
-        str(previous_condition(view.seen, "ConfigApplied").get("message")) if is_overdue else ""
+        str(previous_condition(view.seen, ConfigApplied.name).get("message")) if is_overdue else ""
     )
     differences: list[Difference] = []
     restored = values_to_restore(spec, view)

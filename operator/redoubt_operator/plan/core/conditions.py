@@ -1,13 +1,18 @@
-"""The `Condition` type, and the condition queries that rules in several packages share.
+"""The condition queries that rules in several packages share.
 
 The planner has no memory, so rules measure timeouts from the lastTransitionTime in the previous status. A
 condition keeps that time while its status stays the same. The status package computes the new conditions.
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any, Final
 
+from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.conditions import (
+    Hibernated,
+    Ready,
+    SlotsCovered,
+)
 from redoubt_operator.model.observation import Observation
 from redoubt_operator.model.slots import SLOTS
 from redoubt_operator.model.timestamps import rfc3339, seconds
@@ -37,16 +42,6 @@ MARKER_FOUND: Final = "BootstrapMarkerFound"
 RESTORING_S: Final = 2.0  # The bootstrap Pod's progress triggers no watch event.
 
 
-@dataclass(frozen=True, slots=True)
-class Condition:
-    """A status condition without its generation and transition time."""
-
-    type: str
-    status: str  # True | False | Unknown
-    reason: str
-    message: str
-
-
 def previous_condition(seen: Observation, type_: str) -> Mapping[str, Any]:
     """Return a condition from the previous status, or {}."""
     for one in seen.status.get("conditions") or ():
@@ -66,9 +61,9 @@ def age_s(seen: Observation, type_: str, status: str, now_s: float) -> float:
 
 def unavailable_s(seen: Observation, now_s: float) -> float:
     """Return how long the cluster has not been ready, without the time that it spent hibernating."""
-    not_ready_s = age_s(seen, "Ready", "False", now_s)
-    if previous_condition(seen, "Hibernated"):
-        return min(not_ready_s, age_s(seen, "Hibernated", "False", now_s))
+    not_ready_s = age_s(seen, Ready.name, "False", now_s)
+    if previous_condition(seen, Hibernated.name):
+        return min(not_ready_s, age_s(seen, Hibernated.name, "False", now_s))
     return not_ready_s
 
 
@@ -114,7 +109,7 @@ def slots_covered(view: ClusterView) -> Condition:
         served += f" The masters of {covered - available} slots answer CLUSTERDOWN."
     if covered == SLOTS:
         message = f"All {SLOTS} slots are served." if available == SLOTS else served
-        return Condition("SlotsCovered", "True", "AllServed", message)
+        return SlotsCovered.ALL_SERVED(message)
     without = [shard.index for shard in view.shards if shard.master is None and not shard.is_empty]
     where = f" There is no master for {named('shard', without)}." if without else ""
     message = served + where
@@ -125,5 +120,5 @@ def slots_covered(view: ClusterView) -> Condition:
         for one in shard.servers
     )
     if unreachable:
-        return Condition("SlotsCovered", "Unknown", "NotSeen", message)
-    return Condition("SlotsCovered", "False", "SlotsNotServed", message)
+        return SlotsCovered.NOT_SEEN(message)
+    return SlotsCovered.SLOTS_NOT_SERVED(message)

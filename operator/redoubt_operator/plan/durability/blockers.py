@@ -5,6 +5,7 @@ The servers decide whether a proof exists, and report the cause in REDOUBT STATU
 
 from typing import Final
 
+from redoubt_operator.model.conditions import DurabilityHealthy
 from redoubt_operator.model.names import ANNOTATION_ACCEPT_DATA_LOSS
 from redoubt_operator.plan.core.conditions import age_s
 from redoubt_operator.plan.core.draft import Blocker, Draft
@@ -65,7 +66,9 @@ def promotion_unproven(view: ClusterView, shard: Shard, evidence: str, now_s: fl
         f'{ANNOTATION_ACCEPT_DATA_LOSS}="{shard.index} $(date +%s)"` resumes the shard, and loses any '
         "writes that the newest reachable copy lacks.",
     )
-    is_final = shard.is_complete and age_s(view.seen, "DurabilityHealthy", "False", now_s) >= PROOF_TIMEOUT_S
+    is_final = (
+        shard.is_complete and age_s(view.seen, DurabilityHealthy.name, "False", now_s) >= PROOF_TIMEOUT_S
+    )
     return Blocker(PROMOTION_UNPROVEN, evidence, hint, shard.index, is_transient=True, is_stalling=is_final)
 
 

@@ -6,8 +6,9 @@ plan/status calls this module. An asynchronous cluster has no state and no condi
 from typing import Final
 
 from redoubt_operator.model.actions import RecordEvent
+from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.conditions import DurabilityHealthy
 from redoubt_operator.model.durability import DurabilityState, durability_by_shard
-from redoubt_operator.plan.core.conditions import Condition
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.messages import counted, named, sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
@@ -41,9 +42,9 @@ def durability_healthy(spec: ClusterSpec, view: ClusterView, draft: Draft) -> tu
     }
     if problems:
         worst = next(iter(problems))
-        return (Condition("DurabilityHealthy", "False", worst.value, sentences(*problems.values())),)
+        return (DurabilityHealthy.reasons[worst.value](sentences(*problems.values())),)
     message = f"Every write is confirmed by {counted(spec.durability.replicas, 'replica')}."
-    return (Condition("DurabilityHealthy", "True", "Synchronous", message),)
+    return (DurabilityHealthy.SYNCHRONOUS(message),)
 
 
 def durability_events(spec: ClusterSpec, view: ClusterView, draft: Draft) -> list[RecordEvent]:

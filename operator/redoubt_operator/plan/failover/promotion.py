@@ -17,6 +17,7 @@ The servers elect a master by themselves. The operator adds what Kubernetes know
 from typing import Final
 
 from redoubt_operator.model.actions import AssignMaster, ForceFailover, Forget
+from redoubt_operator.model.conditions import SlotsCovered
 from redoubt_operator.model.observation import CONNECTION_REFUSED, Phase, Unknown
 from redoubt_operator.plan.core.conditions import age_s, unavailable_s
 from redoubt_operator.plan.core.deletion_hints import deletion_hint, describe_copies
@@ -137,7 +138,7 @@ def has_quorum(view: ClusterView, now_s: float) -> bool:
             has_map = status is not None and status.phase is not Phase.ASSIGNED and status.boot_slots > 0
             has_list = status is not None and status.voter_ids == listed != ()
             voters += server.is_serving_master or has_map or has_list
-    uncovered_s = max(age_s(view.seen, "SlotsCovered", status, now_s) for status in ("False", "Unknown"))
+    uncovered_s = max(age_s(view.seen, SlotsCovered.name, status, now_s) for status in ("False", "Unknown"))
     if uncovered_s < ELECTION_TIMEOUT_S:
         voters += unreachable
     return voters > len(wanted) // 2

@@ -8,7 +8,8 @@ master keeps its error, so the role cannot move back and forth.
 
 from typing import Final
 
-from redoubt_operator.plan.core.conditions import Condition
+from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.conditions import Ready
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.messages import named, sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
@@ -63,12 +64,10 @@ def masters_writable(view: ClusterView) -> Condition:
     """Return the part of the Ready condition that says whether the masters accept writes."""
     masters = [shard.master for shard in view.shards if shard.master is not None and not shard.is_empty]
     if failing := [one.pod.name for one in masters if one.refuses_writes_for_disk]:
-        return Condition(
-            "Ready", "False", DISK_FAILS, f"A disk error stops writes on {named('Pod', failing)}."
-        )
+        return Ready.DISK_REFUSES_WRITES(f"A disk error stops writes on {named('Pod', failing)}.")
     if busy := [one.pod.name for one in masters if one.is_busy]:
-        return Condition("Ready", "False", SCRIPT_RUNS, f"A running script blocks {named('Pod', busy)}.")
-    return Condition("Ready", "True", "Writable", "The masters accept writes.")
+        return Ready.SCRIPT_BLOCKS_SERVER(f"A running script blocks {named('Pod', busy)}.")
+    return Ready.SERVING("The masters accept writes.")
 
 
 def _has_working_disk(server: Server) -> bool:

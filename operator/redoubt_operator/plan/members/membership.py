@@ -12,6 +12,7 @@ from typing import Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import AssignReplica, Forget, LabelPod, Meet
+from redoubt_operator.model.conditions import ReplicationHealthy, SlotsCovered
 from redoubt_operator.model.observation import MemberStatus, Phase, Role, Unknown
 from redoubt_operator.model.slots import SlotRange
 from redoubt_operator.plan.core.conditions import age_s, previous_condition
@@ -67,11 +68,11 @@ def report_unjoined(view: ClusterView, shard: Shard, draft: Draft, now_s: float)
         return  # The master keeps its replicas away, because they have the last complete dataset.
     seen = view.seen
     if (
-        age_s(seen, "SlotsCovered", str(previous_condition(seen, "SlotsCovered").get("status")), now_s)
+        age_s(seen, SlotsCovered.name, str(previous_condition(seen, SlotsCovered.name).get("status")), now_s)
         < JOIN_TIMEOUT_S
     ):
         return  # The master may be new.
-    is_degraded = age_s(seen, "ReplicationHealthy", "False", now_s) >= JOIN_TIMEOUT_S
+    is_degraded = age_s(seen, ReplicationHealthy.name, "False", now_s) >= JOIN_TIMEOUT_S
     for server in shard.staying:
         status = server.status
         if status is None or server is master or status.loading or status.uptime_ms < JOIN_TIMEOUT_S * 1000:

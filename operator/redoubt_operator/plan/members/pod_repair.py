@@ -14,6 +14,7 @@ volume_replacement.py handles the Pods that would fail again on the same volume.
 
 from typing import Final
 
+from redoubt_operator.model.conditions import ReplicationHealthy
 from redoubt_operator.model.container_failures import (
     BACK_OFF,
     KILLED_CODE,
@@ -267,7 +268,7 @@ def _replace_disconnected(
     if status is None or master is None or status.master_id != master.node_id or not shard.healthy_replicas:
         return
     began_s = max(server.pod.created_at_s, server.pod.container.started_at_s or 0.0)
-    left_s = LINK_DOWN_S - min(now_s - began_s, age_s(view.seen, "ReplicationHealthy", "False", now_s))
+    left_s = LINK_DOWN_S - min(now_s - began_s, age_s(view.seen, ReplicationHealthy.name, "False", now_s))
     if left_s > 0:
         draft.requeue(left_s)
         return

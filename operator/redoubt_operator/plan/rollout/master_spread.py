@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
+from redoubt_operator.model.conditions import Ready, Reconciling
 from redoubt_operator.model.lanes import OPTIONAL_WRITES
 from redoubt_operator.plan.core.conditions import age_s
 from redoubt_operator.plan.core.draft import Draft
@@ -50,7 +51,9 @@ def spread_masters(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: fl
     best = min(_switches(view), key=lambda one: (one.skew, one.shard.index), default=None)
     if best is None:
         return
-    stable_s = min(age_s(view.seen, "Ready", "True", now_s), age_s(view.seen, "Reconciling", "False", now_s))
+    stable_s = min(
+        age_s(view.seen, Ready.name, "True", now_s), age_s(view.seen, Reconciling.name, "False", now_s)
+    )
     if stable_s < STABLE_S:
         draft.requeue(STABLE_S - stable_s)
         return

@@ -15,6 +15,7 @@ from math import ceil
 from typing import Any, Final
 
 from redoubt_operator.model.actions import RecordEvent
+from redoubt_operator.model.conditions import Reconciling
 from redoubt_operator.model.observation import Observation, Unknown
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.model.timestamps import rfc3339, seconds
@@ -230,7 +231,7 @@ def _is_settled(spec: ClusterSpec, size: Size, view: ClusterView, draft: Draft) 
 
 def _has_stale_scrape(spec: ClusterSpec, size: Size, view: ClusterView) -> bool:
     """Return whether a scrape predates the end of the last change. Its load would cause a second scale-up."""
-    reconciling = previous_condition(view.seen, "Reconciling")
+    reconciling = previous_condition(view.seen, Reconciling.name)
     if reconciling.get("reason") in RESHARDING_REASONS:
         return True
     settled_s = (seconds(reconciling.get("lastTransitionTime")) or 0.0) + 1  # The timestamp is rounded down.

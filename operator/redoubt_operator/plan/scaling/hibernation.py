@@ -12,9 +12,11 @@ members/member_count.py and failover/promotion.py repair.
 from collections.abc import Iterable
 from typing import Final
 
+from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.conditions import Hibernated, Ready, Reconciling
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.plan.config.live_config import Difference
-from redoubt_operator.plan.core.conditions import Condition, previous_condition
+from redoubt_operator.plan.core.conditions import previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.messages import counted, named
 from redoubt_operator.plan.core.view import ClusterView, ServerState, Shard
@@ -106,7 +108,7 @@ def _repair_hint(shard: Shard) -> str:
 
 
 def _has_begun(view: ClusterView) -> bool:
-    return previous_condition(view.seen, HIBERNATED).get("reason") in (HIBERNATING, HIBERNATED)
+    return previous_condition(view.seen, Hibernated.name).get("reason") in (HIBERNATING, HIBERNATED)
 
 
 def _check_schedule(spec: ClusterSpec, draft: Draft, now_s: float) -> None:
@@ -194,9 +196,9 @@ def with_hibernation_conditions(
 ) -> tuple[Condition, ...]:
     """Add the Hibernated condition, and override Ready and Reconciling during hibernation."""
     if not draft.is_hibernating:
-        if not previous_condition(view.seen, HIBERNATED):
+        if not previous_condition(view.seen, Hibernated.name):
             return conditions
-        return (*conditions, Condition(HIBERNATED, "False", "Awake", "The cluster is not hibernating."))
+        return (*conditions, Hibernated.AWAKE("The cluster is not hibernating."))
     running = [one.pod.name for one in view.servers]
     volumes = sum(len(shard.claims) for shard in view.shards)
     message = (
@@ -204,11 +206,8 @@ def with_hibernation_conditions(
     )
     if running:
         message = f"Waiting for {named('Pod', running)} to save the data and stop."
-    reason = HIBERNATING if running else HIBERNATED
-    mine = (
-        Condition("Ready", "False", reason, message),
-        Condition("Reconciling", "True" if running else "False", reason, message),
-        Condition(HIBERNATED, "False" if running else "True", reason, message),
-    )
+    mine = [
+        (one.HIBERNATING if running else one.HIBERNATED)(message) for one in (Ready, Reconciling, Hibernated)
+    ]
     types = {one.type: one for one in mine}
     return (*(types.pop(one.type, one) for one in conditions), *types.values())

@@ -8,9 +8,11 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from redoubt_operator.model.actions import RecordEvent
+from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.conditions import PrimarySiteApplied, Ready, SitesLinked
 from redoubt_operator.model.names import ANNOTATION_RESYNC
 from redoubt_operator.model.timestamps import rfc3339
-from redoubt_operator.plan.core.conditions import Condition, age_s
+from redoubt_operator.plan.core.conditions import age_s
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.messages import named, sentences
 from redoubt_operator.plan.core.view import ClusterView, Shard
@@ -28,8 +30,6 @@ from redoubt_operator.plan.sites.settings import unsupported_pods, why_handover_
 from redoubt_operator.resource.sites import Sites
 from redoubt_operator.resource.spec import ClusterSpec
 
-LINKED: Final = "SitesLinked"
-APPLIED: Final = "PrimarySiteApplied"
 UP: Final = "Up"
 SYNCING: Final = "Syncing"
 DOWN: Final = "Down"
@@ -96,8 +96,8 @@ def report_site_problems(spec: ClusterSpec, view: ClusterView, draft: Draft, now
     if spec.sites is None:
         return
     is_calm = current_term(spec.sites, view).primary == spec.sites.primary
-    draft.requeue(POLL_S if is_calm and not age_s(view.seen, LINKED, "False", now_s) else WAITING_S)
-    is_lasting = age_s(view.seen, LINKED, "False", now_s) >= INTERRUPTION_S
+    draft.requeue(POLL_S if is_calm and not age_s(view.seen, SitesLinked.name, "False", now_s) else WAITING_S)
+    is_lasting = age_s(view.seen, SitesLinked.name, "False", now_s) >= INTERRUPTION_S
     reported = set()
     for shard in _with_slots(view):
         status = master_status(shard)
@@ -123,16 +123,16 @@ def site_readiness(spec: ClusterSpec, view: ClusterView) -> tuple[Condition, ...
             f"Reads of {named('shard', loading)} fail until a full sync from site {term.primary} ends, "
             "because two datasets do not fit in memory. Do not delete the Pods, which keep the old dataset."
         )
-        return (Condition("Ready", "False", "SiteResyncing", message),)
+        return (Ready.SITE_RESYNCING(message),)
     if role == STANDBY:
         if lacking := [index for index, one in statuses.items() if one is None or not one.site_has_data]:
             message = f"Waiting for the first copy of {named('shard', lacking)} from site {term.primary}."
-            return (Condition("Ready", "False", "AwaitingPrimarySite", message),)
+            return (Ready.AWAITING_PRIMARY_SITE(message),)
     elif role != PRIMARY or any(one and one.site_role == "standby" for one in statuses.values()):
         message = (
             f"This site refuses writes, and site {term.primary} is not known to have ended its promotion."
         )
-        return (Condition("Ready", "False", "SitePromoting", message),)
+        return (Ready.SITE_PROMOTING(message),)
     return ()
 
 
@@ -223,32 +223,30 @@ def _link_fields(state: str, lag_ms: int, complete_until_ms: int) -> dict[str, A
 def _linked(sites: Sites, term: Term, view: ClusterView) -> Condition:
     links, is_primary = _links(sites, term, view), term.primary == sites.self_
     if unsupported_pods(view):
-        return Condition(LINKED, "False", "Unsupported", "The server image does not support spec.sites.")
+        return SitesLinked.UNSUPPORTED("The server image does not support spec.sites.")
     if down := [one.shard for one in links if one.state == DOWN]:
         message = f"This site does not replicate {named('shard', down)} from site {term.primary}."
         if is_primary:
             lags_ms = standby_lags_ms(view.shards[down[0]])
             absent = [one.name for one in sites.others if one.name not in lags_ms] or [sites.self_]
             message = f"There is no link to {named('site', absent)} for {named('shard', down)}."
-        return Condition(LINKED, "False", "LinkDown", message)
+        return SitesLinked.LINK_DOWN(message)
     if syncing := [one.shard for one in links if one.state == SYNCING]:
-        return Condition(
-            LINKED, "False", SYNCING, f"A full sync of {named('shard', syncing)} is in progress."
-        )
+        return SitesLinked.SYNCING(f"A full sync of {named('shard', syncing)} is in progress.")
     if lagging := [one.shard for one in links if one.lag_ms >= LAGGING_S * 1000]:
         message = f"A standby is at least {LAGGING_S} s behind in {named('shard', lagging)}."
-        return Condition(LINKED, "False", "Lagging", message)
+        return SitesLinked.LAGGING(message)
     if is_primary:
-        return Condition(LINKED, "True", "Linked", "Every standby site replicates every shard.")
-    return Condition(LINKED, "True", "Linked", f"Every shard replicates from site {term.primary}.")
+        return SitesLinked.LINKED("Every standby site replicates every shard.")
+    return SitesLinked.LINKED(f"Every shard replicates from site {term.primary}.")
 
 
 def _applied(sites: Sites, term: Term, view: ClusterView, draft: Draft) -> Condition:
     if term.is_promoting:
         message = f"Site {term.primary} is becoming the primary. If a site was lost, force a promotion."
-        return Condition(APPLIED, "False", "Promoting", message)
+        return PrimarySiteApplied.PROMOTING(message)
     if term.primary == sites.primary:
-        return Condition(APPLIED, "True", "Applied", f"Site {term.primary} is the primary.")
+        return PrimarySiteApplied.APPLIED(f"Site {term.primary} is the primary.")
     if work := why_handover_waits(sites, view, draft):
         message = f"The switchover to site {sites.primary} waits for {work} to complete."
     elif sites.self_ in (term.primary, sites.primary):
@@ -264,5 +262,5 @@ def _applied(sites: Sites, term: Term, view: ClusterView, draft: Draft) -> Condi
             f"Site {term.primary} was promoted by force, so this site refuses writes. Set spec.sites.primary "
             f"to {term.primary} here. A failback needs {sites.self_} at both sites, and a working link."
         )
-        return Condition(APPLIED, "False", "Superseded", message)
-    return Condition(APPLIED, "False", "SwitchoverPending", message)
+        return PrimarySiteApplied.SUPERSEDED(message)
+    return PrimarySiteApplied.SWITCHOVER_PENDING(message)

@@ -7,8 +7,19 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
+from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.conditions import (
+    ConfigApplied,
+    DataLost,
+    DataRestored,
+    Paused,
+    Ready,
+    Reconciling,
+    ReplicationHealthy,
+    Stalled,
+)
 from redoubt_operator.model.observation import Unknown
-from redoubt_operator.model.slot_migrations import PLANS_MOVES, progress
+from redoubt_operator.model.slot_migrations import progress
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.config.live_config import Difference
 from redoubt_operator.plan.core.conditions import (
@@ -19,7 +30,6 @@ from redoubt_operator.plan.core.conditions import (
     MARKER_FOUND,
     RESTORING_S,
     VOLUMES_INCOMPLETE,
-    Condition,
     previous_condition,
     slots_covered,
 )
@@ -104,17 +114,15 @@ def not_ready_requeue_s(
 
 def _paused(is_paused: bool) -> Condition:
     if is_paused:
-        return Condition(
-            "Paused", "True", "Annotated", "Reconciliation is paused by the annotation redoubt.dev/paused."
-        )
-    return Condition("Paused", "False", "NotPaused", "Reconciliation is active.")
+        return Paused.ANNOTATED("Reconciliation is paused by the annotation redoubt.dev/paused.")
+    return Paused.NOT_PAUSED("Reconciliation is active.")
 
 
 def _ready(covered: Condition, replication: Condition, checks: tuple[Condition, ...]) -> Condition:
     for one in checks:
         if one.status != "True":
-            return Condition("Ready", "False", one.reason, one.message)
-    return Condition("Ready", "True", "Serving", f"{covered.message} {replication.message}")
+            return Ready.relay("False", one.reason, one.message)
+    return Ready.SERVING(f"{covered.message} {replication.message}")
 
 
 def _reconciling(
@@ -126,35 +134,35 @@ def _reconciling(
 ) -> Condition:
     if draft.is_planning:
         message = "The operator is planning the slot migrations."
-        return Condition("Reconciling", "True", PLANS_MOVES, message)
+        return Reconciling.PLANS_MOVES(message)
     outdated = [one for one in view.servers if one.is_staying and is_outdated(view, one)]
     if ready.status != "True":
-        return Condition("Reconciling", "True", "Repairing", ready.message)
+        return Reconciling.REPAIRING(ready.message)
     if outdated:
         message = f"A rolling update has {len(outdated)} of {len(view.servers)} Pods left to replace."
-        return Condition("Reconciling", "True", "Rolling", message)
+        return Reconciling.ROLLING(message)
     if view.pods_resizable:
         message = f"Resizing {len(view.pods_resizable)} of {len(view.servers)} Pods in place."
-        return Condition("Reconciling", "True", "Resizing", message)
+        return Reconciling.RESIZING(message)
     moving = progress((draft.journal or view.journal).moves)
     if moving:
-        return Condition("Reconciling", "True", "SlotsMove", moving)
+        return Reconciling.SLOTS_MOVE(moving)
     if scaling := _scaling(spec, view, draft):
-        return Condition("Reconciling", "True", "ShardsChange", scaling)
+        return Reconciling.SHARDS_CHANGE(scaling)
     wrong = [one for one in view.shards if len(one.servers) != members_wanted(spec, view, one)]
     if wrong or draft.busy:
         indexes = sorted({shard.index for shard in wrong} | draft.busy)
         message = f"Members are changing in {named('shard', indexes)}."
-        return Condition("Reconciling", "True", "MembersChange", message)
+        return Reconciling.MEMBERS_CHANGE(message)
     if any(one.found is not None or one.directive not in spec.config for one in differences):
-        return Condition("Reconciling", "True", "ConfigChanges", "Applying configuration changes.")
+        return Reconciling.CONFIG_CHANGES("Applying configuration changes.")
     if any(one.reason == INVALID_SPEC for one in draft.blockers):
-        return Condition("Reconciling", "False", INVALID_SPEC, "The cluster runs its last valid spec.")
+        return Reconciling.INVALID_SPEC("The cluster runs its last valid spec.")
     if deferred := deferred_work(view, draft):
-        return Condition("Reconciling", "False", "MaintenancePending", deferred)
+        return Reconciling.MAINTENANCE_PENDING(deferred)
     if differences or spec.config_mistakes:
-        return Condition("Reconciling", "False", "Settled", "Only ignored directives differ from the spec.")
-    return Condition("Reconciling", "False", "Settled", "The cluster matches the spec.")
+        return Reconciling.SETTLED("Only ignored directives differ from the spec.")
+    return Reconciling.SETTLED("The cluster matches the spec.")
 
 
 def _scaling(spec: ClusterSpec, view: ClusterView, draft: Draft) -> str:
@@ -179,8 +187,8 @@ def _scaling(spec: ClusterSpec, view: ClusterView, draft: Draft) -> str:
 def _stalled(draft: Draft) -> Condition:
     stalling = next((one for one in draft.blockers if one.is_stalling), None)
     if stalling is None:
-        return Condition("Stalled", "False", "NotBlocked", "No manual action is required.")
-    return Condition("Stalled", "True", stalling.reason, sentences(stalling.evidence, stalling.hint))
+        return Stalled.NOT_BLOCKED("No manual action is required.")
+    return Stalled.relay("True", stalling.reason, sentences(stalling.evidence, stalling.hint))
 
 
 def _replication_healthy(spec: ClusterSpec, view: ClusterView) -> Condition:
@@ -192,8 +200,8 @@ def _replication_healthy(spec: ClusterSpec, view: ClusterView) -> Condition:
     message = f"{in_sync} of {wanted * len(shards)} replicas are in sync."
     if lacking:
         message += f" Waiting for replicas in {named('shard', [shard.index for shard in lacking])}."
-        return Condition("ReplicationHealthy", "False", "ReplicasNotInSync", message)
-    return Condition("ReplicationHealthy", "True", "InSync", message)
+        return ReplicationHealthy.REPLICAS_NOT_IN_SYNC(message)
+    return ReplicationHealthy.IN_SYNC(message)
 
 
 def _restored(spec: ClusterSpec, draft: Draft) -> tuple[Condition, ...]:
@@ -202,7 +210,7 @@ def _restored(spec: ClusterSpec, draft: Draft) -> tuple[Condition, ...]:
         return ()
     if draft.restore.reason in (ADOPTED, VOLUMES_INCOMPLETE, MARKER_FOUND):
         status = "True" if draft.restore.reason == ADOPTED else "False"
-        return (Condition("DataRestored", status, draft.restore.reason, draft.restore.message),)
+        return (DataRestored.relay(status, draft.restore.reason, draft.restore.message),)
     follows = spec.bootstrap.replica_of is not None
     if draft.restore.phase is Phase.COMPLETE:
         done = (
@@ -210,13 +218,13 @@ def _restored(spec: ClusterSpec, draft: Draft) -> tuple[Condition, ...]:
             if follows
             else "The restore is complete."
         )
-        return (Condition("DataRestored", "True", "Complete", draft.restore.message or done),)
+        return (DataRestored.COMPLETE(draft.restore.message or done),)
     is_known = draft.restore.is_over or draft.restore.reason == FOLLOWING
     reason = draft.restore.reason if is_known else RESTORING
     what = "Migrating from the source server." if follows else "Restoring from the backup."
     if draft.restore.phase is Phase.FAILED:
         what = "The migration failed:" if follows else "The restore failed:"
-    return (Condition("DataRestored", "False", reason, f"{what} {draft.restore.message}"),)
+    return (DataRestored.relay("False", reason, f"{what} {draft.restore.message}"),)
 
 
 def _all_agree(view: ClusterView) -> Condition:
@@ -231,50 +239,47 @@ def _all_agree(view: ClusterView) -> Condition:
     down = [one.pod.name for one in serving if one.status is not None and not one.status.cluster_ok]
     if down:
         message = f"The cluster state is still fail on {named('Pod', sorted(down))}."
-        return Condition("Ready", "False", "ClusterDownSeen", message)
+        return Ready.CLUSTER_DOWN_SEEN(message)
     ids = {one.node_id for one in serving}
     seen = [one for one in serving if not isinstance(one.nodes, Unknown)]
     apart = [one.pod.name for one in seen if not ids <= one.known_ids]
     if apart:
         message = f"Waiting for {named('Pod', sorted(apart))} to discover all other members."
-        return Condition("Ready", "False", "MembersMeeting", message)
-    return Condition("Ready", "True", "Agreed", "All members agree on the cluster state.")
+        return Ready.MEMBERS_MEETING(message)
+    return Ready.SERVING("All members agree on the cluster state.")
 
 
 def _reachable(spec: ClusterSpec, view: ClusterView, draft: Draft) -> Condition:
     """Check that the Services have endpoints. Endpoints follow Pod readiness after a short delay."""
     if not any(one.pod.is_ready for one in view.servers):
-        return Condition(
-            "Ready", "False", "PodsNotReady", "No Pod is ready yet, so the Service has no endpoints."
-        )
+        return Ready.PODS_NOT_READY("No Pod is ready yet, so the Service has no endpoints.")
     if message := missing_endpoints(spec, view, draft):
-        return Condition("Ready", "False", ENDPOINTS_LATE, message)
-    return Condition("Ready", "True", "Reachable", "The Services have ready endpoints.")
+        return Ready.ENDPOINTS_NOT_READY(message)
+    return Ready.SERVING("The Services have ready endpoints.")
 
 
 def _config_applied(spec: ClusterSpec, view: ClusterView, differences: tuple[Difference, ...]) -> Condition:
-    type_ = "ConfigApplied"
     if differences:
         unknown = any(one.found is None for one in differences)
         message = " ".join(str(one) for one in differences[:DIFFERENCES_MAX])
-        return Condition(type_, "False", "UnknownDirective" if unknown else "NotApplied", message)
+        return (ConfigApplied.UNKNOWN_DIRECTIVE if unknown else ConfigApplied.NOT_APPLIED)(message)
     if spec.config_mistakes:
-        return Condition(type_, "False", "UnknownDirective", spec.config_mistakes[0].message)
+        return ConfigApplied.UNKNOWN_DIRECTIVE(spec.config_mistakes[0].message)
     if not any(not isinstance(one.config, Unknown) for one in view.reachable_servers):
-        return Condition(type_, "Unknown", "NotSeen", "The configuration could not be read from any member.")
-    return Condition(type_, "True", "Applied", "Every member runs with the configuration in the spec.")
+        return ConfigApplied.NOT_SEEN("The configuration could not be read from any member.")
+    return ConfigApplied.APPLIED("Every member runs with the configuration in the spec.")
 
 
 def _data_lost(view: ClusterView, draft: Draft, now_s: float) -> Condition:
-    before = previous_condition(view.seen, "DataLost")
+    before = previous_condition(view.seen, DataLost.name)
     losses = [f"{rfc3339(now_s)}: {why}" for _, why in sorted(draft.losses.items())]
     was_lost = before.get("status") == "True"
     if losses:
         messages = [str(before.get("message"))] if was_lost else []
-        return Condition("DataLost", "True", "NoCopyLeft", sentences(*messages, *losses))
+        return DataLost.NO_COPY_LEFT(sentences(*messages, *losses))
     if was_lost and not _is_acknowledged(view, str(before.get("lastTransitionTime"))):
-        return Condition("DataLost", "True", str(before.get("reason")), str(before.get("message")))
-    return Condition("DataLost", "False", "NoLoss", "No data loss has been detected.")
+        return DataLost.relay("True", str(before.get("reason")), str(before.get("message")))
+    return DataLost.NO_LOSS("No data loss has been detected.")
 
 
 def _is_acknowledged(view: ClusterView, lost_at: str) -> bool:

@@ -10,6 +10,8 @@ from typing import Any, Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import RecordEvent
+from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.conditions import CONDITIONS, Ready, Reconciling, Stalled
 from redoubt_operator.model.observation import Observation
 from redoubt_operator.model.slot_migrations import MigrationJournal, format_migration
 from redoubt_operator.model.timestamps import rfc3339, seconds
@@ -20,7 +22,6 @@ from redoubt_operator.plan.config.live_config import Difference, refused_directi
 from redoubt_operator.plan.config.original_values import original_values
 from redoubt_operator.plan.core.conditions import (
     INVALID_SPEC,
-    Condition,
     previous_condition,
     render_conditions,
     slots_available,
@@ -198,19 +199,16 @@ def report_invalid_spec(origin: SpecOrigin, draft: Draft) -> None:
 def build_invalid_status(spec: InvalidSpec, seen: Observation, now_s: float) -> dict[str, Any]:
     """Return the status of a cluster without any valid spec: the previous one, marked as Stalled."""
     message = "; ".join(spec.messages)
-    before = previous_condition(seen, "Ready")
-    ready = Condition(
-        "Ready",
+    before = previous_condition(seen, Ready.name)
+    ready = Ready.relay(
         str(before.get("status", "Unknown")),
         str(before.get("reason", INVALID_SPEC)),
         str(before.get("message", message)),
     )
     mine = (
         ready,
-        Condition(
-            "Reconciling", "False", INVALID_SPEC, "The operator changes nothing while the spec is invalid."
-        ),
-        Condition("Stalled", "True", INVALID_SPEC, message),
+        Reconciling.INVALID_SPEC("The operator changes nothing while the spec is invalid."),
+        Stalled.INVALID_SPEC(message),
     )
     kept = [
         dict(one)
@@ -282,7 +280,7 @@ def _summary(conditions: tuple[Condition, ...], blockers: list[Blocker], is_paus
     )
     if ready.status == "True" and has_work:
         return by_type["Reconciling"].message
-    for type_ in ("PrimarySiteApplied", "SitesLinked", "SearchReady"):
+    for type_ in (name for name, one in CONDITIONS.items() if one.is_in_summary):
         if ready.status == "True" and type_ in by_type and by_type[type_].status == "False":
             return by_type[type_].message
     return ready.message

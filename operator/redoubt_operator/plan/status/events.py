@@ -8,8 +8,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, Literal
 
 from redoubt_operator.model.actions import RecordEvent
+from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.conditions import CONDITIONS, Archived, Ready
 from redoubt_operator.model.container_failures import describe_termination, log_tail
-from redoubt_operator.plan.core.conditions import Condition, previous_condition
+from redoubt_operator.plan.core.conditions import previous_condition
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.messages import abridged, sentences
 from redoubt_operator.plan.core.view import ClusterView, ServerState
@@ -17,36 +19,7 @@ from redoubt_operator.plan.status.shard_table import recorded_restarts
 
 Kind = Literal["Normal", "Warning"]
 
-TRANSITIONS: Final[dict[tuple[str, str], tuple[Kind, str]]] = {
-    ("Ready", "True"): ("Normal", "Ready"),
-    ("Ready", "False"): ("Warning", "NotReady"),
-    ("MemoryHealthy", "False"): ("Warning", "MemoryNearlyFull"),
-    ("MemoryHealthy", "True"): ("Normal", "MemoryRelieved"),
-    ("Evicting", "True"): ("Warning", "Evicting"),
-    ("Evicting", "False"): ("Normal", "EvictionEnded"),
-    ("PersistenceHealthy", "False"): ("Warning", "PersistenceFails"),
-    ("PersistenceHealthy", "True"): ("Normal", "PersistenceRecovered"),
-    ("SearchReady", "True"): ("Normal", "IndexesBuilt"),
-    ("DurabilityHealthy", "True"): ("Normal", "DurabilityHealthy"),
-    ("ConfigApplied", "True"): ("Normal", "ConfigApplied"),
-    ("PasswordApplied", "True"): ("Normal", "PasswordApplied"),
-    ("UsersApplied", "True"): ("Normal", "UsersApplied"),
-    ("TLSApplied", "True"): ("Normal", "TLSApplied"),
-    ("CertificateExpires", "True"): ("Warning", "CertificateExpires"),
-    ("Archived", "True"): ("Normal", "Archived"),
-    ("Archived", "False"): ("Warning", "ArchiveInterrupted"),
-    ("SitesLinked", "True"): ("Normal", "SitesLinked"),
-    ("SitesLinked", "False"): ("Warning", "SiteLinkInterrupted"),
-    ("Hibernated", "True"): ("Normal", "Hibernated"),
-    ("Hibernated", "False"): ("Normal", "Waking"),
-    ("Paused", "True"): ("Normal", "Paused"),
-    ("Paused", "False"): ("Normal", "Resumed"),
-}
-HARD_LIMIT_EVENT: Final[tuple[Kind, str]] = ("Warning", "MemoryLimitReached")
-
 EVIDENCE_LENGTH_MAX: Final = 500  # An Event holds 1024 characters, including the hint.
-REPORTED_INITIALLY: Final = ("Ready", "CertificateExpires")
-"""Conditions that cause an Event even when they first appear."""
 
 
 def status_events(
@@ -79,13 +52,14 @@ def _transitions(view: ClusterView, conditions: Sequence[Condition], draft: Draf
     events = []
     for condition in conditions:
         before = previous_condition(view.seen, condition.type).get("status")
-        event = TRANSITIONS.get((condition.type, condition.status))
+        declared = CONDITIONS[condition.type]
+        event = {"True": declared.on_true, "False": declared.on_false}.get(condition.status)
         is_first = before is None or (before == "Unknown" and condition.status == "True")
-        is_new = before != condition.status and not (is_first and condition.type not in REPORTED_INITIALLY)
-        if condition.reason == "HardLimitReached":  # This may follow NearlyFull, which has the same status.
-            event = HARD_LIMIT_EVENT
+        is_new = before != condition.status and (not is_first or declared.has_initial_event)
+        if (cause := declared.reasons.get(condition.reason)) and cause.event:
+            event = cause.event
             is_new = previous_condition(view.seen, condition.type).get("reason") != condition.reason
-        if condition.type in ("Ready", "Archived") and draft.is_hibernating:
+        if declared in (Ready, Archived) and draft.is_hibernating:
             is_new = False  # The user requested the hibernation.
         if event is not None and is_new and not (before is None and condition.status == "False"):
             kind, reason = event

@@ -5,9 +5,11 @@ MemoryHealthy and Evicting use hysteresis, so that a value near the threshold do
 
 from typing import Final
 
+from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.conditions import Evicting, MemoryHealthy, PersistenceHealthy
 from redoubt_operator.model.observation import NOT_SCRAPED, Unknown
 from redoubt_operator.model.sample import Sample
-from redoubt_operator.plan.core.conditions import CACHE_POLICIES, Condition, age_s, previous_condition
+from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, previous_condition
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server
 from redoubt_operator.plan.failover.unwritable_master import FREE_BYTES_MIN
@@ -28,41 +30,37 @@ def _awaits_first_scrape(view: ClusterView) -> bool:
     return reasons == {NOT_SCRAPED}
 
 
-def _not_sampled(view: ClusterView, type_: str) -> Condition:
-    before = previous_condition(view.seen, type_)
+def _not_sampled(view: ClusterView, type_: type[MemoryHealthy | PersistenceHealthy]) -> Condition:
+    before = previous_condition(view.seen, type_.name)
     if before and _awaits_first_scrape(view):
-        return Condition(type_, before["status"], before["reason"], before["message"])
-    return Condition(type_, "Unknown", "NotSampled", "No metrics have been scraped from any member.")
+        return type_.relay(before["status"], before["reason"], before["message"])
+    return type_.NOT_SAMPLED("No metrics have been scraped from any member.")
 
 
 def memory_healthy(spec: ClusterSpec, view: ClusterView) -> Condition:
     """Return the MemoryHealthy condition. A full cache is healthy, unless it reaches the hard limit."""
-    type_ = "MemoryHealthy"
     samples = [(one.pod.name, one.sample) for one in view.servers if not isinstance(one.sample, Unknown)]
     if not samples:
-        return _not_sampled(view, type_)
+        return _not_sampled(view, MemoryHealthy)
     if limited := {pod: sample for pod, sample in samples if sample.is_at_hard_limit}:
-        return Condition(type_, "False", "HardLimitReached", _hard_limit_message(limited))
+        return MemoryHealthy.HARD_LIMIT_REACHED(_hard_limit_message(limited))
     shares = {pod: sample.memory_share for pod, sample in samples}
-    was_high = previous_condition(view.seen, type_).get("reason") == "NearlyFull"
+    was_high = previous_condition(view.seen, MemoryHealthy.name).get("reason") == "NearlyFull"
     limit = MEMORY_RELIEVED if was_high else MEMORY_HIGH
     high = sorted(pod for pod, share in shares.items() if share is not None and share >= limit)
     if all(share is None for share in shares.values()):
-        return Condition(type_, "True", "NoLimit", "The Pods have no memory limit, so maxmemory is not set.")
+        return MemoryHealthy.NO_LIMIT("The Pods have no memory limit, so maxmemory is not set.")
     if spec.memory.eviction_policy in CACHE_POLICIES:
-        return Condition(
-            type_,
-            "True",
-            "Cache",
+        return MemoryHealthy.CACHE(
             f"The eviction policy {spec.memory.eviction_policy.value} frees memory as needed.",
         )
     if full := sorted(pod for pod, sample in samples if pod in high and sample.oom_errors_per_s > 0):
         message = f"Writes fail with OOM errors on {named('Pod', full)}: maxmemory is reached. {MORE_MEMORY}"
-        return Condition(type_, "False", "NearlyFull", message)
+        return MemoryHealthy.NEARLY_FULL(message)
     if high:
         message = f"Memory usage is above {limit:.0%} of maxmemory on {named('Pod', high)}. {MORE_MEMORY}"
-        return Condition(type_, "False", "NearlyFull", message)
-    return Condition(type_, "True", "Headroom", f"Every member uses less than {limit:.0%} of maxmemory.")
+        return MemoryHealthy.NEARLY_FULL(message)
+    return MemoryHealthy.HEADROOM(f"Every member uses less than {limit:.0%} of maxmemory.")
 
 
 def _hard_limit_message(samples: dict[str, Sample]) -> str:
@@ -84,14 +82,12 @@ def evicting(view: ClusterView, now_s: float) -> Condition:
         if not isinstance(one.sample, Unknown) and one.sample.evicted_per_s > 0
     )
     if pods:
-        return Condition(
-            "Evicting", "True", "KeysEvicted", f"Keys are being evicted on {named('Pod', pods)}."
-        )
-    before = previous_condition(view.seen, "Evicting")
-    lasts = age_s(view.seen, "Evicting", "True", now_s) < EVICTING_CLEAR_S or _awaits_first_scrape(view)
+        return Evicting.KEYS_EVICTED(f"Keys are being evicted on {named('Pod', pods)}.")
+    before = previous_condition(view.seen, Evicting.name)
+    lasts = age_s(view.seen, Evicting.name, "True", now_s) < EVICTING_CLEAR_S or _awaits_first_scrape(view)
     if before.get("status") == "True" and lasts:
-        return Condition("Evicting", "True", str(before.get("reason")), str(before.get("message")))
-    return Condition("Evicting", "False", "NoEviction", "No keys are being evicted.")
+        return Evicting.relay("True", str(before.get("reason")), str(before.get("message")))
+    return Evicting.NO_EVICTION("No keys are being evicted.")
 
 
 def _with_write_error(server: Server) -> str:
@@ -102,21 +98,20 @@ def _with_write_error(server: Server) -> str:
 
 def persistence_healthy(view: ClusterView) -> Condition:
     """Return the PersistenceHealthy condition, which is also true without persistence."""
-    type_ = "PersistenceHealthy"
     samples = [
         (_with_write_error(one), one.sample) for one in view.servers if not isinstance(one.sample, Unknown)
     ]
     if unlogged := sorted(pod for pod, sample in samples if sample.is_aof_failed):
         message = f"Writing the append-only file failed on {named('Pod', unlogged)}."
-        return Condition(type_, "False", "LogFails", message)
+        return PersistenceHealthy.LOG_FAILS(message)
     if unsaved := sorted(pod for pod, sample in samples if sample.is_save_failed):
-        return Condition(type_, "False", "SaveFails", f"The last RDB save failed on {named('Pod', unsaved)}.")
-    before = previous_condition(view.seen, type_)
+        return PersistenceHealthy.SAVE_FAILS(f"The last RDB save failed on {named('Pod', unsaved)}.")
+    before = previous_condition(view.seen, PersistenceHealthy.name)
     if before.get("status") == "False" and any(_may_hide_error(one) for one in view.servers):
-        return Condition(type_, "False", before["reason"], before["message"])
+        return PersistenceHealthy.relay("False", before["reason"], before["message"])
     if not samples:
-        return _not_sampled(view, type_)
-    return Condition(type_, "True", "Written", "No member reports a persistence error.")
+        return _not_sampled(view, PersistenceHealthy)
+    return PersistenceHealthy.WRITTEN("No member reports a persistence error.")
 
 
 def _may_hide_error(server: Server) -> bool:

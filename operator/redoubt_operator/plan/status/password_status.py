@@ -4,13 +4,14 @@ Both change with the steps of a rotation, but not with container restarts. The e
 follows the current value of `auth.keepPreviousFor`.
 """
 
+from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.conditions import PasswordApplied
 from redoubt_operator.model.observation import Unknown
 from redoubt_operator.model.password_record import PasswordRecord
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.plan.auth.auto_rotation import rotation_due_at_s
 from redoubt_operator.plan.auth.internal_users import is_nopass_change_pending
 from redoubt_operator.plan.auth.passwords import valid_until
-from redoubt_operator.plan.core.conditions import Condition
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.manifests import objects
 from redoubt_operator.resource.spec import ClusterSpec
@@ -18,27 +19,23 @@ from redoubt_operator.resource.spec import ClusterSpec
 
 def password_applied(spec: ClusterSpec, view: ClusterView, now_s: float) -> Condition:
     """Return the condition that says whether all members use the password in the Secret."""
-    type_, seen = "PasswordApplied", view.seen
+    seen = view.seen
     auth, kept = seen.auth, seen.passwords
     if isinstance(auth, Unknown) or isinstance(kept, Unknown) or kept is None or kept.record is None:
-        return Condition(
-            type_, "Unknown", "NotSeen", "The operator has not determined the members' password yet."
-        )
+        return PasswordApplied.NOT_SEEN("The operator has not determined the members' password yet.")
     name, record = objects.auth_secret_name(spec, seen.meta), kept.record
     before = _previous_password_note(spec, record, now_s)
     if auth is None or not auth.password_hash:
         problem = "does not exist" if auth is None else auth.problem
-        return Condition(type_, "False", "PasswordMissing", f"Secret {name} {problem}.{before}")
+        return PasswordApplied.PASSWORD_MISSING(f"Secret {name} {problem}.{before}")
     if is_nopass_change_pending(spec, view, record):
-        return Condition(type_, "False", "AuthChanges", "Some members have not applied spec.auth yet.")
+        return PasswordApplied.AUTH_CHANGES("Some members have not applied spec.auth yet.")
     if auth.password_hash == record.working and record.is_nopass:
-        return Condition(type_, "True", "AuthDisabled", "Clients need no password (spec.auth.enabled).")
+        return PasswordApplied.AUTH_DISABLED("Clients need no password (spec.auth.enabled).")
     if auth.password_hash == record.working:
-        return Condition(
-            type_, "True", "Applied", f"Every member accepts the password in Secret {name}.{before}"
-        )
+        return PasswordApplied.APPLIED(f"Every member accepts the password in Secret {name}.{before}")
     message = f"Applying the new password in Secret {name}. The previous password is still valid."
-    return Condition(type_, "False", "PasswordChanges", message)
+    return PasswordApplied.PASSWORD_CHANGES(message)
 
 
 def describe_auth(spec: ClusterSpec, view: ClusterView, now_s: float) -> dict[str, str]:

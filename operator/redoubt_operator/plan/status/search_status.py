@@ -5,12 +5,13 @@ A master serves all other commands meanwhile, so a build does not affect Ready a
 
 from typing import Final
 
-from redoubt_operator.plan.core.conditions import Condition, previous_condition
+from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.conditions import SearchReady
+from redoubt_operator.plan.core.conditions import previous_condition
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server
 
-SEARCH_READY: Final = "SearchReady"
 CHECK_S: Final = 2.0  # The end of a build triggers no watch event.
 PERCENT_STEP: Final = 5  # Each step costs a status write.
 
@@ -20,10 +21,10 @@ def search_ready(view: ClusterView, draft: Draft) -> tuple[Condition, ...]:
     if building := [one.pod.name for one in view.servers if one.is_building_indexes]:
         draft.requeue(CHECK_S)
         message = f"Search indexes are being built on {named('Pod', building)}. Queries can fail or be slow."
-        return (Condition(SEARCH_READY, "False", "IndexesBuilding", message),)
-    if not previous_condition(view.seen, SEARCH_READY):
+        return (SearchReady.INDEXES_BUILDING(message),)
+    if not previous_condition(view.seen, SearchReady.name):
         return ()
-    return (Condition(SEARCH_READY, "True", "IndexesBuilt", "No member is building search indexes."),)
+    return (SearchReady.INDEXES_BUILT("No member is building search indexes."),)
 
 
 def indexed_percent(server: Server) -> int | None:

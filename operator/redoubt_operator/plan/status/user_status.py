@@ -5,10 +5,11 @@ A cluster that has only the `default` user has neither.
 
 from typing import Any
 
+from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.conditions import UsersApplied
 from redoubt_operator.model.observation import Observation, Unknown
 from redoubt_operator.plan.auth.internal_users import pending_default_user_change
 from redoubt_operator.plan.auth.users import all_members_accept, pending_user_changes
-from redoubt_operator.plan.core.conditions import Condition
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.resource.auth import DefaultUser
 from redoubt_operator.resource.spec import ClusterSpec
@@ -18,19 +19,17 @@ def users_applied(spec: ClusterSpec, view: ClusterView) -> tuple[Condition, ...]
     """Return the condition that says whether every member has the wanted ACL users."""
     if not spec.users and spec.auth.default_user is DefaultUser.ENABLED:
         return ()
-    type_, kept = "UsersApplied", view.seen.passwords
+    kept = view.seen.passwords
     if kept is None or isinstance(kept, Unknown) or kept.record is None:
-        return (
-            Condition(type_, "Unknown", "NotSeen", "The operator has not read the members' ACL users yet."),
-        )
+        return (UsersApplied.NOT_SEEN("The operator has not read the members' ACL users yet."),)
     lacking = [
         *pending_user_changes(spec, view, kept.record),
         pending_default_user_change(spec, view, kept.record),
     ]
     lacking = [one for one in lacking if one]
     if lacking:
-        return (Condition(type_, "False", "UsersChange", " ".join(lacking)),)
-    return (Condition(type_, "True", "Applied", "Every member has the ACL users in the spec."),)
+        return (UsersApplied.USERS_CHANGE(" ".join(lacking)),)
+    return (UsersApplied.APPLIED("Every member has the ACL users in the spec."),)
 
 
 def describe_users(spec: ClusterSpec, view: ClusterView, now_s: float) -> list[dict[str, Any]]:

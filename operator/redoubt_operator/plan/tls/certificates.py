@@ -18,9 +18,11 @@ from redoubt_operator.certificates.host_names import lacks_domain, lacks_names
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import RestoreCertificate, SignAuthority, StoreCertificate
 from redoubt_operator.model.certificate import Certificate, format_time
+from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.conditions import CertificateExpires, TLSApplied
 from redoubt_operator.model.issuance import Issuance
 from redoubt_operator.model.observation import Certificates, Observation, Pod, Unknown
-from redoubt_operator.plan.core.conditions import Condition, previous_condition
+from redoubt_operator.plan.core.conditions import previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView
@@ -241,14 +243,14 @@ def tls_conditions(spec: ClusterSpec, seen: Observation, now_s: float) -> tuple[
 
 
 def _applied(spec: ClusterSpec, seen: Observation) -> Condition:
-    type_, mode = "TLSApplied", spec.tls.mode
+    mode = spec.tls.mode
     pods = () if isinstance(seen.pods, Unknown) else seen.pods
     own = [one for one in pods if one.owner_uid == seen.meta.uid and not one.is_finished]
     if mode is TlsMode.OFF:
         message = "TLS is being disabled. A final rolling update removes the certificates from the Pods."
-        return Condition(type_, "False", "TurnsOff", message)
+        return TLSApplied.TURNS_OFF(message)
     checked = own
-    if previous_condition(seen, type_).get("reason") == str(mode):
+    if previous_condition(seen, TLSApplied.name).get("reason") == str(mode):
         # A member that stops replying has not changed its mode. The plugin scrapes by this reason.
         checked = [one for one in own if not one.has_certificate or _has_replied(seen, one)] or own
     if (
@@ -256,15 +258,15 @@ def _applied(spec: ClusterSpec, seen: Observation) -> Condition:
         and written_phase(seen) is spec.tls.phase_wanted
     ):
         taken = "only TLS" if mode is TlsMode.REQUIRED else "both TLS and plaintext"
-        return Condition(type_, "True", str(mode), f"Every member accepts {taken} connections.")
+        return TLSApplied.reasons[mode](f"Every member accepts {taken} connections.")
     without = sum(not one.has_certificate for one in own)
     if without:
         message = f"The certificate is not mounted yet in {without} of {len(own)} Pods."
-        return Condition(type_, "False", "CertificatesMissing", message)
+        return TLSApplied.CERTIFICATES_MISSING(message)
     unseen = sorted(one.name for one in own if None in phases_reached(seen, [one]))
     waiting = f" Waiting for {named('Pod', unseen)} to respond." if unseen else ""
     message = f"The members are changing their TLS mode.{waiting}"
-    return Condition(type_, "False", "MembersChange", message)
+    return TLSApplied.MEMBERS_CHANGE(message)
 
 
 def _has_replied(seen: Observation, pod: Pod) -> bool:
@@ -273,10 +275,9 @@ def _has_replied(seen: Observation, pod: Pod) -> bool:
 
 
 def _expires(mounted: Certificate | None, now_s: float) -> Condition:
-    type_ = "CertificateExpires"
     if mounted is None or mounted.problem:
-        return Condition(type_, "Unknown", "NoCertificate", "The members have no certificate yet.")
+        return CertificateExpires.NO_CERTIFICATE("The members have no certificate yet.")
     is_soon = now_s >= mounted.not_after_s - EXPIRY_WARNING_S
     expires = "expired" if now_s >= mounted.not_after_s else "expires"
     message = f"The members' certificate {expires} on {format_time(mounted.not_after_s)}."
-    return Condition(type_, "True" if is_soon else "False", "Soon" if is_soon else "Valid", message)
+    return (CertificateExpires.SOON if is_soon else CertificateExpires.VALID)(message)

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from redoubt_operator import plan
+from redoubt_operator.model.conditions import CONDITIONS
 
 PAGE = (Path(__file__).resolve().parents[4] / "docs" / "reference/status.md").read_text()
 
@@ -41,6 +42,12 @@ def test_the_blocker_tables_list_exactly_the_blockers_of_the_planner() -> None:
 
 def test_every_condition_and_reason_is_on_the_page() -> None:
     words = {one for at in (0, 2) for one in arguments("Condition", at) if isinstance(one, str) and one}
-    assert {"Ready", "NearlyFull", "PlansMoves", "Hibernated"} <= words
-    # These only mark a passed check inside of Ready, which then has the reason Serving.
-    assert sorted(word for word in words if f"`{word}`" not in PAGE) == ["Agreed", "Reachable", "Writable"]
+    words |= {word for name, one in CONDITIONS.items() for word in (name, *one.reasons)}
+    assert {"Ready", "NearlyFull", "PlansMoves", "Hibernated", "Scheduled"} <= words
+    assert sorted(word for word in words if f"`{word}`" not in PAGE) == []
+
+
+def test_no_rule_of_a_cluster_bypasses_the_declared_conditions() -> None:
+    texts = {path.name: path.read_text() for path in Path(plan.__file__).parent.rglob("*.py")}
+    assert {name for name, text in texts.items() if " Condition(" in text} == {"backups.py", "schedules.py"}
+    assert not [name for name, text in texts.items() if re.search(r'\.relay\(\s*"\w+",\s*"', text)]

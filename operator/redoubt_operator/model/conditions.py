@@ -1,0 +1,280 @@
+"""Every condition of a RedoubtCluster, with its reasons.
+
+A rule builds a condition by calling a reason, as in `Evicting.NO_EVICTION("No keys are being evicted.")`. The
+Events, the condition metric, the STATUS column and the kubectl plugin follow from these declarations.
+
+To add a condition, declare it here, add its rule to `build_status`, and describe it in
+docs/reference/status.md. Released types and reasons must keep their names.
+"""
+
+from typing import Final
+
+from redoubt_operator.model.condition_type import FALSE, TRUE, UNKNOWN, ConditionType, Reason
+
+
+class Ready(ConditionType):
+    """Clients can use the cluster. A failed check of another condition supplies further reasons."""
+
+    on_true = ("Normal", "Ready")
+    on_false = ("Warning", "NotReady")
+    has_initial_event = True
+    is_exported = True
+
+    SERVING = Reason("Serving", TRUE)
+    DISK_REFUSES_WRITES = Reason("DiskRefusesWrites", FALSE)
+    SCRIPT_BLOCKS_SERVER = Reason("ScriptBlocksServer", FALSE)
+    AWAITING_PRIMARY_SITE = Reason("AwaitingPrimarySite", FALSE)
+    SITE_RESYNCING = Reason("SiteResyncing", FALSE)
+    SITE_PROMOTING = Reason("SitePromoting", FALSE)
+    CLUSTER_DOWN_SEEN = Reason("ClusterDownSeen", FALSE)
+    MEMBERS_MEETING = Reason("MembersMeeting", FALSE)
+    PODS_NOT_READY = Reason("PodsNotReady", FALSE)
+    ENDPOINTS_NOT_READY = Reason("EndpointsNotReady", FALSE)
+    HIBERNATING = Reason("Hibernating", FALSE)
+    HIBERNATED = Reason("Hibernated", FALSE)
+
+
+class Reconciling(ConditionType):
+    """The operator is changing the cluster."""
+
+    healthy = FALSE
+
+    REPAIRING = Reason("Repairing", TRUE)
+    ROLLING = Reason("Rolling", TRUE)
+    RESIZING = Reason("Resizing", TRUE)
+    PLANS_MOVES = Reason("PlansMoves", TRUE)
+    SLOTS_MOVE = Reason("SlotsMove", TRUE)
+    SHARDS_CHANGE = Reason("ShardsChange", TRUE)
+    MEMBERS_CHANGE = Reason("MembersChange", TRUE)
+    CONFIG_CHANGES = Reason("ConfigChanges", TRUE)
+    HIBERNATING = Reason("Hibernating", TRUE)
+    MAINTENANCE_PENDING = Reason("MaintenancePending", FALSE)
+    SETTLED = Reason("Settled", FALSE)
+    HIBERNATED = Reason("Hibernated", FALSE)
+    INVALID_SPEC = Reason("InvalidSpec", FALSE)
+
+
+class Stalled(ConditionType):
+    """The operator needs manual action. Blockers supply further reasons."""
+
+    healthy = FALSE
+    is_exported = True
+
+    INVALID_SPEC = Reason("InvalidSpec", TRUE)
+    NOT_BLOCKED = Reason("NotBlocked", FALSE)
+
+
+class SlotsCovered(ConditionType):
+    """Every slot has a master."""
+
+    ALL_SERVED = Reason("AllServed", TRUE)
+    SLOTS_NOT_SERVED = Reason("SlotsNotServed", FALSE)
+    NOT_SEEN = Reason("NotSeen", UNKNOWN)
+
+
+class ReplicationHealthy(ConditionType):
+    """Every replica is in sync."""
+
+    is_exported = True
+
+    IN_SYNC = Reason("InSync", TRUE)
+    REPLICAS_NOT_IN_SYNC = Reason("ReplicasNotInSync", FALSE)
+
+
+class DurabilityHealthy(ConditionType):
+    """Every shard meets `spec.durability`."""
+
+    on_true = ("Normal", "DurabilityHealthy")
+
+    SYNCHRONOUS = Reason("Synchronous", TRUE)
+    BLOCKED = Reason("Blocked", FALSE)
+    DEGRADED = Reason("Degraded", FALSE)
+    ASYNCHRONOUS = Reason("Asynchronous", FALSE)
+    PENDING = Reason("Pending", FALSE)
+
+
+class MemoryHealthy(ConditionType):
+    """No member is short of memory."""
+
+    on_true = ("Normal", "MemoryRelieved")
+    on_false = ("Warning", "MemoryNearlyFull")
+
+    HEADROOM = Reason("Headroom", TRUE)
+    CACHE = Reason("Cache", TRUE)
+    NO_LIMIT = Reason("NoLimit", TRUE)
+    NEARLY_FULL = Reason("NearlyFull", FALSE)
+    HARD_LIMIT_REACHED = Reason("HardLimitReached", FALSE, ("Warning", "MemoryLimitReached"))
+    NOT_SAMPLED = Reason("NotSampled", UNKNOWN)
+
+
+class Evicting(ConditionType):
+    """A member evicts keys."""
+
+    on_true = ("Warning", "Evicting")
+    on_false = ("Normal", "EvictionEnded")
+    healthy = FALSE
+
+    KEYS_EVICTED = Reason("KeysEvicted", TRUE)
+    NO_EVICTION = Reason("NoEviction", FALSE)
+
+
+class PersistenceHealthy(ConditionType):
+    """Every member can write its files."""
+
+    on_true = ("Normal", "PersistenceRecovered")
+    on_false = ("Warning", "PersistenceFails")
+
+    WRITTEN = Reason("Written", TRUE)
+    LOG_FAILS = Reason("LogFails", FALSE)
+    SAVE_FAILS = Reason("SaveFails", FALSE)
+    NOT_SAMPLED = Reason("NotSampled", UNKNOWN)
+
+
+class ConfigApplied(ConditionType):
+    """Every member has the directives of the spec."""
+
+    on_true = ("Normal", "ConfigApplied")
+
+    APPLIED = Reason("Applied", TRUE)
+    NOT_APPLIED = Reason("NotApplied", FALSE)
+    UNKNOWN_DIRECTIVE = Reason("UnknownDirective", FALSE)
+    NOT_SEEN = Reason("NotSeen", UNKNOWN)
+
+
+class PasswordApplied(ConditionType):
+    """Every member accepts the password in the Secret."""
+
+    on_true = ("Normal", "PasswordApplied")
+    healthy = None
+
+    APPLIED = Reason("Applied", TRUE)
+    AUTH_DISABLED = Reason("AuthDisabled", TRUE)
+    AUTH_CHANGES = Reason("AuthChanges", FALSE)
+    PASSWORD_CHANGES = Reason("PasswordChanges", FALSE)
+    PASSWORD_MISSING = Reason("PasswordMissing", FALSE)
+    NOT_SEEN = Reason("NotSeen", UNKNOWN)
+
+
+class UsersApplied(ConditionType):
+    """Every member has the ACL users of the spec."""
+
+    on_true = ("Normal", "UsersApplied")
+
+    APPLIED = Reason("Applied", TRUE)
+    USERS_CHANGE = Reason("UsersChange", FALSE)
+    NOT_SEEN = Reason("NotSeen", UNKNOWN)
+
+
+class TLSApplied(ConditionType):
+    """Every member runs in the TLS mode of the spec."""
+
+    on_true = ("Normal", "TLSApplied")
+
+    ALLOWED = Reason("Allowed", TRUE)
+    REQUIRED = Reason("Required", TRUE)
+    CERTIFICATES_MISSING = Reason("CertificatesMissing", FALSE)
+    MEMBERS_CHANGE = Reason("MembersChange", FALSE)
+    TURNS_OFF = Reason("TurnsOff", FALSE)
+
+
+class CertificateExpires(ConditionType):
+    """The members' certificate needs a renewal."""
+
+    on_true = ("Warning", "CertificateExpires")
+    healthy = FALSE
+    has_initial_event = True
+    needs_pods = False
+
+    SOON = Reason("Soon", TRUE)
+    VALID = Reason("Valid", FALSE)
+    NO_CERTIFICATE = Reason("NoCertificate", UNKNOWN)
+
+
+class Archived(ConditionType):
+    """Writes reach the archive. The archive job supplies the reasons."""
+
+    on_true = ("Normal", "Archived")
+    on_false = ("Warning", "ArchiveInterrupted")
+
+
+class PrimarySiteApplied(ConditionType):
+    """The site in `spec.sites.primary` is the primary."""
+
+    is_exported = True
+    is_in_summary = True
+
+    APPLIED = Reason("Applied", TRUE)
+    SWITCHOVER_PENDING = Reason("SwitchoverPending", FALSE)
+    PROMOTING = Reason("Promoting", FALSE)
+    SUPERSEDED = Reason("Superseded", FALSE)
+
+
+class SitesLinked(ConditionType):
+    """The standby sites replicate every shard."""
+
+    on_true = ("Normal", "SitesLinked")
+    on_false = ("Warning", "SiteLinkInterrupted")
+    is_exported = True
+    is_in_summary = True
+
+    LINKED = Reason("Linked", TRUE)
+    LINK_DOWN = Reason("LinkDown", FALSE)
+    SYNCING = Reason("Syncing", FALSE)
+    LAGGING = Reason("Lagging", FALSE)
+    UNSUPPORTED = Reason("Unsupported", FALSE)
+
+
+class SearchReady(ConditionType):
+    """No member is building a search index."""
+
+    on_true = ("Normal", "IndexesBuilt")
+    is_in_summary = True
+
+    INDEXES_BUILT = Reason("IndexesBuilt", TRUE)
+    INDEXES_BUILDING = Reason("IndexesBuilding", FALSE)
+
+
+class DataRestored(ConditionType):
+    """`spec.bootstrap` has completed. The bootstrap job supplies further reasons."""
+
+    healthy = None
+    needs_pods = False
+
+    COMPLETE = Reason("Complete", TRUE)
+
+
+class DataLost(ConditionType):
+    """The cluster lacks acknowledged writes, and nobody has acknowledged the loss."""
+
+    healthy = FALSE
+    needs_pods = False
+
+    NO_COPY_LEFT = Reason("NoCopyLeft", TRUE)
+    NO_LOSS = Reason("NoLoss", FALSE)
+
+
+class Hibernated(ConditionType):
+    """All Pods are stopped on request."""
+
+    on_true = ("Normal", "Hibernated")
+    on_false = ("Normal", "Waking")
+    healthy = None
+
+    HIBERNATED = Reason("Hibernated", TRUE)
+    HIBERNATING = Reason("Hibernating", FALSE)
+    AWAKE = Reason("Awake", FALSE)
+
+
+class Paused(ConditionType):
+    """The operator only updates the status."""
+
+    on_true = ("Normal", "Paused")
+    on_false = ("Normal", "Resumed")
+    healthy = FALSE
+
+    ANNOTATED = Reason("Annotated", TRUE)
+    NOT_PAUSED = Reason("NotPaused", FALSE)
+
+
+CONDITIONS: Final = {one.name: one for one in ConditionType.__subclasses__()}
+"""All types by name. The STATUS column prefers an earlier type."""
