@@ -1,10 +1,12 @@
 """Run a command as root in an emulated x86-64 machine with Debian's kernel and cgroup v2.
 
-The machine has no network, sees some directories of the host read-only, and has an empty disk at /tmp. QEMU,
-the kernel and BusyBox come from `debian.py`, so neither root nor KVM is necessary. `pods/cgroup_v2.py` calls
-this module.
+The machine has no network, sees some directories of the host read-only, and has an empty disk at /tmp. All
+programs come from `debian.py`, so neither root nor KVM is necessary. `pods/cgroup_v2.py` calls this module.
 
-Sources: qemu-system(1), and the kernel's 9p.rst and ramfs-rootfs-initramfs.rst.
+User-mode Linux runs programs at native speed between their system calls and page faults. If that kernel does
+not boot, for example without ptrace, QEMU emulates every instruction, which is about ten times slower.
+
+Sources: qemu-system(1), linux.uml(1), and the kernel's 9p.rst and ramfs-rootfs-initramfs.rst.
 """
 
 from __future__ import annotations
@@ -15,9 +17,12 @@ import platform
 import re
 import shlex
 import shutil
+import signal
 import subprocess
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -26,18 +31,16 @@ from testbed import debian
 # The kernel sizes its limit for all TCP buffers from this, and that limit must not hide a cgroup's.
 MEMORY_MIB: Final = 8192
 DISK_BYTES: Final = 4 << 30
-# A boot takes about 20 s of CPU time.
+# In QEMU, a boot takes about 20 s of CPU time.
 BOOT_S_MAX: Final = 600
 # The oldest model that NumPy supports, because the emulation of newer vector instructions is slow. The
 # machine has one CPU, because a boot with several can hang on a busy host.
 CPU_MODEL: Final = "Nehalem"
-MODULES: Final = ("virtio_pci", "virtio_blk", "9pnet_virtio", "9p", "crc32c_generic", "ext4")
-KERNEL_OPTIONS: Final = (
-    "console=ttyS0 loglevel=3 panic=-1 no_timer_check mitigations=off init_on_alloc=0 cryptomgr.notests"
-)
-SHARE_OPTIONS: Final = "ro,trans=virtio,cache=loose,msize=262144"
+QEMU_MODULES: Final = ("virtio_pci", "virtio_blk", "9pnet_virtio", "9p", "crc32c_generic", "ext4")
+KERNEL_OPTIONS: Final = "loglevel=2 mitigations=off init_on_alloc=0 cryptomgr.notests"
+QEMU_SHARE: Final = "-t 9p -o ro,trans=virtio,cache=loose,msize=262144 share{number}"
 # The second serial port carries an empty line after the boot, and then the exit code. If a setup step fails,
-# the kernel panics and QEMU exits.
+# the kernel panics and the machine exits.
 INIT: Final = """#!/boot/busybox sh
 set -e
 /boot/busybox --install -s /boot
@@ -51,34 +54,46 @@ sysctl -qw vm.overcommit_memory=1
 ip link set lo up
 ulimit -n 65536
 for module in /boot/*.ko; do insmod "$module"; done
-mke2fs -i 1048576 /dev/vda >/dev/null
-mount -t ext4 /dev/vda /tmp
+mke2fs -i 1048576 {disk} >/dev/null
+mount -t ext4 {disk} /tmp
 {mounts}
 cd {directory}
 echo >/dev/ttyS1
 set +e
 /usr/bin/env PATH=/usr/bin HOME=/tmp {command}
 echo $? >/dev/ttyS1
+sleep 1  # The host must read the last output.
 poweroff -nf
 """
+
+
+@dataclass(frozen=True, slots=True)
+class Emulator:
+    """One way to boot a kernel. `share` has the arguments of mount(8) for a directory of the host."""
+
+    kernel_package: str
+    modules: tuple[str, ...]
+    disk: str
+    share: str
+    start: Callable[[Path, Path, Sequence[Path]], subprocess.Popen[bytes]]
 
 
 def run_emulated(command: Sequence[str], shared: Sequence[Path]) -> int:
     """Return the exit code of the command. The current directory must be below a shared directory."""
     if platform.machine() != "x86_64":
         raise RuntimeError("the emulated machine runs this machine's programs, so it needs an x86-64 host")
-    kernel = debian.unpack_with_dependencies("linux-image-amd64")
     directories = outermost([Path("/usr"), *shared])
-    with tempfile.TemporaryDirectory(prefix="redoubt-machine-") as name:
-        work = Path(name)
-        _write_initramfs(work, kernel, _init_script(command, directories))
-        with (work / "disk").open("wb") as disk:
-            disk.truncate(DISK_BYTES)
-        _boot(work, next(kernel.glob("boot/vmlinuz-*")), directories)
-        code = (work / "exit-code").read_text().strip()
-    if not code.isdigit():
-        raise RuntimeError("the emulated machine stopped before the command ended. See its output above.")
-    return int(code)
+    for emulator in (
+        Emulator("user-mode-linux", ("ipv6",), "/dev/ubda", "-t hostfs -o ro,{path} none", _start_user_mode),
+        Emulator("linux-image-amd64", QEMU_MODULES, "/dev/vda", QEMU_SHARE, _start_qemu),
+    ):
+        report = _run(emulator, command, directories)
+        if report.strip().isdigit():
+            return int(report)
+        if report:
+            break
+        print(f"The kernel of {emulator.kernel_package} did not boot.", flush=True)
+    raise RuntimeError("the emulated machine stopped before the command ended. See its output above.")
 
 
 def outermost(directories: Sequence[Path]) -> list[Path]:
@@ -105,17 +120,41 @@ def modules_in_load_order(kernel: Path, names: Sequence[str]) -> dict[str, bytes
     return ordered
 
 
-def _init_script(command: Sequence[str], directories: Sequence[Path]) -> str:
+def _run(emulator: Emulator, command: Sequence[str], directories: Sequence[Path]) -> str:
+    """Return the output of the second serial port."""
+    kernel = debian.unpack_with_dependencies(emulator.kernel_package)
+    with tempfile.TemporaryDirectory(prefix="redoubt-machine-") as name:
+        work = Path(name)
+        _write_initramfs(work, kernel, emulator.modules, _init_script(emulator, command, directories))
+        with (work / "disk").open("wb") as disk:
+            disk.truncate(DISK_BYTES)
+        (work / "exit-code").touch()
+        with emulator.start(work, kernel, directories) as machine:
+            try:
+                machine.wait(BOOT_S_MAX)
+            except subprocess.TimeoutExpired:
+                if (work / "exit-code").read_text():
+                    machine.wait()
+            finally:
+                with suppress(ProcessLookupError):  # User-mode Linux has a host process for each of its own.
+                    os.killpg(machine.pid, signal.SIGKILL)
+        return (work / "exit-code").read_text()
+
+
+def _init_script(emulator: Emulator, command: Sequence[str], directories: Sequence[Path]) -> str:
     mounts = [
-        f"mkdir -p {path}; mount -t 9p -o {SHARE_OPTIONS} share{number} {path}"
+        f"mkdir -p {path}; mount {emulator.share.format(path=path, number=number)} {path}"
         for number, path in enumerate(shlex.quote(str(directory)) for directory in directories)
     ]
     return INIT.format(
-        mounts="\n".join(mounts), directory=shlex.quote(os.getcwd()), command=shlex.join(command)
+        disk=emulator.disk,
+        mounts="\n".join(mounts),
+        directory=shlex.quote(os.getcwd()),
+        command=shlex.join(command),
     )
 
 
-def _write_initramfs(work: Path, kernel: Path, script: str) -> None:
+def _write_initramfs(work: Path, kernel: Path, modules: Sequence[str], script: str) -> None:
     root = work / "root"
     for name in ("boot", "dev", "proc", "sys", "tmp"):
         (root / name).mkdir(parents=True)
@@ -123,7 +162,7 @@ def _write_initramfs(work: Path, kernel: Path, script: str) -> None:
         (root / name).symlink_to(f"usr/{name}")
     busybox = next(debian.unpack_with_dependencies("busybox-static").glob("**/bin/busybox"))
     shutil.copy(busybox, root / "boot")
-    for number, content in enumerate(modules_in_load_order(kernel, MODULES).values()):
+    for number, content in enumerate(modules_in_load_order(kernel, modules).values()):
         (root / f"boot/{number:02}.ko").write_bytes(content)
     (root / "init").write_text(script)
     (root / "init").chmod(0o755)
@@ -132,12 +171,26 @@ def _write_initramfs(work: Path, kernel: Path, script: str) -> None:
     (work / "initramfs").write_bytes(archive)
 
 
-def _boot(work: Path, image: Path, directories: Sequence[Path]) -> None:
+def _start_user_mode(work: Path, kernel: Path, directories: Sequence[Path]) -> subprocess.Popen[bytes]:
+    # The console makes its descriptors non-blocking and polls them, so it gets pipes of its own. The kernel
+    # must lead the process group, or it would start another one.
+    pipes = 'exec "$@" > >(cat) 3> >(cat >exit-code)'
+    words = [
+        *("bash", "-c", pipes, "bash", f"{kernel}/usr/bin/linux.uml", *KERNEL_OPTIONS.split()),
+        *(f"mem={MEMORY_MIB}M", "initrd=initramfs", "ubd0=disk", "uml_dir=."),
+        *("con=null", "ssl=null", "con0=null,fd:1", "ssl1=null,fd:3"),
+    ]
+    return subprocess.Popen(words, cwd=work, stdin=subprocess.DEVNULL, start_new_session=True)
+
+
+def _start_qemu(work: Path, kernel: Path, directories: Sequence[Path]) -> subprocess.Popen[bytes]:
+    image = next(kernel.glob("boot/vmlinuz-*"))
     qemu = debian.unpack_with_dependencies("qemu-system-x86")
     words = [
         *(f"{qemu}/usr/bin/qemu-system-x86_64", "-nodefaults", "-display", "none", "-no-reboot"),
         *("-cpu", CPU_MODEL, "-m", str(MEMORY_MIB)),
-        *("-kernel", str(image), "-initrd", "initramfs", "-append", KERNEL_OPTIONS),
+        *("-kernel", str(image), "-initrd", "initramfs"),
+        *("-append", f"console=ttyS0 panic=-1 no_timer_check {KERNEL_OPTIONS}"),
         *("-serial", "stdio", "-serial", "file:exit-code"),
         *("-drive", "file=disk,format=raw,if=virtio,cache=unsafe"),
     ]
@@ -151,12 +204,6 @@ def _boot(work: Path, image: Path, directories: Sequence[Path]) -> None:
         "LD_LIBRARY_PATH": f"{libraries}:{qemu}/lib/x86_64-linux-gnu",
         "QEMU_MODULE_DIR": f"{libraries}/qemu",
     }
-    with subprocess.Popen(words, cwd=work, env=os.environ | variables, stdin=subprocess.DEVNULL) as emulator:
-        try:
-            emulator.wait(BOOT_S_MAX)
-        except subprocess.TimeoutExpired:
-            if not (work / "exit-code").read_text():
-                raise RuntimeError(f"the emulated machine did not boot within {BOOT_S_MAX} s") from None
-            emulator.wait()
-        finally:
-            emulator.kill()
+    return subprocess.Popen(
+        words, cwd=work, env=os.environ | variables, stdin=subprocess.DEVNULL, start_new_session=True
+    )
