@@ -8,7 +8,9 @@ from redoubt.data.keyspace import compaction as compaction_module
 from redoubt.data.keyspace.compaction import Compaction
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.data.native.memory import heap
+from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import PACKED
+from redoubt.data.types.sorted_set import SortedSet
 from redoubt.resp.replies import ErrorReply
 from tests.redoubt.data.native.memory.test_heap import (
     ALL,
@@ -103,6 +105,24 @@ def test_the_gaps_that_deleted_data_leaves_between_other_data_are_closed(name):
     compact(harness)
     # The objects of pytest cannot move, and each of their slabs can be chosen in place of one that could.
     assert not is_moving or sparse_bytes() - 2 * baseline < max(gaps / 10, 300_000) < gaps
+
+
+def test_a_sorted_set_has_one_copy_of_a_long_member_even_after_it_has_moved():
+    harness, value = Harness(), SortedSet()
+    for number in range(6000):
+        value.put(b"%0100d" % number, number, Limits())
+    for number in range(6000):
+        if number % 4:
+            value.remove(b"%0100d" % number)
+        else:
+            value.put(b"%0100d" % number, -number, Limits())
+    harness.node.state.keyspaces[0].set(b"k", value)
+    before = set(map(id, value.members()))
+    compact(harness)
+    members = value.members()
+    assert members == [b"%0100d" % number for number in reversed(range(0, 6000, 4))]
+    assert set(map(id, members)) == set(map(id, value.table.names()))
+    assert (set(map(id, members)) != before) == PACKED
 
 
 def test_the_gaps_between_the_documents_of_a_search_index_are_closed():

@@ -13,7 +13,8 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.data.native.buckets.entries import Entries, append_keys, discard, put
+from redoubt.data.native.buckets.entries import Entries, add_shared, append_keys, discard, put
+from redoubt.data.native.sorted_sets.score_index import COPIED_MAX
 from redoubt.data.storage.hash_table import (
     KEYS_PER_BUCKET,
     RANDOM_TRIES_MAX,
@@ -24,7 +25,7 @@ from redoubt.data.storage.hash_table import (
     index_of,
     value_in,
 )
-from redoubt.data.storage.sizes import BUCKET_BYTES, PACKED, size_of_key
+from redoubt.data.storage.sizes import BUCKET_BYTES, PACKED, size_of_key, size_of_shared_key
 from redoubt.data.types.sampling import Selection, distinct_indexes, is_large_sample
 from redoubt.data.types.snapshot_views import TableView
 from redoubt.data.types.value import SnapshotView, Value, size_of
@@ -41,6 +42,7 @@ SHARE_DRAWN_MAX: Final = 3
 ELEMENTS_AT_ONCE: Final = 4096
 # Bound once, because compiled code would otherwise look up these functions on every call.
 _put: Final = put
+_add_shared: Final = add_shared
 _discard: Final = discard
 _key_at: Final[Callable[[Entries[Any], int], bytes]] = Entries.key_at
 _append_keys: Final = append_keys
@@ -50,10 +52,12 @@ _append_keys: Final = append_keys
 class ElementTable(Table):
     """A map from element names to values or scores."""
 
-    def __init__(self, has_values: bool = True) -> None:
+    def __init__(self, has_values: bool = True, is_indexed: bool = False) -> None:
         super().__init__(is_compact=True)  # One long value suffices to make a table of a small collection.
         # Without values, all names share one placeholder, which counts as no memory.
         self.has_values = has_values
+        # Whether a score index has the same names, and shares the long names.
+        self.is_indexed = is_indexed
         self.element_bytes = 0
         self.views: list[TableView] | None = None
 
@@ -70,12 +74,12 @@ class ElementTable(Table):
     def put(self, name: bytes, value: Value | float) -> bool:
         """Store an element and return whether it is new."""
         self.before_change(name)
-        old = _put(self.bucket_of(name).values, name, value, None, False)
+        old = self._store(name, value)
         if self.has_values:
             self.element_bytes += size_of(value) if old is None else size_of(value) - _described_size(old)
         if old is not None:
             return False
-        self.element_bytes += size_of_key(name)
+        self.element_bytes += self._name_bytes(name)
         self.key_count += 1
         if self.wants_split():
             self.split()
@@ -83,9 +87,19 @@ class ElementTable(Table):
                 view.after_split(self.origin_of_last())
         return True
 
+    def _store(self, name: bytes, value: Value | float) -> object:
+        """Return the description of the replaced value, or None."""
+        values = self.bucket_of(name).values
+        if self.is_indexed and len(name) > COPIED_MAX and _add_shared(values, name, value):
+            return None
+        return _put(values, name, value, None, False)
+
+    def _name_bytes(self, name: bytes) -> int:
+        return size_of_shared_key(name) if self.is_indexed and len(name) > COPIED_MAX else size_of_key(name)
+
     def copy(self) -> ElementTable:
         """Return a table with the same elements. Long names and values are shared."""
-        clone = ElementTable(self.has_values)
+        clone = ElementTable(self.has_values, self.is_indexed)
         while clone.bucket_count() < self.bucket_count():
             clone.split()
         for bucket, original in zip(clone.buckets, self.buckets, strict=True):
@@ -113,9 +127,9 @@ class ElementTable(Table):
         score_bytes = size_of(0.0)
         for member, score in pairs:
             # A listpack that was loaded without deep validation can repeat a member.
-            if _put(self.bucket_of(member).values, member, score, None, False) is None:
+            if self._store(member, score) is None:
                 self.key_count += 1
-                self.element_bytes += size_of_key(member) + score_bytes
+                self.element_bytes += self._name_bytes(member) + score_bytes
 
     def remove(self, name: bytes) -> bool:
         """Remove an element and return whether it existed."""
@@ -123,9 +137,7 @@ class ElementTable(Table):
         old = _discard(self.bucket_of(name).values, name)
         if old is None:
             return False
-        self.element_bytes -= (
-            size_of_key(name) + _described_size(old) if self.has_values else size_of_key(name)
-        )
+        self.element_bytes -= self._name_bytes(name) + (_described_size(old) if self.has_values else 0)
         self.key_count -= 1
         if self.wants_merge():
             for view in self.views or []:

@@ -26,7 +26,9 @@ _index_at: Final = ScoreIndex.at
 class ScoredResult:
     """Pairs in the order of a sorted set. Members may repeat, unless the result becomes a sorted set."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_sole_owner: bool = False) -> None:
+        """Only a result that never becomes a sorted set may be the sole owner of its members."""
+        self._is_sole_owner = is_sole_owner
         self.count = 0
         # The pairs of a result without an index.
         self._pairs: list[tuple[bytes, float]] = []
@@ -45,6 +47,7 @@ class ScoredResult:
             if self.count <= ELEMENTS_AT_ONCE:
                 return
             self._index = ScoreIndex()
+            self._index.is_sole_owner = self._is_sole_owner
         for member, score in self._pairs:
             _index_add(self._index, score, member)
         self._pairs = []
@@ -85,7 +88,7 @@ class ScoredResult:
 
 def _table_of(index: ScoreIndex) -> ElementTable:
     """Fill one bucket at a time. Buckets that grow together leave gaps in each size class of the heap."""
-    table = ElementTable()
+    table = ElementTable(is_indexed=True)
     count = index.count
     table.make_room(count)
     ranks = [array("I") for _ in range(table.bucket_count())]

@@ -339,7 +339,7 @@ class SortedSet(Structure):
 
     def fill_table(self, ordered: list[tuple[bytes, float]]) -> None:
         """Replace the listpack with a table and a score index of sorted pairs."""
-        table = ElementTable()
+        table = ElementTable(is_indexed=True)
         table.fill_scores(ordered)
         score_index = ScoreIndex()
         score_index.build(ordered)
@@ -352,7 +352,7 @@ class SortedSetBuilder:
     """Builds a large sorted set while loading. It is fastest for descending scores, as Redis writes them."""
 
     def __init__(self, count: int) -> None:
-        self._table = ElementTable()
+        self._table = ElementTable(is_indexed=True)
         self._count = count
         self._entries = ScoreIndexBuilder()
 

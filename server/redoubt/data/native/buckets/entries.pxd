@@ -10,3 +10,4 @@ cdef int prefetch_index(object values) except -1
 cdef int prefetch_entry(object values, bytes key) except -1
 cdef PyObject *find_object(object values, bytes key) except? NULL
 cdef object object_at(object values, Py_ssize_t position)
+cdef PyObject *moved_shared_key(list buckets, PyObject *key) except NULL

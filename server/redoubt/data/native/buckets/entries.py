@@ -191,6 +191,14 @@ def put(values: Entries[V], key: bytes, value: V, due_ms: int | None, touches: b
     return old
 
 
+def add_shared(values: Entries[V], key: bytes, value: V) -> bool:
+    """Add an entry that refers to the key object instead of embedding it. Return False if the key exists."""
+    if key in values:
+        return False
+    values[key] = value
+    return True
+
+
 def discard(values: Entries[V], key: bytes) -> Any:
     """Remove a key with its numbers, and describe its value."""
     old = _describe(values, key)

@@ -194,7 +194,7 @@ cdef class Entries:
             position = hit - tags
             entry = self.entry_at(position)
             if entry[0] & LONG_KEY:
-                if length > EMBEDDED_MAX and <bytes>read_pointer(entry + key_offset(entry)) == key:
+                if <bytes>read_pointer(entry + key_offset(entry)) == key:
                     return position
             elif entry[1] == length and memcmp(entry + key_offset(entry), text, length) == 0:
                 return position
@@ -288,10 +288,12 @@ cdef class Entries:
         self.gap_bytes += length
         return 0
 
-    cdef int add(self, bytes key, EncodedValue *value, int64_t due_ms) except -1:
+    cdef inline int add(self, bytes key, EncodedValue *value, int64_t due_ms) except -1:
+        return self.add_as(key, PyBytes_GET_SIZE(key) > EMBEDDED_MAX, value, due_ms)
+
+    cdef int add_as(self, bytes key, bint is_long, EncodedValue *value, int64_t due_ms) except -1:
         # Append an entry for a key that is not in the bucket. An expiry time of 0 means none.
         cdef Py_ssize_t key_length = PyBytes_GET_SIZE(key)
-        cdef bint is_long = key_length > EMBEDDED_MAX
         cdef uint32_t key_bytes = POINTER_BYTES if is_long else key_length
         cdef uint32_t key_at = ENTRY_HEADER_BYTES + (sizeof(due_ms) if due_ms else 0)
         cdef uint32_t length = key_at + key_bytes + value.length

@@ -114,6 +114,15 @@ def put(Entries values not None, bytes key not None, value, due_ms, bint touches
     return old
 
 
+def add_shared(Entries values not None, bytes key not None, value):
+    cdef EncodedValue encoded
+    if values.find(key) >= 0:
+        return False
+    owner = _encode_value(value, &encoded)
+    values.add_as(key, True, &encoded, 0)
+    return True
+
+
 def discard(Entries values not None, bytes key not None):
     cdef Py_ssize_t position = values.find(key)
     if position < 0:

@@ -13,7 +13,7 @@ five times as much memory. `score_index.pyx` packs each row into one buffer.
 from __future__ import annotations
 
 import struct
-from typing import Final
+from typing import Any, Final
 
 from redoubt.data.native.sorted_sets.packed_scores import reply_of_pairs
 
@@ -25,6 +25,8 @@ ROW_BUILT: Final = ROW_MAX // 2
 ROW_MIN: Final = 64
 # The measured size of an entry: a float object and two list slots at the typical fill factor.
 ENTRY_BYTES: Final = 62
+# The kernel copies members up to this length, and shares longer members with the hash table.
+COPIED_MAX: Final = 64
 
 
 class ScoreIndex:
@@ -34,6 +36,8 @@ class ScoreIndex:
         self.scores: list[list[float]] = []
         self.members: list[list[bytes]] = []
         self.count = 0
+        # Whether nothing else keeps the members. The kernel then copies all members below 255 bytes.
+        self.is_sole_owner = False
         # The Fenwick tree over the row lengths, or empty if the rows have changed.
         self._subtotals: list[int] = []
 
@@ -104,8 +108,11 @@ class ScoreIndex:
         members = self.members[0 if is_lowest else -1]
         return members[:count] if is_lowest else members[max(len(members) - count, 0) :]
 
-    def move_rows(self, first: int, count: int) -> bool:
-        """Move the blocks of `count` rows out of closed slabs. Return whether more rows follow."""
+    def move_rows(self, first: int, count: int, buckets: list[Any]) -> bool:
+        """Move the blocks of `count` rows out of closed slabs. Return whether more rows follow.
+
+        `buckets` are those of the hash table, whose references follow the shared members.
+        """
         return False
 
     def free_rows(self, rows: int) -> bool:

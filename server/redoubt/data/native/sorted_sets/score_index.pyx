@@ -9,7 +9,7 @@ Each row is one buffer:
     members  a length byte and the text, in insertion order
 
 An insert or a removal moves only scores and offsets. The members area is compacted when a quarter of it is
-unused. A member of 255 bytes or more is a separate object, to which the row holds a reference.
+unused. A member above COPIED_MAX bytes is a separate object, which the row shares with the hash table.
 """
 
 cimport cython
@@ -20,8 +20,9 @@ from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport uint8_t, uint32_t
 from libc.string cimport memcpy, memmove
 
+from redoubt.data.native.buckets.entries cimport moved_shared_key
 from redoubt.data.native.memory.allocation cimport move_to_mapping, prefetch_range, size_class
-from redoubt.data.native.memory.heap cimport allocate_buffer, free_buffer, moved_buffer, moved_object
+from redoubt.data.native.memory.heap cimport allocate_buffer, free_buffer, moved_buffer, should_move
 from redoubt.data.native.sorted_sets.score_reply cimport (
     PAIR_FRAME_BYTES_MAX,
     compare_texts,
@@ -36,6 +37,7 @@ from redoubt.data.native.memory.gc_tracking import untracked
 include "score_rows.pxi"
 
 ROW_MAX = 512
+COPIED_MAX = _COPIED_MAX
 cdef enum:
     _ROW_MAX = 512
     ROW_BUILT = 384
@@ -59,6 +61,7 @@ cdef class ScoreIndex:
     cdef bint has_long_members
     # Whether the subtotals of the rows are current.
     cdef bint is_summed
+    cdef public bint is_sole_owner
 
     def __dealloc__(self):
         cdef Py_ssize_t number
@@ -215,7 +218,7 @@ cdef class ScoreIndex:
 
     cdef int insert(self, Row *row, uint32_t position, double score, bytes member) except -1:
         cdef Py_ssize_t length = PyBytes_GET_SIZE(member)
-        cdef bint is_long = length >= LONG_MEMBER
+        cdef bint is_long = length > (LONG_MEMBER - 1 if self.is_sole_owner else _COPIED_MAX)
         cdef uint32_t needed = 1 + (POINTER_BYTES if is_long else length)
         cdef uint32_t trailing = row.count - position
         cdef uint32_t live
@@ -341,6 +344,8 @@ cdef class ScoreIndex:
         cdef Py_ssize_t number = self.find(old, member, &position)
         cdef Row *row = &self.rows[number]
         if min(self.row_of(score, member), self.row_count - 1) != number:
+            if _member_at(row, position)[0] == LONG_MEMBER:  # Keep the object that the hash table has.
+                member = _text_of(_member_at(row, position))
             self.remove_range(number, position, position + 1)
             self.add_entry(score, member)
             return
@@ -385,7 +390,7 @@ cdef class ScoreIndex:
         cdef uint32_t position
         return [_text_of(_member_at(row, position)) for position in range(first, first + found)]
 
-    def move_rows(self, Py_ssize_t first, Py_ssize_t count):
+    def move_rows(self, Py_ssize_t first, Py_ssize_t count, list buckets not None):
         cdef Row *row
         cdef PyObject *moved
         cdef uint8_t *member
@@ -395,10 +400,10 @@ cdef class ScoreIndex:
         for number in range(max(first, 0), min(first + count, self.row_count)):
             row = &self.rows[number]
             row.buffer = <uint8_t *>moved_buffer(row.buffer)
-            for position in range(row.count if self.has_long_members else 0):
+            for position in range(row.count if self.has_long_members and buckets else 0):
                 member = _member_at(row, position)
-                if member[0] == LONG_MEMBER:
-                    moved = moved_object(_read_pointer(member))
+                if member[0] == LONG_MEMBER and should_move(_read_pointer(member)):
+                    moved = moved_shared_key(buckets, _read_pointer(member))
                     memcpy(member + 1, &moved, POINTER_BYTES)
         return first + count < self.row_count
 

@@ -1,7 +1,10 @@
 # Part of `score_index.pyx`: the layout of one row, and the functions that read and copy rows.
 
 cdef enum:
+    # The length byte of a member that is a separate object.
     LONG_MEMBER = 255
+    # Up to this length, a second copy takes no more memory than an object and two references.
+    _COPIED_MAX = 64
     POINTER_BYTES = 8
     # The size of a score and an offset.
     INDEX_BYTES = 12

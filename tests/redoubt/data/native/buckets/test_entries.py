@@ -286,3 +286,13 @@ def test_the_caller_frees_a_long_string_and_the_bucket_frees_a_shorter_one() -> 
     assert entries.put(values, b"k", text[1:], 5, False) == (text, 0)
     assert entries.discard(values, b"k") == 2 * size_of_length(entries.MEASURED_MAX) + 1
     assert sys.getrefcount(text) == references
+
+
+@given(st.lists(st.sampled_from([b"", b"a", b"b" * 8, b"c" * 100, b"d" * 300])))
+def test_a_shared_key_is_added_once_and_is_found_like_any_other(keys):
+    for module in (entries, twin_of(entries)):
+        values = module.Entries()
+        for number, key in enumerate(keys):
+            assert module.add_shared(values, key, number) == (key not in keys[:number])
+        assert all(stored is key for stored, key in zip(values, dict.fromkeys(keys), strict=True))
+        assert all(values.pop(bytes(bytearray(key)), None) == keys.index(key) for key in set(keys))

@@ -179,5 +179,5 @@ def test_the_kernel_and_its_twin_return_the_same(count: int, way: str, random: R
     assert repr(kernel.pairs(0, kernel.count)) == repr(twin.pairs(0, twin.count))  # repr shows the sign of 0
     for order in orders:
         rows = len(order.row_lengths())
-        assert not order.move_rows(0, rows)
+        assert not order.move_rows(0, rows, [])
         assert [order.free_rows(1) for _ in range(rows)] == [left > 0 for left in reversed(range(rows))]
