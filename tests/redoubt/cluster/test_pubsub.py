@@ -39,6 +39,15 @@ def test_publications_go_to_all_nodes_and_those_of_others_are_delivered() -> Non
     assert listener.replies() == [[b"message", b"news", b"one"], [b"message", b"news", b"two"]]
 
 
+def test_all_links_share_a_large_payload() -> None:
+    cluster, payload = stage(), b"large" * 20_000
+    session = cluster.connect().session
+    session.execute([b"PUBLISH", b"news", payload])
+    sent = [link.out for link in session.state.cluster.bus.links() if link.out]
+    assert len(sent) == len(cluster.peers)
+    assert all(out[-1] is payload and messages.decode(b"".join(out)).payload == payload for out in sent)
+
+
 def test_shard_publications_go_to_the_nodes_of_the_shard_only() -> None:
     cluster = stage()
     client, listener = cluster.connect(), cluster.connect()

@@ -15,13 +15,16 @@ from __future__ import annotations
 
 from typing import Final
 
+from redoubt.cluster.bus.buffers import BusBuffers
 from redoubt.cluster.model.nodes import WIRE_FLAGS, BusLink, ClusterNode
 from redoubt.cluster.model.ports import dials_tls
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.wire import messages
 from redoubt.cluster.wire.messages import BadPacket, Message
 from redoubt.cluster.wire.publishing import PublishEncoder
+from redoubt.hooks.memory import SHED_READERS
 from redoubt.interfaces import LISTEN_BUS, Dial, Link, LinkOwner, OpenListener
+from redoubt.resp.large_arguments import LARGE_ARGUMENT_BYTES
 from redoubt.state.server import ServerState
 
 # The number and the lifetime of inbound links without a known sender. A larger cluster allows one link per
@@ -92,6 +95,8 @@ class Bus(LinkOwner):
         self.state_is_ok = False
         # Set in managed mode until the node has a role. Headers then claim no slots.
         self.hides_slots = False
+        self._buffers = BusBuffers(state, self.links)
+        state.memory.add_holder(self._buffers, SHED_READERS)
 
     @property
     def is_terminating(self) -> bool:
@@ -145,6 +150,11 @@ class Bus(LinkOwner):
             if now_ms - link.created_ms > UNIDENTIFIED_MS_MAX:
                 self.state.close(link)
 
+    def links(self) -> list[BusLink]:
+        """Return the outbound and the inbound links."""
+        dialled = [node.link for node in self.topology.nodes.values() if node.link is not None]
+        return [*dialled, *self.inbound]
+
     def link_count(self) -> int:
         """Count the inbound and outbound links."""
         return len(self.inbound) + sum(node.link is not None for node in self.topology.nodes.values())
@@ -153,8 +163,7 @@ class Bus(LinkOwner):
         """Close links whose unsent bytes exceed `cluster-link-sendbuf-limit`."""
         limit = self.state.config.cluster_link_sendbuf_limit
         if limit:
-            dialled = [node.link for node in self.topology.nodes.values() if node.link is not None]
-            for link in [*dialled, *self.inbound]:
+            for link in self.links():
                 if link.unsent_bytes > limit and not link.is_closed:
                     self.links_over_limit += 1
                     self.state.close(link)
@@ -219,6 +228,7 @@ class Bus(LinkOwner):
         if link.is_closed:
             return
         try:
+            self._buffers.limit_input(link)
             packets = link.reader.feed(data)
             if link.postponed:
                 packets = link.postponed + packets
@@ -365,6 +375,8 @@ class Bus(LinkOwner):
                 packets[form] = publisher.encode(header, link.is_encrypted, ranges, channel, payload)
             self.sent[kind] += 1
             self._push(link, packets[form])
+            if len(payload) >= LARGE_ARGUMENT_BYTES:
+                self._push(link, payload)
 
     def _link_for(self, node: ClusterNode, kind: int) -> BusLink | None:
         """Return the outbound link to a node. A vote request falls back to the inbound link.
@@ -380,8 +392,7 @@ class Bus(LinkOwner):
 
     def buffered_bytes(self) -> int:
         """Count the unsent bytes of all links."""
-        dialled = [node.link for node in self.topology.nodes.values() if node.link is not None]
-        return sum([link.buffered_bytes() for link in [*dialled, *self.inbound]])
+        return sum([link.buffered_bytes() for link in self.links()])
 
     def drop_unsent(self) -> None:
         """Discard the output of this event-loop iteration, because nodes.conf could not be written."""

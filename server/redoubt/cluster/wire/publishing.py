@@ -10,6 +10,7 @@ from typing import Final
 
 from redoubt.cluster.wire import messages
 from redoubt.cluster.wire.messages import Message
+from redoubt.resp.large_arguments import LARGE_ARGUMENT_BYTES
 
 # A packet begins with a signature and its total length. The channel and the payload also have such a length.
 SIGNATURE_BYTES: Final = 4
@@ -29,7 +30,10 @@ class PublishEncoder:
     def encode(
         self, header: Message, is_encrypted: bool, ranges: bytes | None, channel: bytes, payload: bytes
     ) -> bytes:
-        """Encode a packet. `header` has no body or extensions, and must not change afterwards."""
+        """Encode a packet. `header` has no body or extensions, and must not change afterwards.
+
+        The result lacks a payload of LARGE_ARGUMENT_BYTES or more. The caller sends that payload itself.
+        """
         is_same_format = is_encrypted == self._is_encrypted and ranges is self._ranges
         if not is_same_format or not _has_same_header(header, self._last):
             packet = messages.encode(header, is_encrypted, ranges)
@@ -46,7 +50,7 @@ class PublishEncoder:
             len(channel).to_bytes(LENGTH_BYTES, "big"),
             len(payload).to_bytes(LENGTH_BYTES, "big"),
             channel,
-            payload,
+            payload if len(payload) < LARGE_ARGUMENT_BYTES else b"",
         )
 
 

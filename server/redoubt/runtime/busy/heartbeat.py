@@ -122,5 +122,5 @@ def is_readable_bus_link(link: Link | None) -> bool:
         isinstance(link, BusLink)
         and link.is_inbound
         and not link.is_closed
-        and link.postponed_bytes < POSTPONED_BYTES_MAX
+        and link.postponed_bytes + link.reader.missing_bytes < POSTPONED_BYTES_MAX
     )
