@@ -1,18 +1,23 @@
 """Saving, serializing and restoring a large value does not copy the value needlessly."""
 
+from pathlib import Path
 from random import Random
 
 import pytest
 
+from redoubt.data.encodings import listpack
 from redoubt.data.types.value import value_digest
+from redoubt.persist.aof.command_writer import CommandWriter
 from redoubt.persist.rdb.payload import BadPayload, restore, sealed
-from redoubt.persist.snapshot.forkless import begin_snapshot, drained
+from redoubt.persist.rdb.writer import RdbWriter
+from redoubt.persist.snapshot.forkless import Snapshot, begin_snapshot, drained
 from redoubt.resp.replies import OK
+from testbed.pods.limits import RESET_PEAK_RSS
 from tests.redoubt.harness import Harness
 from tests.redoubt.replication.limited import limit_memory
-from tests.redoubt.replication.network import Network, pair
+from tests.redoubt.replication.network import Network, digests, pair
 from tests.redoubt.traced_memory import budget_of, names_the_limit, peak_of
-from tests.redoubt.twins import needs_kernels
+from tests.redoubt.twins import needs_kernels, needs_system_allocator
 
 MIB = 1 << 20
 SIZE = 8 * MIB
@@ -40,6 +45,47 @@ def test_a_payload_shares_immutable_strings_and_is_restored_in_place(words, copi
     if words != "RPUSH key":  # The interpreted check of a listpack copies each element.
         assert peak_of(client.session.execute, argv) < 1.1 * SIZE
     assert client.session.execute(argv) == OK and digest_of(client) == digest
+
+
+@pytest.mark.parametrize("as_commands", [False, True])
+@pytest.mark.parametrize(
+    "words",
+    [
+        "SET ? 1 EXAT 4000000000",
+        "SET ? x",
+        "SADD ? a",
+        "RPUSH key 1 ? b",
+        "XADD key 1-1 a 1 f ?",
+        "XADD key 1-1 ? v",
+    ],
+)
+def test_a_snapshot_copies_neither_a_long_key_nor_a_long_element(words, as_commands, tmp_path):
+    harness = Harness()
+    client = harness.connect()
+    client.ask(*[TEXT if word == "?" else word for word in words.split()])
+    writer = CommandWriter() if as_commands else RdbWriter(is_compressed=False)
+    with budget_of(client, 2 * MIB), (tmp_path / "dump").open("wb") as file:
+        file.writelines(drained(Snapshot(harness.node.state.keyspaces, writer, [])))
+    content = (tmp_path / "dump").read_bytes()
+    loaded = Harness("--dir", "/data", files={} if as_commands else {"/data/dump.rdb": content})
+    if as_commands:
+        loaded.connect().send(content)
+        loaded.advance(100)
+    assert digests(loaded) == digests(harness)
+
+
+@needs_system_allocator
+def test_a_plain_list_node_is_loaded_without_a_second_copy():
+    def resident_bytes(name):
+        return int(Path("/proc/self/status").read_text().split(f"{name}:")[1].split()[0]) << 10
+
+    text = TEXT * 5  # glibc maps a block of this size afresh.
+    payload = sealed(b"\x12\x01\x01\x80" + len(text).to_bytes(4, "big") + text)
+    Path("/proc/self/clear_refs").write_text(RESET_PEAK_RSS)
+    before = resident_bytes("VmRSS")
+    value = restore(payload)
+    assert resident_bytes("VmHWM") - before < 1.5 * len(text)
+    assert value.chunks[0] == listpack.build([text])
 
 
 def test_a_converted_payload_takes_the_place_of_the_original():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from redoubt.data.types.value import value_digest
 from redoubt.replication.coordinator import Replication
 from tests.redoubt.harness import Client, Harness
 
@@ -128,6 +129,15 @@ def dataset(node: Harness) -> dict[tuple[int, bytes], tuple[bytes, int]]:
     return {
         (keyspace.database, key): (text_bytes(keyspace.get(key) or b""), keyspace.expire_at(key))
         for keyspace in node.node.state.keyspaces
+        for key in keyspace.all_keys()
+    }
+
+
+def digests(node: Harness) -> dict[bytes, tuple[object, int]]:
+    """Like `dataset`, for values of any type in database 0."""
+    keyspace = node.node.state.keyspaces[0]
+    return {
+        key: (value_digest(keyspace.get(key) or b"", False), keyspace.expire_at(key))
         for key in keyspace.all_keys()
     }
 

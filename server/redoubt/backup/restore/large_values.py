@@ -60,7 +60,8 @@ class LargeValues:
 def _commands(key: bytes, value: Value) -> Iterator[list[bytes]]:
     if isinstance(value, Structure):
         with closing(snapshot_view_of(value)) as view:
-            yield from type_of(value).rewrite_commands(key, view)
+            for words in type_of(value).rewrite_commands(key, view):
+                yield [bytes(word) for word in words]
         return
     text = string_bytes(value)
     # The last piece goes first, so that the server allocates the string once.

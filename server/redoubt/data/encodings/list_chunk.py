@@ -49,13 +49,13 @@ def plain(chunk: bytes) -> bytes:
     """Return the listpack of a chunk. O(1) if the chunk is not compressed."""
     if chunk[-1] == END:
         return chunk
-    pack: bytes = lzf.decompress(lzf_data(chunk), plain_length(chunk))
+    pack: bytes = lzf.decompress(chunk[:-_TAIL_BYTES], plain_length(chunk))
     return pack
 
 
-def lzf_data(chunk: bytes) -> bytes:
+def lzf_data(chunk: bytes) -> memoryview:
     """Return the LZF data of a compressed chunk, without the trailer."""
-    return chunk[:-_TAIL_BYTES]
+    return memoryview(chunk)[:-_TAIL_BYTES]
 
 
 def plain_length(chunk: bytes) -> int:

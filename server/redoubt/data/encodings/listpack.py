@@ -80,6 +80,13 @@ def assemble(entries: bytes, count: int) -> bytes:
     return _header(len(entries) + FIRST + 1, count) + entries + b"\xff"
 
 
+def frame_of_long_text(size: int) -> tuple[bytes, bytes]:
+    """Return the bytes before and after a text of 4,096 bytes or more that is alone in a listpack."""
+    head = b"\xf0" + size.to_bytes(4, "little")
+    tail = _length_behind(len(head) + size) + b"\xff"
+    return _header(FIRST + len(head) + size + len(tail), 1) + head, tail
+
+
 def _header(size: int, count: int) -> bytes:
     """Return the header for a listpack of `size` bytes."""
     head = _SIZES[size] if size < len(_SIZES) else size.to_bytes(4, "little")
@@ -138,6 +145,13 @@ def text_at(pack: bytes, at: int) -> bytes:
         size = int.from_bytes(pack[at + 1 : at + 5], "little")
         return pack[at + 5 : at + 5 + size]
     return integer_text(_integer_at(pack, at))
+
+
+def view_at(pack: bytes, at: int) -> memoryview:
+    """Like `text_at`, without copying a long text."""
+    if pack[at] == 0xF0:
+        return memoryview(pack)[at + 5 : at + content_size(pack, at)]
+    return memoryview(text_at(pack, at))
 
 
 def integer_at(pack: bytes, at: int) -> int:

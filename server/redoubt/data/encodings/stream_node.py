@@ -129,7 +129,6 @@ class NodeReader:
         # The start of the next entry, or in reverse the end of the previous entry.
         self._edge = self._past
         self._content_at = 0
-        self._fields: list[bytes] = []
         if not is_reversed:
             at = self.fields_at
             for _ in range(self.field_count + 1):
@@ -168,19 +167,24 @@ class NodeReader:
 
     def items(self) -> list[bytes]:
         """Return the current entry's fields and values, alternating."""
+        return [listpack.text_at(self.pack, at) for at in self.item_positions()]
+
+    def item_positions(self) -> list[int]:
+        """Return where the listpack has the `items`."""
         pack = self.pack
         at = self._content_at
-        found: list[bytes] = []
+        found: list[int] = []
         if self.is_same:
-            for field in self._node_fields():
-                found.append(field)
-                found.append(listpack.text_at(pack, at))
-                at = next_entry(pack, at)
+            field_at = self.fields_at
+            for _ in range(self.field_count):
+                found.append(field_at)
+                found.append(at)
+                field_at, at = next_entry(pack, field_at), next_entry(pack, at)
             return found
         count = 2 * integer_at(pack, at)
         for _ in range(count):
             at = next_entry(pack, at)
-            found.append(listpack.text_at(pack, at))
+            found.append(at)
         return found
 
     def _read_head(self, at: int) -> int:
@@ -192,14 +196,6 @@ class NodeReader:
         self.entry_id = _id_at(self.pack, at, self.node_id)
         self._content_at = next_entry(self.pack, next_entry(self.pack, at))
         return flags
-
-    def _node_fields(self) -> list[bytes]:
-        if not self._fields:
-            at = self.fields_at
-            for _ in range(self.field_count):
-                self._fields.append(listpack.text_at(self.pack, at))
-                at = next_entry(self.pack, at)
-        return self._fields
 
 
 def is_valid_node(pack: bytes, node_id: int, is_deep: bool = True) -> bool:

@@ -9,7 +9,7 @@ Source: Redis `src/aof.c` (rewriteAppendOnlyFileRio).
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.types.value import SnapshotView, Structure, TextView, Value, snapshot_view_of, text_bytes
@@ -68,12 +68,13 @@ class CommandWriter(RdbWriter):
         steps = Steps(False, self._out)
         if isinstance(view, TextView):
             self._out.append(b"*3\r\n$3\r\nSET\r\n")
-            encode_bulk(entry.key, self._out)
+            yield from _long_bulk(slicer_of(entry.key), len(entry.key), steps)
             yield from _long_bulk(view.slice, view.length, steps)
         else:
             for words in type_of(view.value).rewrite_commands(entry.key, view):
                 yield from _command(words, steps)
-        self._expire(entry.key, entry.expires_ms)
+        if entry.expires_ms:
+            yield from _command([b"PEXPIREAT", entry.key, b"%d" % entry.expires_ms], steps)
 
     def unpacked_count(self, value: Structure) -> int:
         """Estimate the number of command arguments for a value."""
@@ -90,7 +91,7 @@ class CommandWriter(RdbWriter):
         self._out.append(encode_command(list(words)))
 
 
-def _command(words: list[bytes], steps: Steps) -> Iterator[None]:
+def _command(words: Sequence[bytes | memoryview], steps: Steps) -> Iterator[None]:
     """Append a command. An empty command only ends the current step."""
     if words:
         steps.out.append(b"*%d\r\n" % len(words))
@@ -98,7 +99,7 @@ def _command(words: list[bytes], steps: Steps) -> Iterator[None]:
         if len(word) > STEP_WORK:
             yield from _long_bulk(slicer_of(word), len(word), steps)
         else:
-            encode_bulk(word, steps.out)
+            encode_bulk(word if isinstance(word, bytes) else bytes(word), steps.out)
             steps.add_work(2 * ELEMENT_WORK + len(word) // COPIED_PER_WORK)
     if steps.add_work(0 if words else STEP_WORK):
         yield from steps.pause()

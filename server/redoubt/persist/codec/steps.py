@@ -112,9 +112,9 @@ class Steps:
                 yield from self.pause()
 
 
-def slicer_of(text: bytes) -> Slicer:
+def slicer_of(text: bytes | memoryview) -> Slicer:
     """Return a `Slicer` for a string."""
-    return lambda first, past: text[first:past]
+    return lambda first, past: bytes(text[first:past])
 
 
 def _last_block(slicer: Slicer, length: int) -> bytes:

@@ -160,6 +160,7 @@ class RdbWriter:
             view.close()
             return
         self._head(key, type_byte, expires_ms, idle_s, frequency)
+        write_text(key, self.is_compressed, self._out)
         value_type.write(value, self.is_compressed, self._out)
 
     def entry_in_steps(self, entry: Entry, view: SnapshotView) -> Iterator[None]:
@@ -170,7 +171,7 @@ class RdbWriter:
         steps.packed_bytes_max = self.packed_bytes_max
         type_byte = value_type.adapt(view, self.rdb_format, steps)
         self._head(entry.key, type_byte, entry.expires_ms, entry.idle_s, entry.frequency)
-        work = value_type.write_in_steps(view, steps)
+        work = _key_and_value(entry.key, view, steps)
         return self._exported(entry.key, view, work, steps) if self.is_export else work
 
     def _exported(self, key: bytes, view: SnapshotView, work: Iterator[None], steps: Steps) -> Iterator[None]:
@@ -229,7 +230,6 @@ class RdbWriter:
         if frequency >= 0:
             out.append(bytes([OP_FREQUENCY, frequency]))
         out.append(bytes([type_byte]))
-        write_text(key, self.is_compressed, out)
 
     def end(self) -> None:
         """Finish the stream with its checksum, which is 0 if checksums are disabled."""
@@ -257,3 +257,9 @@ class RdbWriter:
     def put_back(self, data: bytes) -> None:
         """Append output from `take_aside`."""
         self._out.append(data)
+
+
+def _key_and_value(key: bytes, view: SnapshotView, steps: Steps) -> Iterator[None]:
+    if steps.text(key):
+        yield from steps.pause()
+    yield from type_of(view.value).write_in_steps(view, steps)

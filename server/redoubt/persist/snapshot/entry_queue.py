@@ -93,6 +93,8 @@ class EntryQueue:
             work = writer.work_of(value)
             if has_compressed and isinstance(value, Structure) and value.may_hold_compressed():
                 work += BUCKET_WORK  # the hash's size does not reflect its decompressed values
+            if len(key) > STEP_WORK:
+                work += BUCKET_WORK + len(key)  # Only `entry_in_steps` writes a key without a copy.
             if work <= SLIGHT_WORK or work <= left or self.is_whole:
                 left -= work
                 writer.entry(key, value, expires_ms, idle_s, frequency)

@@ -9,7 +9,7 @@ methods, because the keyspace calls them on its hot path. `redoubt.persist.value
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from mypy_extensions import mypyc_attr
@@ -57,8 +57,11 @@ class ValueType:
         raise AssertionError
 
     @abstractmethod
-    def rewrite_commands(self, key: bytes, view: SnapshotView) -> Iterator[list[bytes]]:
-        """Yield the commands that recreate the value in an AOF. An empty command only ends a step."""
+    def rewrite_commands(self, key: bytes, view: SnapshotView) -> Iterator[Sequence[bytes | memoryview]]:
+        """Yield the commands that recreate the value in an AOF. An empty command only ends a step.
+
+        A long argument that lies within a larger object is a memoryview, because a copy may not fit.
+        """
         raise AssertionError
 
     @abstractmethod

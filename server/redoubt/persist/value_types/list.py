@@ -12,7 +12,7 @@ Source: Redis `src/rdb.c` (RDB_TYPE_LIST, _LIST_ZIPLIST, _LIST_QUICKLIST, _LIST_
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from redoubt.command_table.type_catalog import LIST_INFO
@@ -20,6 +20,7 @@ from redoubt.data.encodings import listpack
 from redoubt.data.encodings.list_chunk import is_compressed as is_chunk_compressed
 from redoubt.data.encodings.list_chunk import is_lone_disputed, lzf_data, plain, plain_length
 from redoubt.data.native.listpacks import listpack_ops
+from redoubt.data.native.memory import spent_pages
 from redoubt.data.types.list import TextList
 from redoubt.data.types.snapshot_views import ChunkView
 from redoubt.data.types.value import SnapshotView, Value
@@ -31,9 +32,10 @@ from redoubt.persist.codec.constants import (
 )
 from redoubt.persist.codec.encoding import write_compressed_head, write_length, write_text
 from redoubt.persist.codec.source import RdbSource
-from redoubt.persist.codec.steps import Steps, slicer_of
+from redoubt.persist.codec.steps import COPIED_BYTES, Steps, slicer_of
 from redoubt.persist.codec.ziplist import read_ziplist, ziplist_texts
 from redoubt.persist.value_types.interface import ValueReader, ValueType, batched_commands
+from redoubt.resp.large_arguments import ArgumentBuffer
 
 PLAIN: Final = 1
 PACKED: Final = 2
@@ -72,8 +74,8 @@ class ListType(ValueType):
             is_plain = is_lone_disputed(chunk)
             write_length(PLAIN if is_plain else PACKED, steps.out)
             if is_plain:
-                if steps.text(listpack.text_at(plain(chunk), listpack.FIRST)):
-                    yield from steps.pause()
+                text = listpack.view_at(plain(chunk), listpack.FIRST)
+                yield from steps.long_text(slicer_of(text), len(text))
             elif is_chunk_compressed(chunk):
                 packed = lzf_data(chunk)
                 write_compressed_head(len(packed), plain_length(chunk), steps.out)
@@ -84,10 +86,17 @@ class ListType(ValueType):
     def unpacked_count(self, value: Value) -> int:
         return 0
 
-    def rewrite_commands(self, key: bytes, view: SnapshotView) -> Iterator[list[bytes]]:
+    def rewrite_commands(self, key: bytes, view: SnapshotView) -> Iterator[Sequence[bytes | memoryview]]:
         assert isinstance(view, ChunkView)
         for _, chunk in view.packs():
-            yield from batched_commands([b"RPUSH", key], listpack_ops.texts(plain(chunk)))
+            pack = plain(chunk)
+            if len(pack) <= COPIED_BYTES:
+                yield from batched_commands([b"RPUSH", key], listpack_ops.texts(pack))
+                continue
+            at = listpack.FIRST
+            while pack[at] != listpack.END:
+                yield [b"RPUSH", key, listpack.view_at(pack, at)]
+                at = listpack.next_entry(pack, at)
 
     def comparable_parts(self, value: Value, now_ms: int) -> dict[str, object]:
         assert isinstance(value, TextList)
@@ -129,13 +138,27 @@ class ChunkedListReader(ValueReader):
     def _chunk(self, source: RdbSource) -> bytes:
         container = source.length()
         if container == PLAIN:
-            return listpack.build([source.text()])
+            return _moved_into_chunk(source.text())
         chunk = source.listpack_or_empty()
         if container != PACKED:
             raise source.corrupt("a chunk of a list, plain or packed", f"the container {container}")
         if (source.checks_packs or not listpack.is_framed(chunk)) and not listpack.is_valid(chunk):
             raise source.corrupt("the listpack of a list", f"{len(chunk)} invalid bytes")
         return chunk
+
+
+def _moved_into_chunk(text: bytes) -> bytes:
+    """Return a chunk with one element. A long `text` gives up its pages, and must not be used afterwards."""
+    if len(text) <= COPIED_BYTES:
+        return listpack.build([text])
+    head, tail = listpack.frame_of_long_text(len(text))
+    chunk = ArgumentBuffer(len(head) + len(text) + len(tail))
+    chunk.add(head)
+    for first in range(0, len(text), COPIED_BYTES):
+        chunk.add(text[first : first + COPIED_BYTES])
+        spent_pages.release(text, first, first + COPIED_BYTES)
+    chunk.add(tail)
+    return chunk.finish()
 
 
 class ZiplistChunksReader(ChunkedListReader):

@@ -22,13 +22,14 @@ Source: Redis `src/rdb.c` for the types up to 21, and the DUMP payloads of Redis
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final
 
 from redoubt.command_table.type_catalog import STREAM_INFO
 from redoubt.data.encodings.back_lengths import has_disputed_entry, in_short_form
+from redoubt.data.encodings.listpack import view_at
 from redoubt.data.encodings.stream_id import ID_BYTES, ID_MAX, SEQUENCE_MAX, milliseconds_of, sequence_of
-from redoubt.data.encodings.stream_node import live_count
+from redoubt.data.encodings.stream_node import NodeReader, live_count
 from redoubt.data.native.listpacks.stream_ops import format_id, read_entries
 from redoubt.data.types.pending_entries import IdMap
 from redoubt.data.types.stream import Stream, StreamView
@@ -47,7 +48,7 @@ from redoubt.persist.codec.constants import (
     VERSION_WRITTEN,
 )
 from redoubt.persist.codec.encoding import write_length, write_text
-from redoubt.persist.codec.steps import ELEMENT_WORK, Steps
+from redoubt.persist.codec.steps import COPIED_BYTES, ELEMENT_WORK, Steps
 from redoubt.persist.value_types.interface import WORDS_PER_ELEMENT, ValueReader, ValueType
 from redoubt.persist.value_types.stream_reader import StreamReader
 
@@ -98,7 +99,7 @@ class StreamType(ValueType):
         assert isinstance(view, StreamView)
         return _write_stream(view.outline, view.count, view.packs(), steps)
 
-    def rewrite_commands(self, key: bytes, view: SnapshotView) -> Iterator[list[bytes]]:
+    def rewrite_commands(self, key: bytes, view: SnapshotView) -> Iterator[Sequence[bytes | memoryview]]:
         assert isinstance(view, StreamView)
         return _commands(key, view)
 
@@ -223,9 +224,15 @@ def _write_id(entry_id: int, out: list[bytes]) -> None:
     write_length(sequence_of(entry_id), out)
 
 
-def _commands(key: bytes, view: StreamView) -> Iterator[list[bytes]]:
+def _commands(key: bytes, view: StreamView) -> Iterator[Sequence[bytes | memoryview]]:
     value = view.outline
     for node_id, pack in view.packs():
+        if len(pack) > COPIED_BYTES:
+            reader = NodeReader(pack, node_id)
+            while reader.next():
+                views = [view_at(pack, at) for at in reader.item_positions()]
+                yield [b"XADD", key, format_id(reader.entry_id), *views]
+            continue
         entries: list[Any] = []
         read_entries(pack, node_id, 0, ID_MAX, 0, False, None, entries)
         for text, items in entries:
