@@ -139,6 +139,10 @@ class MemoryBudget:
     def apply_dataset_limit(self) -> None:
         """Combine this server's limit of the dataset with the capacity of its replicas."""
 
+    def is_exhausted(self) -> bool:
+        """Return whether writes wait at the last level, where nothing but deletions can make room."""
+        return False
+
     def pressure(self) -> int:
         """Return NO_PRESSURE, RECLAIMING or LIMITING."""
         return NO_PRESSURE
@@ -174,6 +178,17 @@ class MemoryBudget:
 
     def fits_growth(self, size_bytes: int, writer_id: int = 0) -> bool:
         """Return whether the dataset can grow by this much, if necessary at the cost of other clients."""
+        return True
+
+    def stays_loadable(self, size_bytes: int) -> bool:
+        """Return whether a restart could load the dataset after this growth.
+
+        Real memory does not show this: copies share their strings, and a new Bloom filter has no pages yet.
+        """
+        return True
+
+    def survives(self, size_bytes: int) -> bool:
+        """Return whether the process can allocate this much without a kill becoming imminent."""
         return True
 
     def can_begin_unit(self) -> bool:

@@ -10,6 +10,8 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
+from redoubt.command_table.declare import DENYOOM, TABLE
+from redoubt.command_table.gates import GATE_OVERFULL
 from redoubt.command_table.renaming import with_original_name
 from redoubt.dispatch.request_memory import make_room_for_request
 from redoubt.hooks.memory import request_bytes
@@ -51,6 +53,8 @@ class Applier:
         self.is_foreign = is_foreign
         # The command at which `run` has stopped. `skip` continues after it.
         self.stopped_at: list[bytes] | None = None
+        # The command that waits for memory. The next `run` begins with it.
+        self.held: list[bytes] | None = None
         # Why the stream cannot be applied any further. Empty while it can.
         self.failure = ""
         # The master sent GETACK, or a large write that it keeps until the ACK. The caller clears the flag.
@@ -75,14 +79,21 @@ class Applier:
             make_room_for_request(self.session)
         self.session.parser.feed(data)
 
-    def run(self) -> list[bytes]:
-        """Run the complete commands up to the first failure or stop, and return their bytes."""
+    def run(self, may_grow: bool = True) -> list[bytes]:
+        """Run the complete commands up to the first failure or stop, and return their bytes.
+
+        Without `may_grow`, also stop before a command that can add data.
+        """
         session = self.session
         parser = session.parser
         whole_bytes = self._applied_bytes
         try:
-            argv = parser.next()
+            argv = self.held or parser.next()
+            self.held = None
             while argv is not None:
+                if not may_grow and self._can_grow(argv):
+                    self.held = argv
+                    break
                 if self.is_foreign and self._transaction is None and _is_about_cluster(argv):
                     self.stopped_at = argv
                     break
@@ -100,6 +111,20 @@ class Applier:
         except ProtocolError as error:
             self.failure = f"the replication stream is invalid: {error.text.decode('latin-1')!a}"
         return self._take(whole_bytes)
+
+    def can_run_without_room(self) -> bool:
+        """Return whether more input could bring a deletion that can run, and is safe to buffer."""
+        is_large = self.unapplied_bytes > LARGE_UNIT_BYTES or self.session.parser.big_missing > 0
+        return self.held is None and not is_large
+
+    def _can_grow(self, argv: list[bytes]) -> bool:
+        transaction = self._transaction
+        if transaction is None:
+            return _adds_data(argv)
+        if argv[0].upper() != b"EXEC":
+            return False
+        queued = transaction.commands(self.session.parser.recorded(), self.state.config.proto_max_bulk_len)
+        return any(_adds_data(command) for command in queued)
 
     def skip(self) -> int:
         """Discard the command at which `run` has stopped, and return its size."""
@@ -183,6 +208,11 @@ class Applier:
             self.failure = failure
         elif self.replica.failed_commands <= FAILURES_LOGGED:
             log.warning("Skipping a replicated command that changes no key: %s", failure)
+
+
+def _adds_data(argv: list[bytes]) -> bool:
+    row = TABLE.get(with_original_name(argv)[0].upper())
+    return row is not None and (row.flags & DENYOOM != 0 or row.gates & GATE_OVERFULL != 0)
 
 
 def _is_about_cluster(argv: list[bytes]) -> bool:

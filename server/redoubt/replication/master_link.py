@@ -105,6 +105,9 @@ class MasterLink(LinkOwner):
             return
         if self.stage == RECEIVING:
             self._load(now_ms)
+        elif self.applier is not None:
+            self._run_held()
+            self._pace_reading()
         if now_ms - self.received_ms > self.state.config.repl_timeout * 1000:
             self._fail(f"no data for {self.state.config.repl_timeout} seconds")
         elif self.stage == STREAMING and self._has_tls_mismatch():
@@ -155,8 +158,15 @@ class MasterLink(LinkOwner):
     def follow_memory(self) -> None:
         """Stop reading the stream while writes must wait for memory. The master then slows them."""
         if self.stage == STREAMING and self.session is not None:
-            self.session.is_paused = self.state.memory.holds_writes
+            self._pace_reading()
             self.acknowledge()
+
+    def _pace_reading(self) -> None:
+        """Keep reading if waiting cannot end the shortage, because the master's deletions can."""
+        memory, applier = self.state.memory, self.applier
+        if self.session is not None and applier is not None:
+            awaits_deletions = memory.is_exhausted() and applier.can_run_without_room()
+            self.session.is_paused = memory.holds_writes and not awaits_deletions
 
     # Link callbacks.
 
@@ -175,6 +185,7 @@ class MasterLink(LinkOwner):
             self._back_to_idle()
 
     def closed(self, link: Link, now_ms: int) -> None:
+        self._run_held()
         if link is self.session:
             log.warning("Connection with master %s lost.", self.name())
             self.session = None
@@ -417,7 +428,18 @@ class MasterLink(LinkOwner):
         if not data or applier is None:
             return
         applier.feed(data)
-        applied = applier.run()
+        self._run(applier)
+
+    def _run_held(self) -> None:
+        applier = self.applier
+        if applier is not None and applier.held is not None and not self.state.memory.holds_writes:
+            self._run(applier)
+
+    def _run(self, applier: Applier) -> None:
+        memory = self.state.memory
+        applied = applier.run(may_grow=not (memory.holds_writes and memory.is_critical))
+        if memory.holds_writes:
+            self._pace_reading()
         if self.applier is not applier:
             return  # a command has closed the link
         self.stream.database = applier.session.database

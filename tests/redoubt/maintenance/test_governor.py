@@ -305,19 +305,6 @@ def test_the_readers_of_a_replica_evict_nothing_on_the_master():
     assert client.ask("DBSIZE") == 950 and dataset(replica) == dataset(master)
 
 
-def test_a_replica_without_any_room_stops_applying_writes_and_resumes_by_itself():
-    network, master, replica = pair()
-    process = govern(replica)
-    write(network.run, master.connect(), range(10))
-    process.fixed = LEVELS.critical
-    network.run(300)
-    link = replica.node.state.replication.link.session
-    assert link.is_paused and len(dataset(replica)) == 10
-    process.fixed = 0
-    network.run(300)
-    assert not link.is_paused
-
-
 @pytest.mark.parametrize(
     "words",
     [

@@ -107,10 +107,14 @@ class Budget(MemoryBudget):
             self.unmeasured_bytes_left = -1  # The next chance to call `check` must not be missed.
         return not self.is_overfull
 
+    def survives(self, size_bytes: int) -> bool:
+        taken_max = self.levels.critical + self.grace_bytes - size_bytes
+        return not self.limit_bytes or self._shrink_to(taken_max, True, 0)
+
     def can_begin_unit(self) -> bool:
         if not self.limit_bytes or self.unit.has_written:
             return True
-        return self.measure() <= self.ceiling(self.levels.overfull) and self._stays_loadable(self.levels.step)
+        return self.measure() <= self.ceiling(self.levels.overfull) and self.stays_loadable(self.levels.step)
 
     def fits_next_write(self, size_bytes: int) -> bool:
         self.unmeasured_bytes_left -= size_bytes
@@ -170,18 +174,14 @@ class Budget(MemoryBudget):
 
     # Making room.
 
-    def _stays_loadable(self, size_bytes: int) -> bool:
-        """Return whether a restart could load the dataset after this growth.
-
-        Real memory does not show this: copies share their strings, and a new Bloom filter has no pages yet.
-        """
+    def stays_loadable(self, size_bytes: int) -> bool:
         state = self.state
         loaded_bytes = used_memory(state.keyspaces) + state.process.startup_unreclaimable_bytes()
-        return loaded_bytes + size_bytes <= self._unit_level() - self.levels.step
+        return not self.limit_bytes or loaded_bytes + size_bytes <= self._unit_level() - self.levels.step
 
     def _make_room(self, size_bytes: int, level: int, writer_id: int) -> bool:
         taken_max = self.ceiling(level) - size_bytes
-        fits = self._stays_loadable(size_bytes) and self._shrink_to(taken_max, True, writer_id)
+        fits = self.stays_loadable(size_bytes) and self._shrink_to(taken_max, True, writer_id)
         self.unmeasured_bytes_left = -1  # `check` must see the result of the write.
         return fits
 

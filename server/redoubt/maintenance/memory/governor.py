@@ -10,7 +10,7 @@ may well fit. If the pass then ends above that level, the governor escalates:
 2. Only the dataset is left, and gets a limit below maxmemory (`redoubt.maintenance.memory.dataset_limit`).
 
 A replica can neither evict nor refuse. It waits like a writer, and reports `capacity_bytes` to its master,
-which limits the dataset for both. As a last resort, the replica stops applying writes and keeps its copy.
+which limits the dataset for both. As a last resort, the replica keeps its copy and applies only deletions.
 
     phase        a pass runs   writes wait   next
     IDLE         no            no            BACKGROUND or DECIDING
@@ -229,6 +229,9 @@ class Governor(Budget):
             self._end_pass(reclaim)
         elif self.real_bytes + self.reserved_bytes < self.levels.reads - self.levels.step:
             self._release_writes()
+
+    def is_exhausted(self) -> bool:
+        return self.phase == WAITING and self.is_critical
 
     def pressure(self) -> int:
         limit = self.dataset_limit_bytes
