@@ -104,6 +104,8 @@ FIXED_CASES: Final = {
     ),
     "many-sets": _fixed("SET $each", Source(Kind.KEYS, 40_000, 1000), 1, Form.MULTI),
     "many-arguments": _fixed("MSETEX $batch $entries KEEPTTL", Source(Kind.KEYS, 300_000, 36), 0.95),
+    "many-locations": _fixed("GEOADD $first $entries", Source(Kind.GEO, 300_000, 36), 1),
+    "long-members": _fixed("ZRANGESTORE $result $first 0 -1", Source(Kind.SORTED_SET, 140_000, 200), 1),
     "large-set": _fixed("SET $result $text", Source(Kind.STRING, 1000, 20_000), 1),
     "lua-table": _fixed("EVAL $records 0 100000", _NOTHING, 1),
     "save-string": Case(

@@ -10,11 +10,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.keyspace_events import EVENT_MISS
+from redoubt.command_table.gates import GATE_LOADING
 from redoubt.commands.arguments import integer_between
 from redoubt.data.keyspace.lazy_free import LONG_STRING_BYTES
 from redoubt.data.keyspace.long_strings import make_growable
 from redoubt.data.types.string import uncompressed
-from redoubt.data.types.value import Structure, Text, Value
+from redoubt.data.types.value import Structure, Text, Value, size_of
+from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.resp.replies import CommandError
 
 if TYPE_CHECKING:
@@ -86,7 +88,20 @@ def editable_text(ctx: Session, key: bytes) -> Text | None:
         return value
     value = None
     ctx.state.memory.fits_growth(length)  # Making room for a copy can drop the other references.
-    return make_growable(ctx.db, key)
+    value = make_growable(ctx.db, key)
+    is_replicated = ctx.is_master_link and not ctx.state.gates & GATE_LOADING
+    if is_replicated and isinstance(value, bytes) and not ctx.state.memory.survives(length):
+        raise ctx.state.memory.refusal("the command")  # The replica needs a full sync, but keeps running.
+    return value
+
+
+def require_loadable(ctx: Session, key: bytes, created: Structure) -> None:
+    """Refuse to store a result that fits only while it shares long members with its sources."""
+    size_bytes = created.size_bytes()
+    if size_bytes > UNCHECKED_BYTES and ctx.is_refusable():
+        replaced = ctx.db.peek(key, ctx.now_ms)
+        if not ctx.state.memory.stays_loadable(size_bytes - (0 if replaced is None else size_of(replaced))):
+            raise ctx.state.memory.refusal("the result")
 
 
 def database_number(word: bytes, invalid: bytes = b"") -> int:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients.keyspace_events import EVENT_GENERIC, EVENT_HASH, EVENT_NEW, EVENT_SET, EVENT_SORTED_SET
 from redoubt.command_table.declare import DENYOOM, READONLY, TABLE, WRITE, Row
 from redoubt.data.storage.compression import LENGTH_MAX, NEVER_BYTES
 from redoubt.resp.large_arguments import FRAME_BYTES, JOINED_BYTES_MAX, LARGE_ARGUMENT_BYTES
@@ -33,6 +34,14 @@ TABLE_GROUPS: Final = frozenset(("geo", "hash", "set", "sorted-set", "stream", "
 ARGUMENT_WORK_BYTES: Final = 48
 # The margins of the limit cover the working memory of a command with fewer arguments.
 MANY_ARGUMENTS: Final = 4096
+# With many arguments, these commands free about as much as they store (`redoubt.commands.portions`).
+PORTIONED: Final = frozenset(("geoadd", "hmset", "hset", "hsetex", "sadd", "zadd"))
+# The most by which two copies of a short name exceed the freed arguments, per argument.
+INDEXED_EXCESS_BYTES: Final = 28
+# A portion holds whole elements of one, two or three arguments.
+PORTION_ARGUMENTS: Final = 3072
+# Each portion would repeat these keyspace notifications.
+_REPEATED_EVENTS: Final = EVENT_GENERIC | EVENT_HASH | EVENT_NEW | EVENT_SET | EVENT_SORTED_SET
 
 
 def limit_request(ctx: Session) -> None:
@@ -50,6 +59,13 @@ def make_room_for_request(ctx: Session) -> None:
     """Free memory for an incomplete request of the master, which cannot be dropped."""
     if ctx.parser.gathered_bytes > JOINED_BYTES_MAX:
         ctx.state.memory.fits_growth(_needed_bytes(ctx))
+
+
+def allows_portions(ctx: Session) -> bool:
+    """Return whether a write with many arguments can run in portions without any client noticing."""
+    state = ctx.state
+    is_shown_whole = len(state.monitors) > 0 or state.config.slowlog_entry_max_argc > PORTION_ARGUMENTS
+    return state.memory.limit_bytes > 0 and not is_shown_whole and not state.event_classes & _REPEATED_EVENTS
 
 
 def unit_bytes(ctx: Session, row: Row, argv: list[bytes]) -> int:
@@ -95,6 +111,9 @@ def _needed_bytes(ctx: Session) -> int:
 
 def _running_bytes(ctx: Session, row: Row, size_bytes: int, count: int, encoded_bytes: int) -> int:
     """Return the peak memory of a write beside its `count` arguments, which have this total size."""
+    is_compressing = ctx.db.compression.bytes_min != NEVER_BYTES
+    if count >= MANY_ARGUMENTS and row.name in PORTIONED and allows_portions(ctx) and not is_compressing:
+        return encoded_bytes + (count * INDEXED_EXCESS_BYTES if row.name in INDEXING else 0)
     stored = _copied_bytes(ctx, row, size_bytes, count)
     if row.name in INDEXING:
         stored = max(stored, 2 * min(size_bytes, count * PACKED_BYTES_MAX))

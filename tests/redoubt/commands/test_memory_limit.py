@@ -7,7 +7,7 @@ import pytest
 from redoubt.resp.replies import OK, ErrorReply
 from tests.redoubt.harness import Client, Harness
 from tests.redoubt.replication.limited import MIB, limit_memory
-from tests.redoubt.replication.network import Network, follow
+from tests.redoubt.replication.network import Network, follow, pair
 from tests.redoubt.traced_memory import names_the_limit
 
 ENTRY_COUNT = 3000
@@ -89,9 +89,30 @@ def test_a_deleted_library_returns_its_memory() -> None:
 
 
 def test_a_write_with_many_arguments_needs_room_for_its_tables() -> None:
-    harness = Harness()
+    harness = Harness("--notify-keyspace-events", "Kz")  # With notifications, ZADD cannot run in portions.
     client, words = harness.connect(), [word for number in range(50_000) for word in (1, b"%020d" % number)]
     limit_memory(harness, spare_bytes=2 * MIB)
     for name, fits in [("ZADD", False), ("RPUSH", True)]:
         client.ask("MULTI"), client.ask(name, "k", *words), client.ask("EXEC")
         assert client.ask("EXISTS", "k") == fits
+
+
+@pytest.mark.parametrize("store", ["SUNIONSTORE {} k", "ZUNIONSTORE {} 1 k"])
+def test_a_result_that_shares_its_members_must_fit_after_a_restart(store: str) -> None:
+    client = Harness().connect()
+    client.ask("SADD", "k", *[bytes([number]) * MIB for number in range(12)])
+    limit_memory(client.harness, spare_bytes=0)
+    assert names_the_limit(client.ask(*store.format("other").split()))
+    assert client.ask(*store.format("k").split()) == 12
+
+
+def test_a_replica_without_room_to_copy_a_shared_string_keeps_its_data() -> None:
+    network, master, replica = pair()
+    client = master.connect()
+    client.ask("SET", "k", bytes(12 * MIB)), client.ask("COPY", "k", "shared")
+    network.run(100)
+    limit_memory(replica, spare_bytes=0)
+    client.ask("APPEND", "k", "x")
+    network.run(10)
+    assert "OOM" in replica.node.state.replication.out_of_sync
+    assert replica.node.state.keyspaces[0].get(b"k") == bytes(12 * MIB)

@@ -28,6 +28,7 @@ from redoubt.command_table.declare import (
 from redoubt.commands.arguments import NOT_A_FLOAT, integer
 from redoubt.commands.hash_replicas import admit_hsetex
 from redoubt.commands.lookup import WRONG_TYPE
+from redoubt.commands.portions import run_in_portions
 from redoubt.commands.strings.counter import NOT_FINITE, WOULD_OVERFLOW
 from redoubt.data.algorithms import decimal_sum, long_double
 from redoubt.data.algorithms.long_double import LongDouble
@@ -36,6 +37,7 @@ from redoubt.data.keyspace import fast_paths
 from redoubt.data.keyspace.fast_paths import NOT_HANDLED
 from redoubt.data.keyspace.field_expiry_index import index_field_expiry, update_field_expiry
 from redoubt.data.types.hash import Hash
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS, allows_portions
 from redoubt.resp.doubles import integer_text
 from redoubt.resp.replies import OK, CommandError, ErrorReply, Reply
 
@@ -105,6 +107,8 @@ def _set(ctx: Session, argv: list[bytes], name: bytes) -> int:
             if ctx.state.event_classes:
                 notify_fields(ctx, b"hset", key, [argv[2]])
             return is_new
+    if len(argv) >= MANY_ARGUMENTS and allows_portions(ctx):
+        return run_in_portions(ctx, hset, argv, 2, len(argv))
     found = writable_hash(ctx, key, argv, 2, 2)
     count = 0 if found is None else found.count()
     return put_fields(ctx, key, found, argv[2:], b"hset", keeps_ttl=False).count() - count

@@ -38,6 +38,8 @@ class FieldOptions:
     def __init__(self) -> None:
         # The fields. For HSETEX, each field is followed by its value.
         self.words: list[bytes] = []
+        # The index of the first field among the arguments.
+        self.words_at = 0
         # NX, XX, GT or LT for HEXPIRE. FNX or FXX for HSETEX.
         self.condition = b""
         # NX or XX for HSETEX.
@@ -141,6 +143,7 @@ def _take_fields(options: FieldOptions, argv: list[bytes], at: int, width: int, 
     past = at + 2 + count * width
     if past > len(argv):
         raise CommandError(_TOO_FEW)
+    options.words_at = at + 2
     options.words = argv[at + 2 : past]
     return past
 

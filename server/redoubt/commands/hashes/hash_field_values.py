@@ -23,8 +23,11 @@ from redoubt.commands.hashes.hash_expiry import (
 )
 from redoubt.commands.hashes.hash_field_options import FieldOptions, parse_fields, parse_value_options
 from redoubt.commands.hashes.hash_reading import values_of
+from redoubt.commands.portions import run_in_portions
 from redoubt.commands.reply_size import CheckedReply
+from redoubt.data.native.sorted_sets.score_index import COPIED_MAX
 from redoubt.data.types.hash import Hash
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS, PACKED_BYTES_MAX, allows_portions, unit_bytes
 from redoubt.resp.doubles import integer_text
 from redoubt.resp.replies import Reply
 
@@ -114,14 +117,41 @@ def hgetex(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def hsetex(ctx: Session, argv: list[bytes]) -> Reply:
     options = parse_value_options(argv, ctx.origin_ms(), is_set=True)
-    key, pairs = argv[1], options.words
-    found = writable_hash(ctx, key, pairs, 0, 2)
+    found = writable_hash(ctx, argv[1], options.words, 0, 2)
+    if not _conditions_hold(options, found):
+        return 0
+    admit_hsetex(ctx, "HSETEX")
+    if len(argv) >= MANY_ARGUMENTS and allows_portions(ctx):
+        _set_in_portions(ctx, argv, options)
+    else:
+        _set_fields(ctx, argv[1], found, options.words, options)
+    return 1
+
+
+def _set_in_portions(ctx: Session, argv: list[bytes], options: FieldOptions) -> None:
+    first, past = options.words_at, options.words_at + len(options.words)
+    options.words = []  # This list would keep the arguments alive.
+    if options.has_time and ctx.row is not None:
+        # The freed arguments pay for the fields in the hash, but not for those in the index of expiry times.
+        size_bytes = 0 if ctx.is_master_link else unit_bytes(ctx, ctx.row, argv)
+        for index in range(first, past, 2):
+            size_bytes += min(len(argv[index]), PACKED_BYTES_MAX) + min(len(argv[index]), COPIED_MAX)
+        ctx.require_growth(size_bytes)
+
+    def set_portion(ctx: Session, portion: list[bytes]) -> Reply:
+        pairs = portion[first : len(portion) - (len(argv) - past)]
+        _set_fields(ctx, argv[1], writable_hash(ctx, argv[1], pairs, 0, 2), pairs, options)
+        return 0
+
+    run_in_portions(ctx, set_portion, argv, first, past)
+
+
+def _set_fields(
+    ctx: Session, key: bytes, found: Hash | None, pairs: list[bytes], options: FieldOptions
+) -> None:
     distinct = DistinctFields()
     for index in range(0, len(pairs), 2):
         distinct.add(pairs[index])
-    if not _conditions_hold(options, found, distinct.fields):
-        return 0
-    admit_hsetex(ctx, "HSETEX")
     found = put_fields(ctx, key, found, pairs, b"hset", keeps_ttl=options.has_time or options.has_ttl_keyword)
     count = integer_text(len(pairs) // 2)
     if options.has_ttl_keyword:
@@ -133,14 +163,13 @@ def hsetex(ctx: Session, argv: list[bytes]) -> Reply:
     else:
         set_field_expiry(ctx, key, found, distinct.fields, options.due_ms)
         ctx.rewrite([b"HSETEX", key, b"PXAT", integer_text(options.due_ms), b"FIELDS", count, *pairs])
-    return 1
 
 
-def _conditions_hold(options: FieldOptions, found: Hash | None, fields: list[bytes]) -> bool:
+def _conditions_hold(options: FieldOptions, found: Hash | None) -> bool:
     """Check NX or XX against the key, and FNX or FXX against the fields."""
     if options.key_condition and (found is None) != (options.key_condition == b"NX"):
         return False
     if not options.condition:
         return True
     must_exist = options.condition == b"FXX"
-    return all((found is not None and found.has(field)) == must_exist for field in fields)
+    return all((found is not None and found.has(field)) == must_exist for field in options.words[::2])

@@ -28,6 +28,7 @@ from redoubt.command_table.tips import ANY_ORDER, NONDETERMINISTIC
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments
 from redoubt.commands.keys.iteration import parse_cursor, parse_scan_options
 from redoubt.commands.lookup import WRONG_TYPE, read
+from redoubt.commands.portions import run_in_portions
 from redoubt.commands.reply_size import (
     OBJECT_BYTES,
     CheckedReply,
@@ -41,6 +42,7 @@ from redoubt.data.storage.sizes import SHORT_MAX
 from redoubt.data.types.element_table import names_in
 from redoubt.data.types.sampling import Selection, is_large_sample
 from redoubt.data.types.set import MemberSet
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS, allows_portions
 from redoubt.resp.doubles import integer_text
 from redoubt.resp.replies import CommandError, Reply, SetReply
 
@@ -125,6 +127,8 @@ def sadd(ctx: Session, argv: list[bytes]) -> Reply:
             if is_new:
                 ctx.notify(EVENT_SET, b"sadd", key)
             return is_new
+    if len(argv) >= MANY_ARGUMENTS and allows_portions(ctx):
+        return run_in_portions(ctx, sadd, argv, 2, len(argv))
     return _add_members(ctx, key, writable_set(ctx, key), argv[2:])
 
 

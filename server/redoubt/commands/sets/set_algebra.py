@@ -25,6 +25,7 @@ from redoubt.command_table.declare import (
 )
 from redoubt.command_table.tips import ANY_ORDER
 from redoubt.commands.arguments import NEGATIVE_LIMIT, NO_KEYS, Arguments
+from redoubt.commands.lookup import require_loadable
 from redoubt.commands.sets.set import readable_set
 from redoubt.commands.sets.set_results import RepliedResult, SetResult, StoredResult
 from redoubt.data.types.element_table import ELEMENTS_AT_ONCE, PRESENT
@@ -143,6 +144,7 @@ def _store(ctx: Session, argv: list[bytes], kind: int, event: bytes) -> int:
             ctx.notify(EVENT_GENERIC, b"del", key)
         return 0
     created = result.as_set(ctx.state.limits)
+    require_loadable(ctx, key, created)
     ctx.begin_writing()
     ctx.overwrite(key, created)
     ctx.notify(EVENT_SET, event, key)

@@ -22,10 +22,12 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.commands.arguments import Arguments, number
+from redoubt.commands.portions import run_in_portions
 from redoubt.commands.reply_size import CheckedReply
 from redoubt.commands.sorted_sets.sorted_set import readable_sorted_set, zadd
 from redoubt.data.algorithms.geohash import LATITUDE_MAX, LONGITUDE_MAX, Point
 from redoubt.data.native.sorted_sets import geo_ops
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS, allows_portions
 from redoubt.resp.doubles import integer_text
 from redoubt.resp.replies import NULL_ARRAY, CommandError, Double, Reply
 
@@ -95,6 +97,10 @@ def geoadd(ctx: Session, argv: list[bytes]) -> Reply:
     zadd_argv = [b"ZADD", *argv[1 : arguments.at]]
     if arguments.left() % 3 or (is_nx and is_xx):
         raise arguments.syntax_error()
+    if arguments.left() >= MANY_ARGUMENTS and allows_portions(ctx):
+        for index in range(arguments.at, len(argv), 3):  # An invalid point must prevent all changes.
+            point(argv[index], argv[index + 1])
+        return run_in_portions(ctx, geoadd, argv, arguments.at, len(argv))
     while arguments.has_more():
         location = point(arguments.word(), arguments.word())
         zadd_argv.append(integer_text(_score_of(location)))

@@ -33,6 +33,7 @@ from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, is_keyword, number, upper
 from redoubt.commands.keys.iteration import parse_cursor, parse_scan_options
 from redoubt.commands.lookup import WRONG_TYPE, read
+from redoubt.commands.portions import run_in_portions
 from redoubt.commands.reply_size import (
     CheckedReply,
     check_random_count,
@@ -51,6 +52,7 @@ from redoubt.data.native.sorted_sets import packed_scores
 from redoubt.data.native.sorted_sets.zadd_outcome import ADDED, SAME, UPDATED
 from redoubt.data.types.sampling import Selection, distinct_indexes, is_large_sample
 from redoubt.data.types.sorted_set import SortedSet
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS, allows_portions
 from redoubt.resp.doubles import double_text, integer_text
 from redoubt.resp.replies import NULL_ARRAY, CommandError, Double, Encoded, Reply
 
@@ -230,6 +232,10 @@ def zadd(ctx: Session, argv: list[bytes]) -> Reply:
     if at == len(argv) or (len(argv) - at) % 2:
         raise CommandError(SYNTAX_ERROR)
     _check_option_conflicts(operation, (len(argv) - at) // 2)
+    if len(argv) - at >= MANY_ARGUMENTS and allows_portions(ctx):
+        for index in range(at, len(argv), 2):  # An invalid score must prevent all changes.
+            number(argv[index])
+        return run_in_portions(ctx, zadd, argv, at, len(argv))
     _add(ctx, operation, argv, at)
     if operation.is_increment:
         return None if operation.result is None else Double(operation.result)

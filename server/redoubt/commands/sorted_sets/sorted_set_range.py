@@ -28,6 +28,7 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.commands.arguments import SYNTAX_ERROR, integer, is_keyword, loose_number
+from redoubt.commands.lookup import require_loadable
 from redoubt.commands.sorted_sets.sorted_set import (
     readable_sorted_set,
     remove_ranks,
@@ -277,6 +278,7 @@ def store(ctx: Session, key: bytes, created: SortedSet, event: bytes, propagates
 
     `propagates_result` replaces the command with DEL and ZADD, for an option that older replicas lack.
     """
+    require_loadable(ctx, key, created)
     size = created.count()
     commands: list[list[bytes]] = []
     if propagates_result:

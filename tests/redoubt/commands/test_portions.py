@@ -1,0 +1,65 @@
+"""A write that runs in portions has the same effects as the whole write, and frees its arguments."""
+
+import pytest
+
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS
+from redoubt.resp.replies import ErrorReply
+from tests.redoubt.harness import Harness
+from tests.redoubt.replication.network import digests, pair
+from tests.redoubt.traced_memory import peak_of
+
+LIMITED = ("--memory-limit", "1gb")
+COUNT = MANY_ARGUMENTS + 1
+
+
+def command(head, element, tail="", count=COUNT):
+    """Return a command whose last elements repeat the names of its first elements."""
+    elements = [element.format(name=f"{n % (count - 9):036}", value=10 + n % 70) for n in range(count)]
+    return " ".join([head, *elements, tail]).encode().split()
+
+
+@pytest.mark.parametrize(
+    ("head", "element", "tail"),
+    [
+        ("ZADD k GT CH", "{value} {name}", ""),
+        ("ZADD k XX", "{value} {name}", ""),
+        ("ZADD k", "{value} {name}", "nan last"),
+        ("GEOADD k NX", "{value} {value} {name}", ""),
+        ("GEOADD k", "{value} {value} {name}", "0 90 pole"),
+        ("SADD k", "{name}", ""),
+        ("SADD text", "{name}", ""),
+        ("HMSET k", "{name} {value}", ""),
+        (f"HSETEX k FNX FIELDS {COUNT}", "{name} {value}", "EXAT 4000000000"),
+        (f"HSETEX k EXAT 1 FIELDS {COUNT}", "{name} {value}", ""),
+    ],
+)
+def test_the_reply_and_the_data_are_those_of_the_whole_write(head, element, tail):
+    network, master, replica = pair(*LIMITED)
+    whole, results = Harness(), []
+    for client in (master.connect(), whole.connect()):
+        client.ask("SET", "text", 1)
+        results.append(client.ask(*command(head, element, tail)))
+        client.ask("SET", "after", 1)
+    network.run(100)
+    assert results[0] == results[1]
+    assert digests(master) == digests(replica) == digests(whole)
+
+
+@pytest.mark.parametrize("listen", ["MONITOR", "SUBSCRIBE __keyspace@0__:k"])
+def test_observers_see_one_whole_write(listen):
+    harness = Harness(*LIMITED, "--notify-keyspace-events", "" if listen == "MONITOR" else "Ks")
+    listener, words = harness.connect(), command("SADD k", "{name}")
+    listener.ask(*listen.split())
+    harness.connect().ask(*words)
+    [seen] = listener.replies()
+    assert listen != "MONITOR" or seen.text.endswith(b'"%b"' % b'" "'.join(words))
+
+
+def test_the_arguments_make_room_for_the_value():
+    def run(client):
+        words = [word for n in range(10_000) for word in (b"1.%d" % n, b"2.%d" % n, b"%036d" % n)]
+        words[:0] = [b"GEOADD", b"k"]
+        assert not isinstance(client.session.execute(words), ErrorReply)
+
+    whole, portioned = (peak_of(run, Harness(*words).connect()) for words in ((), LIMITED))
+    assert portioned < 0.75 * whole
