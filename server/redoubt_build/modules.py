@@ -51,6 +51,8 @@ INTERPRETED: Final = {
     "reference": "runs with python -m, which needs the source",
     "runtime/system/syslog": "subclasses a logging handler",
     "runtime/system/logfile": "subclasses logging.Formatter, and the hot path does not log",
+    "runtime/net/dialer": "runs once per outgoing connection",
+    "runtime/tls/site_trust": "runs once per handshake",
     "runtime/net/health": "serves about one request per second",
 }
 # These run for every command, reply, replicated write or loaded key. The rest is optimized one level lower.

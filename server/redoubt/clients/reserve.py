@@ -1,7 +1,7 @@
 """Enforces `maxclients`, and keeps connections beyond that limit for the control plane.
 
 Neither the address nor the user identifies the control plane, because applications often share both with the
-operator. A control connection therefore sends REDOUBT RESERVE as its first command (see `reserve_request`).
+operator. A control connection therefore sends REDOUBT RESERVE as its first command (see `outbound`).
 
 A connection that arrives at a full server is a candidate. A candidate that begins with any other command gets
 Redis's error. A candidate takes a reserved connection only after it has logged in as a user that may

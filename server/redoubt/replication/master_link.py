@@ -19,9 +19,10 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients.reserve_request import FULL, RESERVE_REQUEST
+from redoubt.clients import outbound
+from redoubt.clients.outbound import FULL, RESERVE_REQUEST, Route
 from redoubt.command_table.gates import GATE_LOADING
-from redoubt.interfaces import LANE_REPLICA, Dial, Link, LinkOwner
+from redoubt.interfaces import LANE_REPLICA, Link, LinkOwner
 from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue
 from redoubt.persist.codec.formats import BOTH_FORMS_CAPABILITY, CAPABILITY, VALKEY_RELEASE_READ
 from redoubt.persist.replay.origin import origin_after_handshake
@@ -243,7 +244,8 @@ class MasterLink(LinkOwner):
         self.stage = CONNECTING
         self._line = b""
         self._unanswered = []
-        state.effects.append(Dial(session, self.host, self.port, state.config.repl_timeout * 1000))
+        timeout_ms = state.config.repl_timeout * 1000
+        outbound.connect(state, session, Route.REPLICATION, self.host, self.port, timeout_ms)
 
     def _on_handshake_reply(self, line: str, now_ms: int) -> None:
         if line.startswith("-" + FULL.decode()):
@@ -280,9 +282,8 @@ class MasterLink(LinkOwner):
         self.stage = SENT_REPLCONF
         own = config.tls_port if config.tls_replication and config.tls_port else config.port
         port = config.replica_announce_port or own
-        if config.masterauth:
-            words = [config.masteruser.encode()] if config.masteruser else []
-            self._request(b"AUTH", *words, config.masterauth.encode())
+        assert self.session is not None
+        if outbound.log_in(self.state, self.session, outbound.credentials(config, Route.REPLICATION)):
             self._unanswered.append("AUTH")
         self._request(b"REPLCONF", b"listening-port", b"%d" % port)
         self._unanswered.append("REPLCONF listening-port")

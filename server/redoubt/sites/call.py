@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from redoubt.clients.reserve_request import RESERVE_REQUEST, ReservedReplies
-from redoubt.interfaces import LANE_REPLICA, Dial, Link, LinkOwner
+from redoubt.clients import outbound
+from redoubt.clients.outbound import ReservedReplies, Route
+from redoubt.interfaces import LANE_REPLICA, Link, LinkOwner
 from redoubt.persist.codec.formats import BOTH_FORMS_CAPABILITY, CAPABILITY
 from redoubt.resp.decoder import NeedMore
 from redoubt.resp.replies import ErrorReply, ProtocolError, Reply, encode_command
@@ -19,7 +20,7 @@ from redoubt.sites.site import Problem, Reason, Site
 
 # A connection with TLS takes three round trips, and the hello one more. Each can take 300 ms between regions.
 DIAL_TIMEOUT_MS: Final = 2_000
-CALL_TIMEOUT_MS: Final = 3_000
+REPLY_TIMEOUT_MS: Final = 3_000
 # A redirect can name a master that has just become a replica.
 REDIRECTS_MAX: Final = 2
 _CAPABILITIES: Final = (b"eof", b"psync2", b"redoubt", CAPABILITY, BOTH_FORMS_CAPABILITY)
@@ -36,7 +37,7 @@ class Call(LinkOwner):
         self._on_end = on_end
         self._is_over = False
         self._redirects = 0
-        self._dialed_ms = 0
+        self._deadline_ms = 0  # The runtime limits the time until the connection is open.
         self._decoder = ReservedReplies()
         self._replies_left = 0
 
@@ -52,7 +53,7 @@ class Call(LinkOwner):
 
     def tick(self, now_ms: int) -> None:
         """End a call that takes too long."""
-        if now_ms - self._dialed_ms > CALL_TIMEOUT_MS:
+        if 0 < self._deadline_ms < now_ms:
             self._fail(Reason.UNREACHABLE, "does not answer")
 
     def abandon(self) -> None:
@@ -63,16 +64,13 @@ class Call(LinkOwner):
     # LinkOwner.
 
     def opened(self, link: Link, now_ms: int) -> None:
-        config = self.site.config
+        self._deadline_ms = now_ms + REPLY_TIMEOUT_MS
         requests = [
             [b"REPLCONF", *[word for one in _CAPABILITIES for word in (b"capa", one)]],
             [b"REDOUBT", b"SITE-HELLO", encode(self.hello)],
         ]
-        if config.site_password:
-            user = [config.site_user.encode()] if config.site_user else []
-            requests.insert(0, [b"AUTH", *user, config.site_password.encode()])
-        self._replies_left = len(requests)
-        self.site.state.send(link, RESERVE_REQUEST + b"".join(map(encode_command, requests)))
+        self._replies_left = len(requests) + outbound.greet(self.site.state, link, Route.SITE)
+        self.site.state.send(link, b"".join(map(encode_command, requests)))
 
     def failed(self, link: Link, is_refused: bool, now_ms: int) -> None:
         has_tls = self.site.config.has_site_tls()
@@ -112,9 +110,9 @@ class Call(LinkOwner):
     def _dial(self, host: str, port: int) -> None:
         self.link = Link(self, LANE_REPLICA)
         self.address = f"{host}:{port}"
-        self._dialed_ms = self.site.state.now_ms
+        self._deadline_ms = 0
         self._decoder = ReservedReplies()
-        self.site.state.request(Dial(self.link, host, port, DIAL_TIMEOUT_MS, is_to_site=True))
+        outbound.connect(self.site.state, self.link, Route.SITE, host, port, DIAL_TIMEOUT_MS)
 
     def _fail(self, reason: Reason, what: str) -> None:
         if not self._is_over:

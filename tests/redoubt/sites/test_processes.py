@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import socket
+import ssl
 from contextlib import ExitStack, closing
 from pathlib import Path
 
@@ -25,7 +27,7 @@ VALUES = [one for one in SAMPLES if one.type != tape.NAME and not one.directives
 
 @pytest.fixture
 def sites(tmp_path):
-    """Yield the masters of the sites eu and us. Each site has a CA of its own."""
+    """Yield the masters of the sites eu and us. Each site has a CA of its own, and requires certificates."""
     ports = {"eu": free_port(), "us": free_port()}
     authorities = {name: Authority(tmp_path, f"{name}-ca") for name in ports}
     with ExitStack() as stack:
@@ -40,7 +42,7 @@ def sites(tmp_path):
                         "--tls-port",
                         str(ports[name]),
                         "--tls-auth-clients",
-                        "no",
+                        "yes",
                         "--enable-debug-command",
                         "yes",
                     ),
@@ -115,3 +117,19 @@ def test_a_wrong_password_or_ca_is_named_in_the_status(sites):
     other_ca = Path(own_ca.decode()).with_name("eu-ca.crt").read_bytes()
     assert ask(us, "CONFIG", "SET", "site-ca-cert-file", "", "site-ca-cert", other_ca) == OK
     until(lambda: "WRONGPASS" in status(us)["site_problem_message"], "the handshake with the CA as text")
+
+
+def test_only_the_own_ca_of_a_site_can_name_a_user(sites):
+    eu, us = sites
+    assert ask(eu, "CONFIG", "SET", "tls-auth-clients-user", "CN") == OK
+    for holder, name, user in ((eu, "eu", b"eu"), (us, "us", b"default")):
+        assert ask(eu, "ACL", "SETUSER", name, "on", "+@all") == OK
+        context = ssl.create_default_context(cafile=ask(eu, "CONFIG", "GET", "tls-ca-cert-file")[1])
+        context.check_hostname = False
+        context.load_cert_chain(
+            *(ask(holder, "CONFIG", "GET", f"tls-{one}-file")[1] for one in ("cert", "key"))
+        )
+        port = int(ask(eu, "CONFIG", "GET", "tls-port")[1])
+        with context.wrap_socket(socket.create_connection((HOST, port), 30)) as link:
+            link.sendall(b"ACL WHOAMI\r\n")
+            assert link.recv(100).split()[1] == user

@@ -11,8 +11,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from redoubt.clients.reserve_request import RESERVE_REQUEST, ReservedReplies
-from redoubt.interfaces import LANE_BUS, Dial, Link, LinkOwner
+from redoubt.clients import outbound
+from redoubt.clients.outbound import ReservedReplies, Route
+from redoubt.interfaces import LANE_BUS, Link, LinkOwner
 from redoubt.resp.decoder import NeedMore
 from redoubt.resp.replies import ErrorReply, ProtocolError, Reply, encode_command
 from redoubt.state.server import ServerState
@@ -51,7 +52,7 @@ class PeerQuery(LinkOwner):
         self._skipped = 0
 
     def begin(self, host: str, port: int) -> None:
-        self.state.effects.append(Dial(self._link, host, port, DIAL_TIMEOUT_MS))
+        outbound.connect(self.state, self._link, Route.REPLICATION, host, port, DIAL_TIMEOUT_MS)
 
     def abandon(self) -> None:
         """Close the connection without notifying the listener."""
@@ -63,12 +64,7 @@ class PeerQuery(LinkOwner):
 
     def opened(self, link: Link, now_ms: int) -> None:
         """Send the command, after AUTH if a password is configured."""
-        config = self.state.config
-        self.state.send(link, RESERVE_REQUEST)
-        if config.masterauth:
-            user = [config.masteruser.encode()] if config.masteruser else []
-            self.state.send(link, encode_command([b"AUTH", *user, config.masterauth.encode()]))
-            self._skipped = 1
+        self._skipped = int(outbound.greet(self.state, link, Route.REPLICATION))
         self.state.send(link, encode_command(self.argv))
 
     def failed(self, link: Link, is_refused: bool, now_ms: int) -> None:

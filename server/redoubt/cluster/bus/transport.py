@@ -15,6 +15,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from redoubt.clients import outbound
+from redoubt.clients.outbound import Route
 from redoubt.cluster.bus.buffers import BusBuffers
 from redoubt.cluster.model.nodes import WIRE_FLAGS, BusLink, ClusterNode
 from redoubt.cluster.model.ports import dials_tls
@@ -23,7 +25,7 @@ from redoubt.cluster.wire import messages
 from redoubt.cluster.wire.messages import BadPacket, Message
 from redoubt.cluster.wire.publishing import PublishEncoder
 from redoubt.hooks.memory import SHED_READERS
-from redoubt.interfaces import LISTEN_BUS, Dial, Link, LinkOwner, OpenListener
+from redoubt.interfaces import LISTEN_BUS, Link, LinkOwner, OpenListener
 from redoubt.resp.large_arguments import LARGE_ARGUMENT_BYTES
 from redoubt.state.server import ServerState
 
@@ -114,7 +116,7 @@ class Bus(LinkOwner):
         timeout_ms = max(self.state.config.cluster_node_timeout // DIAL_TIMEOUT_DIVISOR, DIAL_TIMEOUT_MS_MIN)
         link = BusLink(self, node, False, now_ms)
         node.link = link
-        self.state.effects.append(Dial(link, node.ip, node.bus_port, timeout_ms, uses_cluster_tls=True))
+        outbound.connect(self.state, link, Route.CLUSTER, node.ip, node.bus_port, timeout_ms)
 
     def drop(self, node: ClusterNode) -> None:
         """Close the outbound link to a node."""

@@ -19,7 +19,8 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-from redoubt.clients.reserve_request import RESERVE_REQUEST, ReservedReplies
+from redoubt.clients import outbound
+from redoubt.clients.outbound import ReservedReplies, Route
 from redoubt.cluster.migration import job as job_state
 from redoubt.cluster.migration.context import Coordinator, MigrationContext
 from redoubt.cluster.migration.definitions import UnsentDefinitions
@@ -31,7 +32,7 @@ from redoubt.cluster.model.ports import replication_port
 from redoubt.cluster.model.slot_grants import SlotGrant
 from redoubt.cluster.routing import HELD, HELD_WRITES
 from redoubt.command_table.gates import GATE_LOADING, GATE_PAUSED
-from redoubt.interfaces import LANE_BUS, Dial, Link, LinkOwner
+from redoubt.interfaces import LANE_BUS, Link, LinkOwner
 from redoubt.resp.decoder import NeedMore
 from redoubt.resp.large_arguments import command_around
 from redoubt.resp.replies import ErrorReply, ProtocolError, Reply, encode_command
@@ -120,22 +121,16 @@ class Export(LinkOwner):
         self.job.acked_ms = now_ms
         link = Link(self, LANE_BUS)
         self._link = link
-        self.state.effects.append(
-            Dial(link, target.ip, replication_port(self.state.config, target), DIAL_TIMEOUT_MS)
-        )
+        port = replication_port(self.state.config, target)
+        outbound.connect(self.state, link, Route.REPLICATION, target.ip, port, DIAL_TIMEOUT_MS)
 
     def opened(self, link: Link, now_ms: int) -> None:
         """Send ESTABLISH, after AUTH if a password is configured."""
         if link is not self._link:
             return
-        config = self.state.config
         self._sent_ms = now_ms
         self.context.bus.bound_links.append(link)
-        self.state.send(link, RESERVE_REQUEST)
-        if config.masterauth:
-            user = [config.masteruser.encode()] if config.masteruser else []
-            self.state.send(link, encode_command([b"AUTH", *user, config.masterauth.encode()]))
-            self._awaits_auth = True
+        self._awaits_auth = outbound.greet(self.state, link, Route.REPLICATION)
         words = [b"ESTABLISH", b"SOURCE", self.job.source_id.encode(), b"NAME", self.job.name.encode()]
         self._send(*words, b"SLOTSRANGE", *range_words(self.job.mask))
         self._send(b"CAPA", PARTS)  # an older target ignores this message

@@ -20,14 +20,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import blocking, pauses
+from redoubt.clients import blocking, outbound, pauses
 from redoubt.clients.blocking import ROLE_CHANGED
 from redoubt.clients.keyspace_events import EVENT_GENERIC
+from redoubt.clients.outbound import Route
 from redoubt.command_table.gates import GATE_PAUSED
 from redoubt.hooks.cluster import TransfersHook
 from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.hooks.process import CONNECTING, READING, WRITING
-from redoubt.interfaces import LANE_CLIENT, Dial, Link
+from redoubt.interfaces import LANE_CLIENT, Link
 from redoubt.persist.codec.formats import FORMATS
 from redoubt.persist.rdb.payload import dump, dump_in_pieces, is_large
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
@@ -196,8 +197,7 @@ class Transfers(TransfersHook):
         link = TargetLink(self, target)
         link.transfer = transfer
         transfer.link = link
-        dial = Dial(link, target.host, target.port, transfer.timeout_ms, uses_cluster_tls=True)
-        self.state.effects.append(dial)
+        outbound.connect(self.state, link, Route.CLUSTER, target.host, target.port, transfer.timeout_ms)
 
     def _send(self, transfer: Transfer, link: TargetLink) -> None:
         transfer.due_ms = self.state.now_ms + transfer.timeout_ms
@@ -217,10 +217,7 @@ class Transfers(TransfersHook):
         target = transfer.target
         transfer.sent = []
         transfer.memory_error = None
-        transfer.setup_replies = 0
-        if target.credentials:
-            link.out.append(encode_command([b"AUTH", *target.credentials]))
-            transfer.setup_replies += 1
+        transfer.setup_replies = int(outbound.log_in(self.state, link, target.credentials))
         if link.database != target.database:
             link.out.append(encode_command([b"SELECT", b"%d" % target.database]))
             transfer.setup_replies += 1

@@ -46,7 +46,8 @@ ROWS: Final[list[Directive]] = [
         "site-ca-cert-file",
         Text(),
         "CA certificates of the other sites. If set, connections to other sites use TLS, and trust any "
-        "certificate that one of these CAs has signed.",
+        "certificate that one of these CAs has signed. Such a certificate also passes `tls-auth-clients`, "
+        "but names no ACL user.",
     ),
     Directive(
         "site-ca-cert",

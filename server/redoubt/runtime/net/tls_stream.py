@@ -38,6 +38,7 @@ from redoubt.runtime.tls.session import (
     NEW_SESSION_BYTES,
     TlsSession,
 )
+from redoubt.runtime.tls.site_trust import is_from_other_site
 
 log = logging.getLogger("redoubt")
 
@@ -296,9 +297,9 @@ class TlsStream(Stream):
 def certificate_names(tls: ssl.SSLObject, field: str) -> list[bytes]:
     """Return the first common name (CN) or all URIs of the peer's certificate.
 
-    The list is empty if the peer presented no verified certificate.
+    The list is empty if the peer presented no certificate that a CA of this site has signed.
     """
-    certificate: Any = tls.getpeercert() or {}
+    certificate: Any = {} if is_from_other_site(tls) else tls.getpeercert() or {}
     if field == "URI":
         found = [value for kind, value in certificate.get("subjectAltName", ()) if kind == "URI"]
     else:

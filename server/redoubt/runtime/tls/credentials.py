@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.cluster.model.ports import dials_tls
 from redoubt.runtime.tls.context import TlsError, client_context, server_context, site_context
+from redoubt.runtime.tls.site_trust import admit_sites
 
 if TYPE_CHECKING:
     import asyncio
@@ -76,6 +77,9 @@ class Credentials:
             for_clients, for_nodes, for_metrics = self.for_clients, self.for_nodes, self.for_metrics
             if config.tls_port:
                 for_clients, found = server_context(config, config.tls_auth_clients)
+                # OpenSSL reads a CA directory on demand, so this site's own CAs would be unknown.
+                if for_sites is not None and not config.tls_ca_cert_dir:
+                    admit_sites(for_clients, for_sites)
                 warnings += found
             if config.tls_cluster != "no":
                 for_nodes, found = server_context(config, "yes")

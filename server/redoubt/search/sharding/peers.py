@@ -9,12 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from redoubt.clients.reserve_request import RESERVE_REQUEST, ReservedReplies
+from redoubt.clients import outbound
+from redoubt.clients.outbound import ReservedReplies, Route
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.ports import dials_tls
-from redoubt.interfaces import LANE_BUS, Dial, Link, LinkOwner
+from redoubt.interfaces import LANE_BUS, Link, LinkOwner
 from redoubt.resp.decoder import NeedMore
-from redoubt.resp.replies import CommandError, ErrorReply, ProtocolError, Reply, encode_command
+from redoubt.resp.replies import CommandError, ErrorReply, ProtocolError, Reply
 from redoubt.search.sharding import wire
 from redoubt.search.sharding.wire import Outcome, Unavailable
 from redoubt.state.server import ServerState
@@ -125,7 +126,7 @@ class Connection(LinkOwner):
         self._is_logged_in = False
         self._replies = ReservedReplies()
         self._link = Link(self, LANE_BUS)
-        state.effects.append(Dial(self._link, pool.host, pool.port, DIAL_TIMEOUT_MS, dials_tls(state.config)))
+        outbound.connect(state, self._link, Route.SEARCH, pool.host, pool.port, DIAL_TIMEOUT_MS)
 
     def carry(self, call: Call) -> None:
         """Reserve this idle connection for a call, whose request is sent after the login."""
@@ -144,13 +145,7 @@ class Connection(LinkOwner):
     # LinkOwner.
 
     def opened(self, link: Link, now_ms: int) -> None:
-        config = self.state.config
-        self.state.send(link, RESERVE_REQUEST)
-        password = config.masterauth or config.requirepass
-        if password:
-            user = (config.masterauth and config.masteruser) or "default"
-            self.state.send(link, encode_command([b"AUTH", user.encode(), password.encode()]))
-        else:
+        if not outbound.greet(self.state, link, Route.SEARCH):
             self._logged_in()
 
     def failed(self, link: Link, is_refused: bool, now_ms: int) -> None:
