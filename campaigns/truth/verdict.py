@@ -36,6 +36,7 @@ ALERTS: Final = {
     Trouble.OUTAGE: (
         "RedoubtShardWithoutMaster",
         "RedoubtWritesBlocked",
+        "RedoubtWritesRefused",
         "RedoubtPersistenceFails",
         "RedoubtNotReady",
     ),

@@ -159,6 +159,9 @@ CASES = {
         "RedoubtNotReady", {condition("Ready", "Following"): "0x20"}, 15, False
     ),
     "the spec stays invalid": Case("RedoubtStalled", {condition("Stalled", "InvalidSpec"): "1x9"}, 6, True),
+    "writes fail": Case("RedoubtWritesRefused", {condition("Writable", "OutOfMemory"): "0x9"}, 2, True),
+    "writes succeed": Case("RedoubtWritesRefused", {condition("Writable", "Accepting"): "1x9"}, 2, False),
+    "no master answers": Case("RedoubtWritesRefused", {condition("Writable", "NoMaster"): "0x9"}, 2, False),
     "nothing is stalled": Case("RedoubtStalled", {condition("Stalled", "NotBlocked"): "0x9"}, 6, False),
     "a replica stays away": Case("RedoubtReplicaMissing", {UNSYNCED: "0x9"}, 6, True),
     "a replica restarts": Case("RedoubtReplicaMissing", {UNSYNCED: "0x2 stale"}, 6, False),

@@ -11,7 +11,7 @@ and `lose_node`. The servers use the redis.conf from the operator's ConfigMap.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from random import Random
 from typing import Any, Final
@@ -34,7 +34,7 @@ from redoubt_operator.model.password_record import Password, PasswordRecord, Pas
 from redoubt_operator.plan.manifests.startup_config import startup_config
 from testbed.simulator.hosts import Host
 from testbed.simulator.world import World
-from tests.redoubt_operator.created import claim_of, pod_of, with_uid
+from tests.redoubt_operator.created import claim_of, patched, pod_of, with_uid
 
 # The longest delays until a container restarts, and until the API reports a change.
 RESTART_MS_MAX: Final = 1_000
@@ -74,6 +74,10 @@ class Kubernetes:
         self.reused_addresses: dict[str, str] = {}
         # Counts changes that wake the operator.
         self.changes = 0
+        self.events: list[do.RecordEvent] = []
+        # By claim name: the node of each volume. None unless the volumes are local.
+        self.pinned: dict[str, str] | None = None
+        self.on_new_pod: Callable[[], None] = lambda: None
         self._serial = 0
         world.exit_listeners.append(self._ended)
 
@@ -100,7 +104,7 @@ class Kubernetes:
     def delete(self, name: str, grace_ms: int = GRACE_MS) -> None:
         """Delete a pod: SIGTERM, and SIGKILL after the grace period."""
         placed = self.pods[name]
-        if placed.pod.is_terminating:
+        if placed.pod.is_terminating and grace_ms:
             return
         self.changes += 1
         placed.pod = replace(
@@ -123,6 +127,36 @@ class Kubernetes:
             self.world.discard(placed.disk)
         placed.is_held = True
         self.changes += 1
+
+    def shut_down_node(self, name: str) -> None:
+        """Power off a Pod's machine. Its Node object stays, and is not ready."""
+        node = self.pods[name].pod.node
+        self.lose_node(name)
+        self.nodes[node] = HostNode(node, is_ready=False)
+
+    def taint(self, node: str) -> None:
+        """Mark a node as out of service."""
+        self.nodes[node] = replace(self.nodes[node], is_out_of_service=True)
+        self.changes += 1
+
+    def delete_claim(self, name: str) -> None:
+        """Delete a claim. Its volume lasts while a scheduled Pod mounts it."""
+        claim, disk = self.volumes[name]
+        self.changes += 1
+        if any(one.pod.claim == name and one.pod.node for one in self.pods.values()):
+            self.volumes[name] = (replace(claim, is_terminating=True), disk)
+            return
+        del self.volumes[name]
+        (self.pinned or {}).pop(name, None)
+        self.world.discard(disk)
+
+    def stranded(self) -> dict[str, str]:
+        """Return the lost node of each local volume, by claim uid."""
+        return {
+            self.volumes[name][0].uid: node
+            for name, node in (self.pinned or {}).items()
+            if node not in self.nodes or self.nodes[node].is_out_of_service
+        }
 
     def find(self, address: str) -> Placed | None:
         """Return the pod that has an address now."""
@@ -166,7 +200,11 @@ class Kubernetes:
                     self.delete(name, GRACE_MS if grace_s is None else grace_s * 1000)
             case do.DeleteClaim(claim=name):
                 if name in self.volumes:
-                    self.world.discard(self.volumes.pop(name)[1])
+                    self.delete_claim(name)
+            case do.PatchClaim(claim=name, patch=patch):
+                if name in self.volumes:
+                    claim, disk = self.volumes[name]
+                    self.volumes[name] = (patched(claim, patch), disk)
             case do.DeleteBudget(budget=name):
                 self.objects.pop(("PodDisruptionBudget", name), None)
             case do.DeleteService(service=name):
@@ -177,6 +215,7 @@ class Kubernetes:
                     placed.pod = replace(placed.pod, role_label=labels[names.LABEL_ROLE])
             case _:
                 assert isinstance(action, do.RecordEvent), action
+                self.events.append(action)
         self.changes += 1
 
     def _create_claim(self, manifest: Mapping[str, Any]) -> None:
@@ -196,6 +235,12 @@ class Kubernetes:
         pod = replace(pod_of(manifest, self._serial, self.world.now_ms / 1000), node=node)
         placed = Placed(pod, address, self.volumes[pod.claim][1] if pod.claim else {})
         self.pods[pod.name] = placed
+        if pod.claim and self.pinned is not None:
+            placed.pod = replace(pod, node=self.pinned.setdefault(pod.claim, node))
+            if self.volumes[pod.claim][0].uid in self.stranded():
+                placed.pod = replace(pod, node="", unschedulable="volume node affinity conflict")
+                placed.is_held = True
+        self.on_new_pod()
         self.world.after(self.random.randint(50, 400), lambda: self._start(placed))
 
     # The kubelets.
@@ -270,3 +315,5 @@ class Kubernetes:
         self.world.hosts.pop(placed.address, None)
         if not placed.pod.claim:
             self.world.discard(placed.disk)
+        elif placed.pod.claim in self.volumes and self.volumes[placed.pod.claim][0].is_terminating:
+            self.delete_claim(placed.pod.claim)

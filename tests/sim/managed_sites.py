@@ -1,4 +1,4 @@
-"""Two RedoubtClusters in one `World`, each with its own Kubernetes and its own operator.
+"""Several RedoubtClusters in one `World`, each with its own Kubernetes and its own operator.
 
 The real planner configures real servers. The simulation has no Services, so `spec.sites.members` lists the
 current Pods of each site. It has no passwords either.
@@ -20,7 +20,7 @@ from tests.sim.managed import SMALL
 from tests.sim.operator_model import OperatorModel
 from tests.sim.shards import Client, tag_in
 
-NAMES = ("eu", "us")
+NAMES = ("eu", "us", "ap")
 TAGS = [tag_in(first, first + 999) for first in range(0, 16_000, 2_000)]
 
 
@@ -30,20 +30,23 @@ class ManagedSite:
     def __init__(self, pair: Pair, name: str, primary: str, spec: dict[str, Any]) -> None:
         self.pair, self.world, self.name = pair, pair.world, name
         self.primary, self.fields = primary, spec
+        self._parsed: tuple[Any, Any] = (None, None)
         self.kubernetes = Kubernetes(self.world, 1 + NAMES.index(name))
         self.operator = OperatorModel(self.world, self.kubernetes, self._spec(), 1)
 
     def _spec(self) -> ClusterSpec:
         raw = {**SMALL, **self.fields}
         if self.primary:
-            members = [{"name": name, "addresses": self.pair.addresses(name)} for name in NAMES]
+            members = [{"name": name, "addresses": self.pair.addresses(name)} for name in self.pair.names]
             raw["sites"] = {
                 "self": self.name,
                 "primary": self.primary,
                 "members": members,
                 "passwordSecretName": "link",
             }
-        spec = read_spec(raw)
+        if raw != self._parsed[0]:
+            self._parsed = (raw, read_spec(raw))
+        spec = self._parsed[1]
         assert isinstance(spec, ClusterSpec), spec
         return spec
 
@@ -58,7 +61,8 @@ class ManagedSite:
         self.operator.spec, states = self._spec(), self.states()
         for placed in self.kubernetes.pods.values():
             is_ready = placed.address in states and not reasons(states[placed.address], self.world.now_ms)
-            placed.pod = replace(placed.pod, is_ready=is_ready)
+            if is_ready != placed.pod.is_ready:
+                placed.pod = replace(placed.pod, is_ready=is_ready)
 
     def annotate(self, name: str, value: str) -> None:
         meta = self.operator.meta
@@ -104,9 +108,10 @@ class ManagedSite:
 
 
 class Pair:
-    """The sites eu and us."""
+    """The sites eu and us, or the first `count` sites of NAMES."""
 
-    def __init__(self, seed: int = 1, **spec: Any) -> None:
+    def __init__(self, seed: int = 1, count: int = 2, **spec: Any) -> None:
+        self.names = NAMES[:count]
         self.world = World(seed)
         self.client = Client(self.world)
         self.spec = {"shards": 2, "replicasPerShard": 1, **spec}

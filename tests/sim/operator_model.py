@@ -37,6 +37,7 @@ ORDER_DEADLINE_MS: Final = 3_000
 HANDOVER_DEADLINE_MS: Final = 20_000
 LOOK_AGAIN_MS_MAX: Final = 5_000
 POLL_MS: Final = 5
+QUERIED: Final = ("synchronous-*", "append*", "site-*")
 
 # A simulated coroutine, which yields the milliseconds to sleep.
 Process = Generator[int, None, Any]
@@ -86,6 +87,9 @@ class OperatorModel:
         self.lease = lease
         self.meta = META
         self.is_stopped = False
+        # The shortest time between two reconciles, and how often an idle operator looks for changes.
+        self.queue_ms, self.idle_poll_ms = 10, POLL_MS
+        self._silent_since_s: dict[str, float] = {}
         self.refusals: list[tuple[Action, bytes]] = []
         self.done: list[Action] = []
         # Called before each command is sent.
@@ -136,8 +140,8 @@ class OperatorModel:
                 self._watch_links()
                 if self.kubernetes.changes != changes or self._ended_links != links:
                     break
-                yield POLL_MS
-            yield 10  # the work queue
+                yield self.idle_poll_ms
+            yield self.queue_ms
 
     # Observing.
 
@@ -153,7 +157,7 @@ class OperatorModel:
             if connection is not None:
                 questions = [connection.ask(["REDOUBT", "STATUS"]), connection.ask(["CLUSTER", "NODES"])]
                 if self.spec.durability.is_synchronous or self.spec.sites is not None:
-                    questions.append(connection.ask(["CONFIG", "GET", "synchronous-*", "append*", "site-*"]))
+                    questions.append(connection.ask(["CONFIG", "GET", *QUERIED]))
                     questions.append(connection.ask(["CLUSTER", "GETSLOTMIGRATIONS"]))
             asked.append((pod, questions))
         end_ms = self.world.now_ms + LOOK_DEADLINE_MS
@@ -177,6 +181,7 @@ class OperatorModel:
             nodes=tuple(node for _, node in sorted(kubernetes.nodes.items())),
             members=tuple(self._member(pod, questions, now_s) for pod, questions in asked),
             status=kubernetes.status,
+            stranded=kubernetes.stranded(),
             site_secrets=SiteSecrets(),
             user_secrets={one.password_secret_name: NOT_QUERIED for one in self.spec.users},
         )
@@ -195,7 +200,9 @@ class OperatorModel:
         unknown = Unknown("no answer", now_s)
         config = dict(directives.live_directives(self.spec))
         if len(questions) < 2 or not all(question.has_reply for question in questions):
+            unknown = Unknown("no answer", self._silent_since_s.setdefault(pod.uid, now_s))
             return Member(pod.uid, unknown, unknown, unknown, unknown)
+        self._silent_since_s.pop(pod.uid, None)
         status, nodes, *extras = (question.reply for question in questions)
         if extras:
             config |= members.directives_of(extras[0])
@@ -221,7 +228,8 @@ class OperatorModel:
 
     def _watch_links(self) -> None:
         for uid, connection in list(self._connections.items()):
-            connection.read()
+            if connection.end.inbox:
+                connection.read()
             if connection.end.is_closed:
                 self._drop(uid)
 

@@ -78,6 +78,14 @@
   annotations:
     summary: Cluster {{ $labels.namespace }}/{{ $labels.cluster }} lost data
     description: A shard came back empty or from an older snapshot. The DataLost condition names the shard and the time. Restore the data, then acknowledge the loss.
+- alert: RedoubtWritesRefused
+  expr: max by (namespace, cluster, reason) (redoubt_operator_condition{type="Writable", reason!="NoMaster"}) == 0
+  for: 1m
+  labels:
+    severity: critical
+  annotations:
+    summary: Cluster {{ $labels.namespace }}/{{ $labels.cluster }} refuses writes ({{ $labels.reason }})
+    description: A master serves its slots but accepts no writes. The Writable condition of the RedoubtCluster has the remedy.
 - alert: RedoubtWritesBlocked
   expr: redoubt_operator_shard_durability{state="Blocked"} > 0
   for: 1m

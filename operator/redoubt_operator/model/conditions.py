@@ -72,6 +72,23 @@ class SlotsCovered(ConditionType):
     NOT_SEEN = Reason("NotSeen", UNKNOWN)
 
 
+class Writable(ConditionType):
+    """Every master would accept a write. Absent at a standby site."""
+
+    on_true = ("Normal", "WritesAccepted")
+    on_false = ("Warning", "WritesRefused")
+    is_exported = True
+
+    ACCEPTING = Reason("Accepting", TRUE)
+    OUT_OF_MEMORY = Reason("OutOfMemory", FALSE)
+    TOO_FEW_REPLICAS = Reason("TooFewReplicas", FALSE)
+    CLIENTS_PAUSED = Reason("ClientsPaused", FALSE)
+    DISK_REFUSES_WRITES = Reason("DiskRefusesWrites", FALSE)
+    SCRIPT_BLOCKS_SERVER = Reason("ScriptBlocksServer", FALSE)
+    REFUSED = Reason("Refused", FALSE)
+    NO_MASTER = Reason("NoMaster", UNKNOWN)
+
+
 class ReplicationHealthy(ConditionType):
     """Every replica is in sync."""
 

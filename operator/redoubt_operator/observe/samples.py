@@ -42,6 +42,7 @@ DEGRADED: Final = "redoubt_synchronous_degraded"
 BLOCKED: Final = "redoubt_synchronous_blocked"
 # Older servers lack these series.
 BUSY: Final = "redoubt_script_busy"
+WRITES_REFUSED: Final = "redoubt_cluster_writes_refused"
 HARD_LIMIT: Final = "redoubt_memory_limit_bytes"
 UNRECLAIMABLE: Final = "redoubt_memory_unreclaimable_bytes"
 PRESSURE: Final = "redoubt_memory_pressure"
@@ -55,7 +56,7 @@ USER_CLIENTS: Final = "redoubt_user_connections"
 TOP_USER: Final = "connections of "
 SERIES: Final = (
     *(USED, LIMIT, KEYS, EVICTED, EXPIRED, COMMANDS, HITS, MISSES, CLIENTS, OFFSET, SLOTS, SYNCED),
-    *(SAVED, LOGGED, REWRITTEN, ERRORS, DEGRADED, BLOCKED, CLIENTS_MAX, REPLICAS, BUSY),
+    *(SAVED, LOGGED, REWRITTEN, ERRORS, DEGRADED, BLOCKED, CLIENTS_MAX, REPLICAS, BUSY, WRITES_REFUSED),
     *(HARD_LIMIT, UNRECLAIMABLE, PRESSURE, LIMIT_EVICTED, LIMIT_REFUSED, LIMIT_WAITED, THROTTLED),
     USER_CLIENTS,
 )

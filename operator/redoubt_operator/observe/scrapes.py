@@ -36,6 +36,7 @@ from redoubt_operator.observe.samples import (
     SCRAPES_KEPT,
     SLOTS,
     SYNCED,
+    WRITES_REFUSED,
     History,
     read_series,
 )
@@ -91,6 +92,7 @@ class SampleSummary:
     is_synced: bool = False
     replicas: int = 0
     is_busy: bool = False
+    refuses_writes: bool = False
     lacks_synchronous_replicas: bool = False
     has_keys_outside_db0: bool = False
 
@@ -110,6 +112,7 @@ def summarize(sample: Seen[Sample], history: History | None) -> SampleSummary:
         is_synced=history.newest(SYNCED) not in (None, 0.0),
         replicas=int(history.newest(REPLICAS) or 0),
         is_busy=bool(history.newest(BUSY)),
+        refuses_writes=bool(history.newest(WRITES_REFUSED)),
         lacks_synchronous_replicas=bool(history.newest(DEGRADED) or history.newest(BLOCKED)),
         has_keys_outside_db0=sample.keys_outside_db0 > 0,
     )

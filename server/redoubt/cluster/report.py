@@ -10,6 +10,7 @@ from typing import Final
 
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.commands import replies
+from redoubt.dispatch.write_probe import write_refusal
 from redoubt.reports import info, metrics, readiness
 from redoubt.reports.metrics import Sample, labels
 from redoubt.state.server import ServerState
@@ -39,6 +40,10 @@ _COUNTERS: Final = {
         "redis_cluster_messages_received_total", "Messages received on the cluster bus."
     ),
 }
+_REFUSES_WRITES: Final = metrics.gauge(
+    "redoubt_cluster_writes_refused",
+    "On a master that should accept writes, 1 if a SET would fail or is paused.",
+)
 _ENABLED: Final = metrics.gauge("redis_cluster_enabled", "1 if cluster mode is enabled, otherwise 0.")
 _STATE: Final = metrics.gauge("redis_cluster_state", "1 if this node reports cluster_state:ok, otherwise 0.")
 _SLOTS: Final = metrics.gauge("redoubt_cluster_slots", "Number of slots that this node serves.")
@@ -153,6 +158,14 @@ def owners_are_known(state: ServerState, now_ms: int) -> str:
     return "has not learned the owner of every slot yet" if is_new and cluster.topology.unowned() else ""
 
 
+def refusal_samples(state: ServerState) -> list[metrics.Sample]:
+    """Return whether a master refuses writes. A change makes the operator read REDOUBT STATUS."""
+    if state.cluster is None or state.replication.is_replica or state.replication.is_standby:
+        return []
+    return [_REFUSES_WRITES.sample(int(bool(write_refusal(state))))]
+
+
+metrics.register(refusal_samples, [_REFUSES_WRITES])
 info.register("cluster", migration_section)
 metrics.register(
     migration_samples,

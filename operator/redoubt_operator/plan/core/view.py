@@ -159,6 +159,15 @@ class Server:
         return bool(status.write_error) and not isinstance(self.sample, Unknown) and self.sample.is_aof_failed
 
     @property
+    def write_refusal(self) -> str:
+        """The code of the error that a write would get, or "". An older server reports only three causes."""
+        if self.status is not None and self.status.write_refusal:
+            return self.status.write_refusal.partition(" ")[0]
+        if self.status is not None and self.status.is_blocked:
+            return "NOREPLICAS"
+        return "MISCONF" if self.refuses_writes_for_disk else "BUSY" if self.is_busy else ""
+
+    @property
     def is_synced_replica(self) -> bool:
         """Whether the server is a replica that has completed a full sync and is not in another."""
         status = self.status

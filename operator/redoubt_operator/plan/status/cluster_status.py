@@ -11,7 +11,7 @@ from typing import Any, Final
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import RecordEvent
 from redoubt_operator.model.condition_type import Condition
-from redoubt_operator.model.conditions import CONDITIONS, Ready, Reconciling, Stalled
+from redoubt_operator.model.conditions import CONDITIONS, Ready, Reconciling, Stalled, Writable
 from redoubt_operator.model.observation import Observation
 from redoubt_operator.model.slot_migrations import MigrationJournal, format_migration
 from redoubt_operator.model.timestamps import rfc3339, seconds
@@ -50,6 +50,7 @@ from redoubt_operator.plan.status.events import status_events, warning_events
 from redoubt_operator.plan.status.password_status import describe_auth, password_applied
 from redoubt_operator.plan.status.shard_table import METRICS_PERIOD_S, memory_column, shard_rows
 from redoubt_operator.plan.status.user_status import describe_users, users_applied
+from redoubt_operator.plan.status.write_status import writable
 from redoubt_operator.plan.tls.certificates import tls_conditions
 from redoubt_operator.resource.durability_mistakes import durability_warnings
 from redoubt_operator.resource.resource_mistakes import resource_warnings
@@ -81,6 +82,7 @@ def build_status(
         *with_hibernation_conditions(
             cluster_conditions(spec, view, draft, differences, is_paused, now_s), view, draft
         ),
+        *writable(spec, view, draft),
         password_applied(spec, view, now_s),
         *users_applied(spec, view),
         *tls_conditions(spec, seen, now_s),
@@ -271,6 +273,8 @@ def _summary(conditions: tuple[Condition, ...], blockers: list[Blocker], is_paus
         return f"Reconciliation is paused. {ready.message}"
     if blockers and blockers[0].reason == INVALID_SPEC:
         return blockers[0].evidence
+    if (writes := by_type.get(Writable.name)) and writes.status == "False":
+        return " ".join([writes.message, *(f"{one.reason}: {one.evidence}" for one in blockers[:1])])
     if blockers:
         return f"{blockers[0].reason}: {blockers[0].evidence}"
     if by_type["DataLost"].status == "True":

@@ -35,6 +35,7 @@ from redoubt.command_table.declare import (
 from redoubt.command_table.gates import GATE_BUSY, GATE_DISK
 from redoubt.commands.arguments import SYNTAX_ERROR, integer
 from redoubt.data.keyspace.memory import used_memory
+from redoubt.dispatch.write_probe import write_refusal
 from redoubt.resp.replies import NO_REPLY, OK, CommandError, ErrorReply, MapReply, Reply
 
 if TYPE_CHECKING:
@@ -110,6 +111,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("imports", cluster.migrations.active_imports()),
         ("cluster-ok", int(cluster.availability.is_ok)),
         ("write-error", cluster.state.persistence.write_error()),
+        ("write-refusal", write_refusal(cluster.state)),
         ("disk-refuses-writes", int(cluster.state.gates & GATE_DISK != 0)),
         ("disk-free-bytes", cluster.state.process.disk_free_bytes()),
         ("dataset-bytes", used_memory(cluster.state.keyspaces)),

@@ -1,0 +1,127 @@
+"""What a server reports about itself in REDOUBT STATUS.
+
+A field that an older server lacks keeps its default. docs/development/protocol-extensions.md has the fields.
+"""
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+
+class Phase(StrEnum):
+    """Phase of a server in managed mode, as REDOUBT STATUS reports it."""
+
+    AWAITING = "awaiting"
+    YIELDING = "yielding"
+    RESUMING = "resuming"
+    ASSIGNED = "assigned"
+
+
+class Role(StrEnum):
+    """Role of a server in its shard."""
+
+    MASTER = "master"
+    REPLICA = "replica"
+
+
+@dataclass(frozen=True, slots=True)
+class MemberStatus:
+    """The reply to REDOUBT STATUS. The attribute names must match the reply's fields, with `_` for `-`."""
+
+    node_id: str
+    phase: Phase
+    role: Role
+    config_epoch: int = 0
+    current_epoch: int = 0
+    data_epoch: int = 0
+    repl_offset: int = 0
+    replid: str = ""
+    replid2: str = ""
+    replid2_offset: int = -1
+    synced: bool = False
+    syncing: bool = False
+    link_up: bool = False
+    link_down_ms: int = 0
+    master_id: str = ""
+    master_address: str = ""
+    slots: int = 0
+    keys: int = 0
+    lease_transitions: int = 0
+    shard_id: str = ""
+    loading: bool = False
+    terminating: bool = False
+    data_lost: bool = False
+    marked_epoch: int = 0  # With the offset: the position of a write that this member has had.
+    marked_offset: int = 0
+    boot_slots: int = 0
+    uptime_ms: int = 0
+    exports: int = 0  # The numbers of running slot migrations from and to this server.
+    imports: int = 0
+    cluster_ok: bool = True  # cluster_state. If false, the server replies with CLUSTERDOWN.
+    needs: str = ""
+    diverged: str = ""
+    write_error: str = ""  # Why the last AOF write or snapshot failed.
+    write_refusal: str = ""  # The error that a write would get. It begins with a code such as OOM.
+    disk_refuses_writes: int = -1  # 1 if writes fail with MISCONF. -1 for an older server.
+    disk_free_bytes: int = -1  # 0 if the data directory is not writable. -1 for an older server.
+    dataset_bytes: int = 0  # In memory. A snapshot is usually smaller.
+    busy: bool = False  # Commands fail with BUSY.
+    linked_replicas: int = -1  # -1 for an older server.
+    voters_version: int = -1  # -1 for an older server, which has no voter list.
+    voters: str = ""  # Comma-separated node IDs. If empty, the masters with slots vote.
+    # The key of an unfinished restore or migration, "none", or empty if not reported.
+    bootstrap_marker: str = ""
+    out_of_sync: str = ""  # The replicated command that this replica could not apply.
+    indexes_building: int = 0  # The search indexes that are incomplete.
+    indexes_rebuilding: int = 0  # Those that the server builds from loaded data. 0 for an older server.
+    indexed_percent: int = -1  # Of the least complete index. -1 for an older server.
+    indexing_ms: int = -1  # How long the oldest build has run. -1 for an older server.
+    databases: int = 0  # 0 from an older server, which also lacks `cluster-databases`.
+    highest_database: int = 0  # The highest database that has keys.
+    # Reported only during synchronous replication. See docs/decisions/0039.
+    synchronous_replicas: int = 0
+    synchronous_state: str = ""
+    synchronous_members: str = ""
+    synchronous_blocker: str = ""
+    synchronous_reason: str = ""  # The code for the blocker. An older server does not report it.
+    synchronous_missing: str = ""
+    synchronous_successor: str = ""
+    # Reported only by a member of a site. See docs/concepts/sites.md.
+    site_name: str = ""
+    site_role: str = ""
+    site_primary: str = ""
+    site_epoch: int = 0
+    site_promoting: bool = False
+    site_forced: bool = False
+    site_has_data: bool = False
+    site_dataset_dropped: bool = False
+    site_link: str = ""
+    site_lag_ms: int = -1
+    site_complete_until_ms: int = 0
+    site_standbys: str = ""
+    site_problem: str = ""
+    site_problem_message: str = ""
+
+    @property
+    def is_serving(self) -> bool:
+        return self.phase is Phase.ASSIGNED and self.role is Role.MASTER and self.slots > 0
+
+    @property
+    def is_blocked(self) -> bool:
+        return self.synchronous_state == "blocked"
+
+    @property
+    def roster_ids(self) -> tuple[str, ...]:
+        return tuple(filter(None, self.synchronous_members.split(",")))
+
+    @property
+    def missing_ids(self) -> tuple[str, ...]:
+        return tuple(filter(None, self.synchronous_missing.split(",")))
+
+    @property
+    def voter_ids(self) -> tuple[str, ...]:
+        return tuple(self.voters.split(",")) if self.voters else ()
+
+    @property
+    def slots_at_boot(self) -> int:
+        """The number of slots in nodes.conf while the server awaits its role, and 0 afterwards."""
+        return 0 if self.phase is Phase.ASSIGNED else self.boot_slots
