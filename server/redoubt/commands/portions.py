@@ -4,12 +4,13 @@ Otherwise each element would be in memory three times: as an argument, in the va
 stream. Here, the arguments of one portion are freed before the next portion runs. No other command runs in
 between, and the portions are propagated as one transaction.
 
-The handlers of `redoubt.dispatch.request_memory.PORTIONED` call this module.
+The handlers of `redoubt.dispatch.request_memory.PORTIONED` call `run_in_portions`. Long removals only
+reclaim memory between their portions.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from redoubt.dispatch.request_memory import PACKED_BYTES_MAX, PORTION_ARGUMENTS, unit_bytes
@@ -56,6 +57,22 @@ def run_in_portions(
         ctx.elements = elements
         ctx.rewrite()
     return total
+
+
+def reclaim_gaps(ctx: Session) -> None:
+    """Make room for the next portion of a change. This is safe between `begin_change` and `end_change`.
+
+    Even a removal takes memory at first, because each bucket that shrinks moves to a new block.
+    """
+    ctx.state.memory.fits_growth(_STORED_BYTES_MAX)
+
+
+def portions_of(ctx: Session, names: list[bytes]) -> Iterator[list[bytes]]:
+    """Yield the names in portions, and reclaim gaps in between."""
+    for first in range(0, len(names), PORTION_ARGUMENTS):
+        if first:
+            reclaim_gaps(ctx)
+        yield names[first : first + PORTION_ARGUMENTS]
 
 
 def _propagate(ctx: Session, portion: list[bytes]) -> None:

@@ -35,7 +35,9 @@ ARGUMENT_WORK_BYTES: Final = 48
 # The margins of the limit cover the working memory of a command with fewer arguments.
 MANY_ARGUMENTS: Final = 4096
 # With many arguments, these commands free about as much as they store (`redoubt.commands.portions`).
-PORTIONED: Final = frozenset(("geoadd", "hmset", "hset", "hsetex", "sadd", "zadd"))
+PORTIONED: Final = frozenset(
+    ("geoadd", "hmset", "hset", "hsetex", "mset", "msetex", "msetnx", "sadd", "zadd")
+)
 # The most by which two copies of a short name exceed the freed arguments, per argument.
 INDEXED_EXCESS_BYTES: Final = 28
 # A portion holds whole elements of one, two or three arguments.
@@ -64,8 +66,10 @@ def make_room_for_request(ctx: Session) -> None:
 def allows_portions(ctx: Session) -> bool:
     """Return whether a write with many arguments can run in portions without any client noticing."""
     state = ctx.state
-    is_shown_whole = len(state.monitors) > 0 or state.config.slowlog_entry_max_argc > PORTION_ARGUMENTS
-    return state.memory.limit_bytes > 0 and not is_shown_whole and not state.event_classes & _REPEATED_EVENTS
+    if len(state.monitors) > 0 or state.hot_keys is not None:  # These read the arguments afterwards.
+        return False
+    is_logged_whole = state.config.slowlog_entry_max_argc > PORTION_ARGUMENTS
+    return state.memory.limit_bytes > 0 and not is_logged_whole and not state.event_classes & _REPEATED_EVENTS
 
 
 def unit_bytes(ctx: Session, row: Row, argv: list[bytes]) -> int:

@@ -5,6 +5,7 @@ import pytest
 from redoubt.dispatch.request_memory import MANY_ARGUMENTS
 from redoubt.resp.replies import ErrorReply
 from tests.redoubt.harness import Harness
+from tests.redoubt.maintenance.test_governor import LEVELS, server
 from tests.redoubt.replication.network import digests, pair
 from tests.redoubt.traced_memory import peak_of
 
@@ -27,6 +28,9 @@ def command(head, element, tail="", count=COUNT):
         ("GEOADD k NX", "{value} {value} {name}", ""),
         ("GEOADD k", "{value} {value} {name}", "0 90 pole"),
         ("SADD k", "{name}", ""),
+        ("MSET", "{name} {value}", ""),
+        ("MSETNX", "{name} {value}", ""),
+        (f"MSETEX {COUNT}", "{name} {value}", "NX EXAT 4000000000"),
         ("SADD text", "{name}", ""),
         ("HMSET k", "{name} {value}", ""),
         (f"HSETEX k FNX FIELDS {COUNT}", "{name} {value}", "EXAT 4000000000"),
@@ -63,3 +67,32 @@ def test_the_arguments_make_room_for_the_value():
 
     whole, portioned = (peak_of(run, Harness(*words).connect()) for words in ((), LIMITED))
     assert portioned < 0.75 * whole
+
+
+@pytest.mark.parametrize(
+    ("head", "element", "removal"),
+    [
+        ("HSET k", "{name} 1", "HDEL k"),
+        ("SADD k", "{name}", "SREM k"),
+        ("ZADD k", "1 {name}", "ZREM k"),
+        ("ZADD k", "1 {name}", "ZREMRANGEBYRANK k 1 -1"),
+        ("MSET", "{name} 1", "DEL"),
+    ],
+)
+def test_a_long_removal_reclaims_gaps_while_it_runs(head, element, removal):
+    _, process, client = server()
+    count, is_range = COUNT + 100, "RANGE" in removal
+    added = command(head, element, count=count)
+    client.ask(*added)
+    process.gaps = LEVELS.writes
+    removed = client.session.execute(command(removal, "" if is_range else "{name}", count=count))
+    assert removed == count - 9 - is_range and process.gaps == 0
+
+
+def test_a_long_result_of_sort_reaches_the_replica():
+    network, master, replica = pair()
+    client = master.connect()
+    client.ask(*command("RPUSH k", "{name}"))
+    assert client.ask("SORT", "k", "ALPHA", "GET", "#", "GET", "#", "STORE", "k") == 2 * COUNT
+    network.run(100)
+    assert digests(master) == digests(replica)

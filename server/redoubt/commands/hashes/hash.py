@@ -28,7 +28,7 @@ from redoubt.command_table.declare import (
 from redoubt.commands.arguments import NOT_A_FLOAT, integer
 from redoubt.commands.hash_replicas import admit_hsetex
 from redoubt.commands.lookup import WRONG_TYPE
-from redoubt.commands.portions import run_in_portions
+from redoubt.commands.portions import portions_of, run_in_portions
 from redoubt.commands.strings.counter import NOT_FINITE, WOULD_OVERFLOW
 from redoubt.data.algorithms import decimal_sum, long_double
 from redoubt.data.algorithms.long_double import LongDouble
@@ -182,7 +182,10 @@ def remove_fields(ctx: Session, key: bytes, found: Hash, fields: list[bytes]) ->
         fields = [field for field in dict.fromkeys(fields) if found.has(field)]
     next_ms = found.next_due_ms()
     size_before = ctx.db.begin_change(key, found)
-    removed = found.remove_all(fields)
+    if len(fields) < MANY_ARGUMENTS:
+        removed = found.remove_all(fields)
+    else:
+        removed = sum([found.remove_all(portion) for portion in portions_of(ctx, fields)])
     if not removed:
         ctx.db.end_quietly(found, size_before, False)
         return 0

@@ -17,8 +17,10 @@ from redoubt.commands.hash_replicas import admit_field_ttls
 from redoubt.commands.hashes.hash import notify_fields, remove_fields, writable_hash
 from redoubt.commands.hashes.hash_field_options import field_due_ms, parse_expire_options, parse_fields
 from redoubt.commands.hashes.hash_reading import readable_hash
+from redoubt.commands.portions import portions_of
 from redoubt.data.keyspace.field_expiry_index import update_field_expiry
 from redoubt.data.types.hash import Hash
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS
 from redoubt.resp.doubles import integer_text
 from redoubt.resp.replies import Reply
 
@@ -67,7 +69,11 @@ def set_field_expiry(ctx: Session, key: bytes, found: Hash, fields: list[bytes],
     next_ms = found.next_due_ms()
     size_before = ctx.db.begin_change(key, found)
     # A stored 0 would mean "no expiry". A time of 0 reaches this point only from a master.
-    found.set_all_due(fields, max(due_ms, 1))
+    if len(fields) < MANY_ARGUMENTS:
+        found.set_all_due(fields, max(due_ms, 1))
+    else:
+        for portion in portions_of(ctx, fields):
+            found.set_all_due(portion, max(due_ms, 1))
     ctx.db.end_change(found, size_before)
     update_field_expiry(ctx.db, key, found, next_ms)
     notify_fields(ctx, b"hexpire", key, fields)
@@ -89,7 +95,11 @@ def persist_fields(ctx: Session, key: bytes, found: Hash, fields: list[bytes]) -
     """Clear the TTLs of distinct fields, send the keyspace event, and propagate the effect."""
     next_ms = found.next_due_ms()
     size_before = ctx.db.begin_change(key, found)
-    found.persist_all(fields)
+    if len(fields) < MANY_ARGUMENTS:
+        found.persist_all(fields)
+    else:
+        for portion in portions_of(ctx, fields):
+            found.persist_all(portion)
     ctx.db.end_change(found, size_before)
     update_field_expiry(ctx.db, key, found, next_ms)
     notify_fields(ctx, b"hpersist", key, fields)

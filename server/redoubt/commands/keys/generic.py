@@ -28,8 +28,10 @@ from redoubt.command_table.declare import (
 from redoubt.command_table.tips import SUM_OF_SHARDS
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.lookup import NO_SUCH_KEY, database_number, database_of, read, read_no_touch
+from redoubt.commands.portions import reclaim_gaps
 from redoubt.data.keyspace.field_expiry_index import index_field_expiry
 from redoubt.data.types.value import copy_of, size_of, type_name
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS
 from redoubt.resp.replies import OK, CommandError, ErrorReply, Reply, SimpleString
 
 if TYPE_CHECKING:
@@ -80,6 +82,8 @@ def _delete(ctx: Session, argv: list[bytes], is_lazy: bool = False) -> Reply:
         if db.live_bucket(key, ctx.now_ms) is not None and db.delete(key, is_lazy):
             ctx.notify(EVENT_GENERIC, b"del", key)
             deleted += 1
+            if deleted % MANY_ARGUMENTS == 0:
+                reclaim_gaps(ctx)
     if deleted:
         ctx.elements = deleted
     return deleted

@@ -36,7 +36,13 @@ from redoubt.command_table.declare import (
 from redoubt.command_table.gates import GATE_ACL
 from redoubt.commands.arguments import Arguments, is_zero, loose_number
 from redoubt.commands.lookup import WRONG_TYPE, read
-from redoubt.commands.reply_size import ELEMENT_BYTES, REPLY_BYTES_UNCHECKED, CheckedReply, check_reply_size
+from redoubt.commands.reply_size import (
+    ELEMENT_BYTES,
+    REPLY_BYTES_UNCHECKED,
+    CheckedReply,
+    check_reply_size,
+    require_reply,
+)
 from redoubt.data.encodings.integers import parse_integer
 from redoubt.data.key_slot import key_slot, pattern_slot
 from redoubt.data.types.element_table import ELEMENTS_AT_ONCE
@@ -67,6 +73,8 @@ _OPTION_ARGUMENTS: Final = {b"LIMIT": 2, b"GET": 1, b"BY": 1}
 _END_OF_WEIGHT: Final = b"\0\0"
 _ESCAPED_ZERO: Final = b"\0\1"
 _POSITION_BYTES: Final = 5
+# One portion as objects, as entries and in the result.
+_PORTION_WORK_BYTES: Final = 8 * UNCHECKED_BYTES
 
 
 def sort_keys(argv: list[bytes]) -> list[bytes] | None:
@@ -165,7 +173,7 @@ class Sorting:
         self._past = self._total if options.limit < 0 else min(self._first + options.limit, self._total)
         self._has_text_weights = options.by is not None and options.is_alphabetic and not options.is_unsorted
         self._has_invalid_weight = False
-        self._entries = ScoredResult(is_sole_owner=True)
+        self._entries = ScoredResult(is_sole_owner=self._has_text_weights or not isinstance(found, SortedSet))
         # A list or a sorted set that is read in its own order.
         self._unsorted: Structure | None = None
         # A single portion without weights needs no entries.
@@ -182,6 +190,11 @@ class Sorting:
     def is_short(self) -> bool:
         """Return whether one portion holds all elements."""
         return self._total <= self._step
+
+    def require_portion(self, ctx: Session) -> None:
+        """Reclaim the memory of earlier portions if necessary. The allocator's guard counts it as used."""
+        if not self.is_short():
+            require_reply(ctx, _PORTION_WORK_BYTES)
 
     def take(self) -> list[bytes]:
         """Return the next elements, or an empty list at the end."""
@@ -212,11 +225,12 @@ class Sorting:
             self._entries.extend(
                 [self._entry(ctx, element, done + at) for at, element in enumerate(elements)]
             )
-            if self._entries.count > 2 * self._past:
+            if self._entries.count > self._past + self._step:
                 self._entries.limit(self._past, not is_descending)
             if not elements:  # A listpack that was loaded without deep validation can have a wrong count.
                 break
             done += len(elements)
+            self.require_portion(ctx)
         if self._has_invalid_weight:  # Fail only after looking up all keys, as Redis does.
             raise CommandError(_NOT_NUMBERS)
         self._entries.limit(self._past, not is_descending)
@@ -323,6 +337,7 @@ def _reply(ctx: Session, key: bytes, options: SortOptions) -> Reply:
         return sorting.take()
     reply = CheckedReply(ctx, len(options.gets) > 0)
     while elements := sorting.take():
+        sorting.require_portion(ctx)
         for element in elements:
             if not options.gets:
                 reply.add_text(element)
@@ -337,6 +352,7 @@ def _sorted_list(ctx: Session, key: bytes, options: SortOptions) -> TextList:
     created = TextList()
     size, size_max = 0, REPLY_BYTES_UNCHECKED
     while elements := sorting.take():
+        sorting.require_portion(ctx)
         texts: list[bytes] = [] if options.gets else elements
         for element in elements if options.gets else []:
             for pattern in options.gets:
@@ -358,15 +374,30 @@ def _store(ctx: Session, key: bytes, created: TextList, is_reproducible: bool) -
             ctx.notify(EVENT_GENERIC, b"del", key)
         return 0
     exists = ctx.db.lookup(key, ctx.now_ms) is not None
-    commands: list[list[bytes]] = []
-    if not is_reproducible or created.size_bytes() <= UNCHECKED_BYTES:
-        commands = [[b"DEL", key]] if exists else []
-        commands.append([b"RPUSH", key, *created.slice(0, count)])
+    is_short = created.size_bytes() <= UNCHECKED_BYTES
+    if is_short or not is_reproducible:
         ctx.require_growth(created.size_bytes())  # for the replication stream
     ctx.begin_writing()
     ctx.overwrite(key, created)
     ctx.elements = count
-    if commands:
-        ctx.rewrite(*commands)
+    if is_short:
+        push = [b"RPUSH", key, *created.slice(0, count)]
+        ctx.rewrite(*([[b"DEL", key], push] if exists else [push]))
+    elif not is_reproducible:
+        _propagate_list(ctx, key, created, exists)
     ctx.notify(EVENT_LIST, b"sortstore", key)
     return count
+
+
+def _propagate_list(ctx: Session, key: bytes, created: TextList, replaces: bool) -> None:
+    """Propagate a long result in portions, so that its elements never all exist as objects."""
+    ctx.rewrite()
+    replication, count, step = ctx.state.replication, created.count(), _portion_length(created)
+    if ctx.is_unpropagated or not replication.is_feeding:
+        return
+    replication.begin_unit()
+    if replaces:
+        replication.feed(ctx.database, [b"DEL", key])
+    for first in range(0, count, step):
+        replication.feed(ctx.database, [b"RPUSH", key, *created.slice(first, min(first + step, count))])
+    replication.end_unit()

@@ -28,7 +28,7 @@ from redoubt.command_table.tips import ANY_ORDER, NONDETERMINISTIC
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments
 from redoubt.commands.keys.iteration import parse_cursor, parse_scan_options
 from redoubt.commands.lookup import WRONG_TYPE, read
-from redoubt.commands.portions import run_in_portions
+from redoubt.commands.portions import portions_of, run_in_portions
 from redoubt.commands.reply_size import (
     OBJECT_BYTES,
     CheckedReply,
@@ -95,7 +95,10 @@ def remove_members(
 ) -> int:
     """Remove members, and delete the key if the set becomes empty. Return the number removed."""
     size_before = ctx.db.begin_change(key, found)
-    removed = found.remove_all(members)
+    if len(members) < MANY_ARGUMENTS:
+        removed = found.remove_all(members)
+    else:
+        removed = sum([found.remove_all(portion) for portion in portions_of(ctx, members)])
     if not removed:
         ctx.db.end_quietly(found, size_before, False)
         return 0

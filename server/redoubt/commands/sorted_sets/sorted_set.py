@@ -33,7 +33,7 @@ from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, is_keyword, number, upper
 from redoubt.commands.keys.iteration import parse_cursor, parse_scan_options
 from redoubt.commands.lookup import WRONG_TYPE, read
-from redoubt.commands.portions import run_in_portions
+from redoubt.commands.portions import reclaim_gaps, run_in_portions
 from redoubt.commands.reply_size import (
     CheckedReply,
     check_random_count,
@@ -102,6 +102,10 @@ def remove_ranks(ctx: Session, key: bytes, found: SortedSet, first: int, past: i
         ctx.notify(EVENT_GENERIC, b"del", key)
         return
     size_before = ctx.db.begin_change(key, found)
+    while past - first > MANY_ARGUMENTS:
+        found.remove_ranks(past - MANY_ARGUMENTS, past)
+        past -= MANY_ARGUMENTS
+        reclaim_gaps(ctx)
     found.remove_ranks(first, past)
     ctx.db.end_change(found, size_before)
     ctx.notify(EVENT_SORTED_SET, event, key)
@@ -289,6 +293,8 @@ def zrem(ctx: Session, argv: list[bytes]) -> Reply:
     for index in range(2, len(argv)):
         if found.remove(argv[index]):
             removed += 1
+            if removed % MANY_ARGUMENTS == 0:
+                reclaim_gaps(ctx)
     if not removed:
         ctx.db.end_quietly(found, size_before, False)
         return 0

@@ -32,6 +32,7 @@ from redoubt.command_table.declare import (
 )
 from redoubt.commands.arguments import integer_between
 from redoubt.commands.lookup import INT_MAX, WRONG_TYPE, read, read_text, writable_text
+from redoubt.commands.portions import run_in_portions
 from redoubt.commands.reply_size import CheckedReply
 from redoubt.commands.strings.string_digest import comparison_holds
 from redoubt.commands.strings.string_options import (
@@ -56,7 +57,7 @@ from redoubt.data.keyspace.long_strings import make_immutable
 from redoubt.data.native.buckets.prefetch import KEYS_MAX, PREFETCH_MIN_TABLE_KEYS, prefetch_keys
 from redoubt.data.types.string import text_length
 from redoubt.data.types.value import GrowableText, StoredText, Structure, text_bytes
-from redoubt.dispatch.request_memory import MANY_ARGUMENTS, make_room_for_propagation
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS, allows_portions, make_room_for_propagation
 from redoubt.hooks.memory import UNGUARDED
 from redoubt.resp.replies import OK, CommandError, Reply
 
@@ -309,7 +310,10 @@ def mget(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def mset(ctx: Session, argv: list[bytes]) -> Reply:
     _require_pairs(argv, b"mset")
-    _set_pairs(ctx, argv)
+    if len(argv) >= MANY_ARGUMENTS and allows_portions(ctx):
+        run_in_portions(ctx, _set_as_mset, argv, 1, len(argv))
+    else:
+        _set_pairs(ctx, argv)
     return OK
 
 
@@ -328,6 +332,13 @@ def msetnx(ctx: Session, argv: list[bytes]) -> Reply:
     for index in range(1, len(argv), 2):
         if ctx.db.touch(argv[index], ctx.now_ms):
             return 0
+    if len(argv) >= MANY_ARGUMENTS and allows_portions(ctx):
+        run_in_portions(ctx, _set_as_mset, argv, 1, len(argv))
+        return 1
+    return _set_as_mset(ctx, argv)
+
+
+def _set_as_mset(ctx: Session, argv: list[bytes]) -> Reply:
     _set_pairs(ctx, argv)
     if ctx.state.replication.is_feeding:
         ctx.rewrite([b"MSET", *argv[1:]])
@@ -357,7 +368,24 @@ def msetex(ctx: Session, argv: list[bytes]) -> Reply:
         for index in range(2, past, 2):
             if ctx.db.touch(argv[index], ctx.now_ms) == bool(options.given & NX):
                 return 0
-    ctx.elements = count
+    if len(argv) >= MANY_ARGUMENTS and allows_portions(ctx):
+        _set_with_ttl_in_portions(ctx, argv, past, due_ms, keeps_ttl)
+        return 1
+    return _set_with_ttl(ctx, argv, past, due_ms, keeps_ttl)
+
+
+def _set_with_ttl_in_portions(
+    ctx: Session, argv: list[bytes], past: int, due_ms: int, keeps_ttl: bool
+) -> None:
+    def set_portion(ctx: Session, portion: list[bytes]) -> Reply:
+        return _set_with_ttl(ctx, portion, len(portion) - (len(argv) - past), due_ms, keeps_ttl)
+
+    run_in_portions(ctx, set_portion, argv, 2, past)
+
+
+def _set_with_ttl(ctx: Session, argv: list[bytes], past: int, due_ms: int, keeps_ttl: bool) -> Reply:
+    """Store and propagate the pairs of an MSETEX, which end before index `past`."""
+    ctx.elements = (past - 2) // 2
     for index in range(2, past, 2):
         key = argv[index]
         if due_ms:

@@ -121,7 +121,7 @@ def test_a_large_result_is_propagated_as_the_command_unless_it_depends_on_patter
     recorded = filled()
     recorded.client.ask("RPUSH", "l", b"x" * 300_000)
     assert recorded.propagates("SORT l ALPHA STORE old") == ["SORT l ALPHA STORE old"]
-    assert recorded.propagates("SORT l BY w* STORE d") == [f"RPUSH d {'x' * 300_000} 3 2 1"]
+    assert recorded.propagates("SORT l BY w* STORE d") == [f"RPUSH d {'x' * 300_000} 3 2", "RPUSH d 1"]
 
 
 @pytest.mark.parametrize(("order", "expected"), [("ASC", b"2 3 1"), ("DESC", b"3 1 2")])
