@@ -4,7 +4,7 @@ The machine has no network, sees some directories of the host read-only, and has
 programs come from `debian.py`, so neither root nor KVM is necessary. `pods/cgroup_v2.py` calls this module.
 
 User-mode Linux runs programs at native speed between their system calls and page faults. If that kernel does
-not boot, for example without ptrace, QEMU emulates every instruction, which is about ten times slower.
+not boot, for example without ptrace, QEMU emulates every instruction, which is much slower.
 
 Sources: qemu-system(1), linux.uml(1), and the kernel's 9p.rst and ramfs-rootfs-initramfs.rst.
 """
