@@ -1,202 +1,191 @@
-"""Compare the hit rate of each eviction policy with redis-server on the same traces.
+"""Compare the misses of each eviction policy with Redis 8.8 and Valkey 9.1, in the Pod profile.
 
-    python -m bench.hit_rates [--scale 1.0] [--only compiled] [--policies allkeys-lru,...] [--write FILE]
+    python -m bench.hit_rates [--traces DIRECTORY] [--policies allkeys-lru,...] [--keys-max N] [--write FILE]
 
-A trace sends GET for each key, and SET after a miss. Keys have different sizes in Redoubt and Redis, so equal
-maxmemory values would compare memory layouts instead of policies. Each server is therefore filled to the same
-number of keys, and its usage becomes its maxmemory. The limit is corrected during the warm-up, because hash
-tables resize. The final number of keys is printed with each hit rate.
-
-The first fifth of each trace is the warm-up. For the volatile policies, all keys have random TTLs that are
-too long to expire. All seeds are fixed.
+The three servers of a row receive the same reads at the same time. Keys have different sizes in each server,
+so most rows adjust maxmemory until every server holds the same number of keys. The last rows keep the
+maxmemory of a Pod instead. The first quarter of a trace is the warm-up. Under the volatile policies, keys
+have TTLs that are too long to expire. The exit code is 1 if a row misses the goal.
 """
 
 from __future__ import annotations
 
 import argparse
-import socket
 import sys
 import time
-from itertools import accumulate
-from random import Random
-from typing import BinaryIO, Final
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+from statistics import median
+from typing import Final
+from zlib import crc32
 
-from bench.support.report import BUILDS_HELP, MEASURED_WITH, add_renamed, describe_run, machine, run, table_of
-from bench.support.servers import Server, commands
-from bench.support.workloads import encoded
+from bench.support.cache_client import MIB, CacheClient, cache_profile, paced, running_cache
+from bench.support.cache_traces import REAL_TRACES, UNIQUE, Layout, layout_of, real_trace, synthetic_trace
+from bench.support.report import (
+    MEASURED_WITH,
+    WRITE_HELP,
+    add_renamed,
+    describe_run,
+    machine,
+    publish,
+    table_of,
+)
+from bench.support.servers import BUILDS
+from testbed.reference_servers import reference_program
 
 TITLE: Final = "Eviction hit rates"
-KEYS: Final = 50_000
-CAPACITY: Final = 10_000
-ACCESSES: Final = 150_000
-VALUE: Final = b"x" * 100
-# Reads per pipeline. The misses are stored after each pipeline.
-PIPELINE: Final = 50
-POLICIES: Final = (
-    "allkeys-lru", "allkeys-lfu", "allkeys-random", "volatile-lru", "volatile-lfu", "volatile-random",
-    "volatile-ttl",
-)  # fmt: skip
-TRACES: Final = ("Zipf 0.8", "Zipf 1.0", "Zipf 1.2", "Zipf 1.0 with scans", "Zipf 1.0, drifting")
-GOAL_POINTS: Final = 1.0
+REFERENCES: Final = ("redis-8.8", "valkey-9")
+EXCESS_MAX: Final = 0.02
+WARM_UP: Final = 0.25
+ADJUSTMENTS: Final = 100
+SMALL_POD_BYTES: Final = 128 * MIB
+LARGE_POD_BYTES: Final = 1024 * MIB
 
 
-def zipf(exponent: float, count: int, random: Random) -> list[int]:
-    """Draw ranks from 0 with a probability of 1 / (rank + 1) ** exponent."""
-    sums = list(accumulate(1 / (rank + 1) ** exponent for rank in range(KEYS)))
-    return random.choices(range(KEYS), cum_weights=sums, k=count)
+@dataclass(frozen=True, slots=True)
+class Row:
+    """One comparison."""
+
+    policy: str
+    trace: str
+    layout: str
+    keys: int
+    # Further keys without a TTL, which nobody reads.
+    permanent_keys: int = 0
+    # If set, every server keeps the maxmemory of this Pod, and `keys` only scales the trace.
+    pod_bytes: int = 0
+
+    @property
+    def value_bytes(self) -> int:
+        """Few keys have larger values, or client buffers would decide how many keys fit."""
+        return 100 if self.keys >= 100_000 else 2000
+
+    def shape(self, name: bytes) -> tuple[int, int]:
+        if name.endswith(b"permanent"):
+            return 10, 0
+        return self.value_bytes, 3_600_000 + crc32(name) % 20_000 if self.policy.startswith("volatile") else 0
+
+    def title(self) -> str:
+        size = f"{self.keys:,}" + (f" of {self.keys + self.permanent_keys:,}" if self.permanent_keys else "")
+        if self.pod_bytes:
+            size = f"{self.pod_bytes // MIB}Mi Pod, {self.value_bytes:,} B values"
+        return f"| `{self.policy}` | {self.trace} | {self.layout} | {size}"
 
 
-def trace(name: str, count: int) -> list[int]:
-    """Return the sequence of key numbers to read."""
-    random = Random(42)
-    ranks = zipf(float(name[5:8]), count, random)
-    if name.endswith("with scans"):
-        # A tenth of the reads are scans over keys that are never read again.
-        next_key = KEYS
-        for first in range(0, count - 1000, 10_000):
-            for place in range(first, first + 1000):
-                ranks[place] = next_key
-                next_key += 1
-    if name.endswith("drifting"):
-        # The popular keys drift across half of the keyspace.
-        return [(rank + place * (KEYS // 2) // count) % KEYS for place, rank in enumerate(ranks)]
-    order = list(range(2 * KEYS + count))
-    random.shuffle(order)
-    return [order[rank] for rank in ranks]
-
-
-class Cache:
-    """A connection to a server that is used as a cache."""
-
-    def __init__(self, server: Server, is_volatile: bool) -> None:
-        self.connection = socket.create_connection(("127.0.0.1", server.port))
-        self.replies: BinaryIO = self.connection.makefile("rb")
-        self.is_volatile = is_volatile
-        self.random = Random(5)
-        self.limit = 0
-        self.empty_bytes = 0  # The server's usage without any keys.
-
-    def ask(self, words: list[list[bytes]]) -> list[bytes | None]:
-        """Run a pipeline."""
-        self.connection.sendall(b"".join(map(encoded, words)))
-        return [self.reply() for _ in words]
-
-    def reply(self) -> bytes | None:
-        """Read one reply, and exit on an error reply."""
-        line = self.replies.readline()
-        if line[:1] != b"$":
-            if line[:1] == b"-" or not line:
-                raise SystemExit(f"the server answered {line!r}")
-            return line[1:-2]
-        length = int(line[1:])
-        return None if length < 0 else self.replies.read(length + 2)[:-2]
-
-    def storing(self, key: bytes) -> list[bytes]:
-        """Return the command that stores a key."""
-        words = [b"SET", key, VALUE]
-        if self.is_volatile:
-            words += [b"PX", b"%d" % (10_000_000 + int(self.random.random() * 90_000_000))]
-        return words
-
-    def counted_bytes(self) -> int:
-        """Return the usage that the server compares with maxmemory."""
-        fields = dict(
-            line.split(b":", 1)
-            for line in (self.ask([[b"INFO", b"memory"]])[0] or b"").split(b"\r\n")
-            if b":" in line
+ROWS: Final = (
+    *(
+        Row(policy, *rest)
+        for policy in ("allkeys-lru", "allkeys-lfu")
+        for rest in (
+            ("web07", "shard", 1000),
+            ("web12", "standalone", 3000),
+            ("web12", "shard", 3000),
+            ("orm-night", "shard", 3000),
+            ("zipf", "databases", 3000),
+            ("zipf", "hot slots", 10_000),
+            ("scans", "cold slots", 10_000),
+            ("drift", "standalone", 10_000),
+            ("zipf", "shard", 100_000),
+            ("zipf", "shard", 1_000_000),
         )
-        return int(fields[b"used_memory"]) - int(fields[b"mem_not_counted_for_evict"])
-
-    def hits(self, keys: list[int]) -> int:
-        """Replay a trace, and return the number of hits."""
-        hits = 0
-        for first in range(0, len(keys), PIPELINE):
-            names = [b"key:%08d" % number for number in keys[first : first + PIPELINE]]
-            found = self.ask([[b"GET", name] for name in names])
-            missed = dict.fromkeys(name for name, value in zip(names, found, strict=True) if value is None)
-            hits += sum(value is not None for value in found)
-            if missed:
-                self.ask([self.storing(name) for name in missed])
-        return hits
-
-    def fit(self, capacity: int) -> None:
-        """Correct maxmemory so that a full cache holds `capacity` keys."""
-        time.sleep(0.3)
-        fields = self.ask([[b"INFO", b"stats"]])[0] or b""
-        held = int(self.ask([[b"DBSIZE"]])[0] or b"0")
-        if b"evicted_keys:0\r\n" in fields:
-            return
-        # Scale only the part that grows with the keys.
-        self.limit += (self.limit - self.empty_bytes) * (capacity - held) // held
-        self.ask([[b"CONFIG", b"SET", b"maxmemory", b"%d" % self.limit]])
-
-    def set_up(self, policy: str, capacity: int) -> None:
-        """Fill the server with `capacity` unused keys, and set maxmemory to the resulting usage."""
-        self.ask(
-            [[b"CONFIG", b"SET", b"maxmemory", b"0", b"maxmemory-policy", policy.encode()], [b"FLUSHALL"]]
-        )
-        self.ask([[b"CONFIG", b"RESETSTAT"]])
-        time.sleep(0.3)
-        self.empty_bytes = self.counted_bytes()
-        for first in range(0, capacity, PIPELINE):
-            self.ask([self.storing(b"old:%08d" % number) for number in range(first, first + PIPELINE)])
-        time.sleep(0.3)  # The server updates its usage on each tick.
-        self.limit = self.counted_bytes()
-        self.ask([[b"CONFIG", b"SET", b"maxmemory", b"%d" % self.limit]])
+    ),
+    *(Row(f"volatile-{rank}", "web12", "shard", 3000) for rank in ("lru", "lfu", "lrm", "ttl", "random")),
+    *(Row(f"volatile-{rank}", "web07", "standalone", 1000, 99_000) for rank in ("lru", "lfu", "ttl")),
+    *(Row(f"allkeys-{rank}", "zipf", "hot slots", 3000) for rank in ("lrm", "random")),
+    Row("allkeys-lru", "zipf", "shard", 400_000, pod_bytes=SMALL_POD_BYTES),
+    Row("allkeys-lru", "zipf", "shard", 25_000, pod_bytes=SMALL_POD_BYTES),
+)
 
 
-def measure(server: Server, policy: str, keys: list[int], capacity: int) -> tuple[float, int]:
-    """Replay a trace. Return the hit rate in percent and the final number of keys."""
-    cache = Cache(server, policy.startswith("volatile"))
-    try:
-        cache.set_up(policy, capacity)
-        warming = len(keys) // 5
-        for part in range(3):
-            cache.hits(keys[part * warming // 3 : (part + 1) * warming // 3])
-            cache.fit(capacity)
-        hits = cache.hits(keys[warming:])
-        return 100 * hits / (len(keys) - warming), int(cache.ask([[b"DBSIZE"]])[0] or b"0")
-    finally:
-        cache.connection.close()
+class Side:
+    """One server of a row."""
+
+    def __init__(self, client: CacheClient, row: Row) -> None:
+        self.client = client
+        self.row = row
+        self.misses = 0
+        self.key_counts: list[int] = []
+        self._limit_bytes = 0
+
+    def fill(self, layout: Layout) -> None:
+        """Store as many unused keys as the cache should hold, and make their size the limit."""
+        for count, suffix in ((self.row.permanent_keys, b"permanent"), (self.row.keys, b"")):
+            for first in range(2 * UNIQUE, 2 * UNIQUE + count, 100):
+                keys = map(layout, range(first, first + 100))
+                self.client.store([(database, name + suffix) for database, name in keys])
+        time.sleep(0.3)  # A server measures its tables on each tick.
+        if not self.row.pod_bytes:
+            self._limit_bytes = self.client.counted_bytes()
+            self.client.configure("maxmemory", self._limit_bytes)
+
+    def adjust(self) -> None:
+        """Correct maxmemory by the keys that are missing or in excess."""
+        held = self.client.key_count() - self.row.permanent_keys
+        self.key_counts.append(held)
+        if not self.row.pod_bytes:
+            self._limit_bytes += (self.row.keys - held) * self.row.value_bytes // 2
+            self.client.configure("maxmemory", self._limit_bytes)
 
 
-def table(options: argparse.Namespace) -> str:
-    """Replay all traces, and return the results as Markdown."""
-    servers = {name: Server(name, line, False) for name, line in commands(options.only.split(",")).items()}
-    count = int(ACCESSES * options.share)
-    rows = {
-        (policy, name): f"| {policy}" + ("" if name == "compiled" else f", {name}")
-        for policy in options.policies.split(",")
-        for name in servers
-    }
-    reference, *ours = servers
-    try:
-        for policy in options.policies.split(","):
-            for name in TRACES:
-                keys = trace(name, count)
-                found = {each: measure(server, policy, keys, CAPACITY) for each, server in servers.items()}
-                held = ", ".join(
-                    f"{each} {rate:.1f} % ({keys:,} keys)" for each, (rate, keys) in found.items()
-                )
-                print(f"{policy}, {name}: {held}", file=sys.stderr, flush=True)
-                for each in ours:
-                    rows[policy, each] += " | " + cell(found[each][0], found[reference][0])
-    finally:
-        for server in servers.values():
-            server.clean()
-    head = "| Policy | " + " | ".join(TRACES) + " |"
-    lines = table_of(head, [f"{row} |" for (_, each), row in rows.items() if each in ours])
-    return "\n".join([*lines, "", f"{MEASURED_WITH} {describe_run(machine())}."])
+def replay(row: Row, programs: list[str], options: argparse.Namespace) -> list[float]:
+    """Return the miss ratio of each server."""
+    count = int(max(150_000, 5 * row.keys, min(12 * row.keys, 800_000)) * options.share)
+    if row.trace in REAL_TRACES:
+        trace = real_trace(options.traces, row.trace, count)
+    else:
+        trace = synthetic_trace(row.trace, row.keys, count)
+    layout, is_cluster = layout_of(row.layout, row.keys), row.layout not in ("standalone", "databases")
+    with ExitStack() as stack:
+        sides = []
+        for program in programs:
+            profile = cache_profile(program, row.policy, is_cluster, row.pod_bytes or LARGE_POD_BYTES)
+            sides.append(Side(stack.enter_context(running_cache(profile, row.shape)), row))
+        for side in sides:
+            side.fill(layout)
+        reads = 0
+        for progress, numbers in paced(trace, max(50, row.keys // 1000), options.seconds):
+            keys, is_measured = list(map(layout, numbers)), progress >= WARM_UP
+            reads += len(keys) * is_measured
+            for side in sides:
+                side.misses += side.client.read(keys) * is_measured
+                if progress * ADJUSTMENTS >= len(side.key_counts):
+                    side.adjust()
+    found = [f"{side.misses / reads:.2%} with {median(side.key_counts):,.0f} keys" for side in sides]
+    print(row.title(), *found, sep=" | ", file=sys.stderr, flush=True)
+    return [side.misses / reads for side in sides]
 
 
-def cell(rate: float, reference: float) -> str:
-    """Format a hit rate and its difference from redis-server, in bold if it misses the target."""
-    text = f"{rate:.1f} ({rate - reference:+.1f})"
-    return text if rate - reference >= -GOAL_POINTS else f"**{text}**"
+def compare(row: Row, program: str, options: argparse.Namespace) -> tuple[str, bool]:
+    """Return a line of the table, and whether the row meets the goal."""
+    references = REFERENCES[:1] if row.policy.endswith("lrm") else REFERENCES  # Valkey has no LRM.
+    ratios = replay(row, [program, *map(reference_program, references)], options)
+    excess = ratios[0] / min(ratios[1:]) - 1
+    cells = [*(f"{ratio:.1%}" for ratio in ratios), "n/a"][:3]
+    verdict = f"{excess:+.1%}" if excess <= EXCESS_MAX else f"**{excess:+.1%}**"
+    return " | ".join([row.title(), *cells, verdict]) + " |", excess <= EXCESS_MAX
+
+
+def selected_rows(parser: argparse.ArgumentParser, options: argparse.Namespace) -> list[Row]:
+    rows = [row for row in ROWS if row.keys <= options.keys_max]
+    if options.policies:
+        rows = [row for row in rows if row.policy in options.policies.split(",")]
+    if options.traces is None:
+        print("Replacing the real traces with synthetic ones. Pass --traces to replay them.", file=sys.stderr)
+        rows = [replace(row, trace="zipf") if row.trace in REAL_TRACES else row for row in rows]
+    elif missing := [name for name in REAL_TRACES if not (options.traces / f"{name}.trace.xz").is_file()]:
+        parser.error(f"{options.traces} has no file {missing[0]}.trace.xz")
+    if not rows:
+        parser.error("no row matches --policies and --keys-max")
+    return list(dict.fromkeys(rows))
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description="Compare the hit rates of the eviction policies with Redis.")
+    parser = argparse.ArgumentParser(
+        description="Compare the misses of the eviction policies with Redis and Valkey."
+    )
     renamed = parser.add_argument(
         "--scale",
         dest="share",
@@ -206,9 +195,30 @@ def main() -> None:
         help="Factor for the length of the traces.",
     )
     add_renamed(parser, "--share", renamed)
-    parser.add_argument("--only", default="compiled", help=BUILDS_HELP)
-    parser.add_argument("--policies", default=",".join(POLICIES), help="Comma-separated eviction policies.")
-    run(parser, TITLE, table)
+    parser.add_argument(
+        "--only", default="compiled", help="Comma-separated Redoubt builds or server programs."
+    )
+    parser.add_argument("--policies", default="", help="Comma-separated eviction policies. Default: all.")
+    parser.add_argument(
+        "--traces", type=Path, help="Directory with web07, web12 and orm-night as .trace.xz files."
+    )
+    parser.add_argument("--keys-max", type=int, default=1_000_000, help="Skip the rows with more keys.")
+    parser.add_argument("--seconds", type=float, default=60, help="Minimum duration of each replay.")
+    parser.add_argument("--parallel", type=int, default=8, help="Number of rows that run at the same time.")
+    parser.add_argument("--write", type=Path, help=WRITE_HELP)
+    options = parser.parse_args()
+    rows = selected_rows(parser, options)
+    lines, is_met = [], True
+    for build in options.only.split(","):
+        with ThreadPoolExecutor(options.parallel) as pool:
+            results = list(
+                pool.map(partial(compare, program=BUILDS.get(build) or build, options=options), rows)
+            )
+        head = "| Policy | Trace | Layout | Keys held | Redoubt | Redis 8.8 | Valkey 9.1 | Difference |"
+        lines += [*table_of(head, [line for line, _ in results]), ""]
+        is_met &= all(is_good for _, is_good in results)
+    publish("\n".join([*lines, f"{MEASURED_WITH} {describe_run(machine())}."]), TITLE, options.write)
+    sys.exit(0 if is_met else 1)
 
 
 if __name__ == "__main__":

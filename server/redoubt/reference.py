@@ -172,6 +172,7 @@ METRIC_SECTIONS: Final = {
     "Audit log": "_audit_",
     "Search": "_search_",
     "Standby sites": "_site_",
+    "Cache sizing": "^redoubt_cache_|_evicted_key_idle_",
     "Keyspace": "_db_|_expired_|_evicted_keys|_keyspace_",
     "Clients": "_clients|_connections_|_reserved_connections|_net_|_pubsub|_tracking_|_script_busy",
     "Throughput and latency": "^redis_commands_|_command_latency|_ops_|_errors_",

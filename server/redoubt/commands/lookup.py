@@ -32,7 +32,7 @@ INT_MAX: Final = (1 << 31) - 1
 
 def read(ctx: Session, key: bytes) -> Value | None:
     """Look up a key for reading, and count the hit or miss."""
-    value = ctx.db.lookup(key, ctx.now_ms)
+    value = ctx.db.read(key, ctx.now_ms)
     if value is None:
         ctx.state.statistics.keyspace_misses += 1
         ctx.notify(EVENT_MISS, b"keymiss", key)
@@ -43,7 +43,7 @@ def read(ctx: Session, key: bytes) -> Value | None:
 
 def read_no_touch(ctx: Session, key: bytes) -> Value | None:
     """Like `read`, but do not update the key's LRU or LFU data."""
-    value = ctx.db.peek(key, ctx.now_ms)
+    value = ctx.db.peek(key, ctx.now_ms, is_read=True)
     if value is None:
         ctx.state.statistics.keyspace_misses += 1
         ctx.notify(EVENT_MISS, b"keymiss", key)
@@ -54,7 +54,7 @@ def read_no_touch(ctx: Session, key: bytes) -> Value | None:
 
 def read_text(ctx: Session, key: bytes) -> Text | None:
     """Look up a string for reading. Raise CommandError for another type."""
-    value = ctx.db.lookup(key, ctx.now_ms)
+    value = ctx.db.read(key, ctx.now_ms)
     if isinstance(value, bytes):  # the most common case and the cheapest check
         ctx.state.statistics.keyspace_hits += 1
         return value

@@ -230,6 +230,7 @@ class Config:
     active_expire_effort: int = 1
     lfu_log_factor: int = 10
     lfu_decay_time: int = 1
+    hit_ratio_window: int = 300
     lua_memory_limit: int = 268_435_456
     huge_pages: bool = True
 

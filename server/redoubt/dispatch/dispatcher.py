@@ -135,9 +135,9 @@ class CommandDispatcher(Dispatcher):
             if bucket is not None and key in bucket.values:
                 buckets.append(bucket)
         times = [bucket.touched_ms for bucket in buckets]
-        keyspace.is_untouched = True
+        keyspace.tracking.policy.is_untouched = True
         reply = self.call(ctx, row, argv)
-        keyspace.is_untouched = False
+        keyspace.tracking.policy.is_untouched = False
         for bucket, touched_ms in zip(buckets, times, strict=True):
             bucket.touched_ms = touched_ms
         return reply

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from redoubt.statistics.hit_ratio_curve import HitRatioCurve
+
 if TYPE_CHECKING:
     from redoubt.command_table.declare import Row
     from redoubt.data.keyspace.database import Keyspace
@@ -25,6 +27,7 @@ class MaintenanceHook:
         self.is_importing = False
         # Set while a writable replica expires the data of its own clients.
         self.is_expiring_locally = False
+        self.hit_ratio_curve = HitRatioCurve()
 
     def has_room(self) -> bool:
         """Evict keys if maxmemory is exceeded. Return False if the command must be refused."""

@@ -14,13 +14,14 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.keyspace_events import EVENT_EVICTED
 from redoubt.command_table.gates import GATE_MEMORY, GATES_FROZEN
-from redoubt.data.keyspace.access_hints import clear_lfu_counters
+from redoubt.data.keyspace.access_hints import clear_stamps
 from redoubt.data.keyspace.active_expiry import ActiveExpiry
 from redoubt.data.keyspace.eviction import Evictor
 from redoubt.data.keyspace.memory import release_slice, used_memory
 from redoubt.data.keyspace.slot_tables import continue_absorb
 from redoubt.hooks.dataset import MaintenanceHook
 from redoubt.hooks.memory import UNGUARDED
+from redoubt.maintenance.cache_estimate import CacheEstimate
 from redoubt.maintenance.field_expiry import FIELDS_PER_ACCESS, FieldExpiry
 from redoubt.maintenance.idle_memory import IdleMemory
 from redoubt.maintenance.local_writes import LocalWrites
@@ -67,8 +68,9 @@ class Maintenance(MaintenanceHook):
         self.fields = FieldExpiry(state)
         self.local_writes = LocalWrites(state)
         # Without a running clock, as in simulations, the evictor bounds its work by the number of keys.
-        self.evictor = Evictor(state.keyspaces, state.random, clock_us if clock_us() else None)
+        self.evictor = Evictor(state.keyspaces, clock_us if clock_us() else None)
         self.evictor.on_evicted = self.key_evicted
+        self.estimate = CacheEstimate(state, self.evictor, self.hit_ratio_curve)
         # Client memory at the last call of `make_room`.
         self.client_bytes = 0
         self._skips_checks = False
@@ -145,7 +147,7 @@ class Maintenance(MaintenanceHook):
             self.evictor.note_measured(self.state.client_bytes - self.client_bytes)
         self.client_bytes = self.state.client_bytes
         begun_us = self.state.latency.begin()
-        has_room = self.evictor.make_room(now_ms, is_for_command)
+        has_room = self.evictor.make_room(is_for_command)
         self.state.latency.end(EVICTION_CYCLE, begun_us, self.state.now_ms)
         self.record_excess(not has_room or self.evictor.is_behind, now_ms)
         return has_room
@@ -165,8 +167,10 @@ class Maintenance(MaintenanceHook):
                 before = keyspace.table_bytes()
                 keyspace.measure()
                 self.evictor.note_measured(keyspace.table_bytes() - before)
-            if keyspace.counted_buckets:
-                clear_lfu_counters(keyspace)
+            if keyspace.stamped_buckets:
+                clear_stamps(keyspace)
+        self.evictor.victims.trim()
+        self.estimate.tick(now_ms)
         self.catch_up(now_ms)
 
     def catch_up(self, now_ms: int) -> None:
@@ -240,6 +244,8 @@ class Maintenance(MaintenanceHook):
     def key_evicted(self, database: int, key: bytes) -> None:
         """Count, notify and propagate an eviction."""
         self.state.statistics.evicted_keys += 1
+        if self.evictor.tracking.has_stamps:
+            self.state.statistics.count_evicted_idle(self.evictor.victims.idle_ms)
         if self.evictor.limit_bytes == self.state.memory.dataset_limit_bytes:
             self.state.statistics.limit_evicted_keys += 1
         if self.state.search.is_active:

@@ -25,6 +25,7 @@ from redoubt.persist.replay.markers import (
     site_field,
 )
 from redoubt.persist.replay.transaction import OpenTransaction
+from redoubt.replication.popularity import apply_popularity, is_popularity
 from redoubt.resp.recording import Recording
 from redoubt.resp.replies import ErrorReply, ProtocolError
 from redoubt.state.server import Session
@@ -87,6 +88,7 @@ class Applier:
         session = self.session
         parser = session.parser
         whole_bytes = self._applied_bytes
+        applied: list[bytes] = []
         try:
             argv = self.held or parser.next()
             self.held = None
@@ -98,7 +100,11 @@ class Applier:
                     self.stopped_at = argv
                     break
                 missing = NONE_MISSING if argv[0] in SPECIAL else self._databases.missing(argv)
-                if missing == NONE_MISSING:
+                if is_popularity(argv) and self._transaction is None:
+                    applied += self._take(whole_bytes)
+                    self.skip()
+                    apply_popularity(self.state, argv)
+                elif missing == NONE_MISSING:
                     self._run(argv)
                 else:
                     count = self._databases.count
@@ -110,7 +116,7 @@ class Applier:
                 argv = parser.next()
         except ProtocolError as error:
             self.failure = f"the replication stream is invalid: {error.text.decode('latin-1')!a}"
-        return self._take(whole_bytes)
+        return applied + self._take(whole_bytes) if applied else self._take(whole_bytes)
 
     def can_run_without_room(self) -> bool:
         """Return whether more input could bring a deletion that can run, and is safe to buffer."""
@@ -127,7 +133,7 @@ class Applier:
         return any(_adds_data(command) for command in queued)
 
     def skip(self) -> int:
-        """Discard the command at which `run` has stopped, and return its size."""
+        """Discard the latest command, which is no part of this stream, and return its size."""
         self.stopped_at = None
         return sum([len(chunk) for chunk in self._take(self.session.parser.consumed_bytes())])
 

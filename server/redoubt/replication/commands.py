@@ -41,6 +41,7 @@ from redoubt.replication.coordinator import Replication
 from redoubt.replication.master import WaitForAof
 from redoubt.replication.master_link import SENT_PING, SENT_PSYNC, SENT_REPLCONF, STREAMING, MasterLink
 from redoubt.replication.peer import ONLINE, Peer
+from redoubt.replication.popularity import POPULARITY_CAPABILITY, PopularityWalk
 from redoubt.replication.replica_capacity import note_capacity
 from redoubt.resp.replies import NO_REPLY, OK, CommandError, Reply, SimpleString
 
@@ -383,6 +384,8 @@ def _set_option(ctx: Session, replication: Replication, option: bytes, value: by
         peer.is_redoubt = peer.is_redoubt or value.lower() == b"redoubt"
         peer.reads_newest_format = peer.reads_newest_format or value.lower() == CAPABILITY
         peer.reads_both_forms = peer.reads_both_forms or value.lower() == BOTH_FORMS_CAPABILITY
+        if value.lower() == POPULARITY_CAPABILITY:
+            peer.popularity = PopularityWalk(ctx.state)
     elif option == b"version":
         peer.version = value.decode("latin-1")
     elif option == b"rdb-only":

@@ -57,6 +57,7 @@ class Replication(ReplicationHook):
         self.link: MasterLink | None = None
         # Replies of this and earlier iterations are waiting for the replicas' links.
         self._is_holding = False
+        self._is_popularity_due = False
         for name in GATE_DIRECTIVES:
             state.config.on_change(name, self._follow_config)
 
@@ -119,6 +120,10 @@ class Replication(ReplicationHook):
             self.older_replicas.settle(is_complete=True)
         if self.stream.pending:
             self._pass_on()
+        if self._is_popularity_due:  # Only here is it certain that no link is within a transaction.
+            self._is_popularity_due = False
+            for peer in self.master.peers:
+                peer.send_popularity()
         self.master.budget.throttle.check(is_iteration_over=True)
 
     def _pass_on(self) -> None:
@@ -351,6 +356,7 @@ class Replication(ReplicationHook):
             self.synchronous_master.tick(now_ms)
         if not self.is_replica and not self.failover.is_active():
             self._ping(now_ms)
+            self._is_popularity_due = True
             self._free_idle_backlog(now_ms)
             self.stream.timestamps.expire(now_ms)
             if self.stream.site_fields and not self.state.sites.is_active:

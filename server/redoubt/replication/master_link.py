@@ -29,6 +29,7 @@ from redoubt.persist.replay.origin import origin_after_handshake
 from redoubt.replication.applier import Applier
 from redoubt.replication.diverged import DivergedSave
 from redoubt.replication.out_of_sync import ResyncBackoff, lose_sync
+from redoubt.replication.popularity import POPULARITY_CAPABILITY
 from redoubt.replication.replica_capacity import capacity_words
 from redoubt.replication.sync_receiver import DoesNotFit, SyncReceiver
 from redoubt.resp.replies import encode_command
@@ -292,7 +293,14 @@ class MasterLink(LinkOwner):
             self._request(b"REPLCONF", b"ip-address", ip.encode())
             self._unanswered.append("REPLCONF ip-address")
         # Redis ignores the capabilities that it does not know.
-        capabilities = (b"eof", b"psync2", b"redoubt", CAPABILITY, BOTH_FORMS_CAPABILITY)
+        capabilities = (
+            b"eof",
+            b"psync2",
+            b"redoubt",
+            CAPABILITY,
+            BOTH_FORMS_CAPABILITY,
+            POPULARITY_CAPABILITY,
+        )
         self._request(b"REPLCONF", *[word for one in capabilities for word in (b"capa", one)])
         self._unanswered.append("REPLCONF capa")
         self._request(b"REPLCONF", b"version", VALKEY_RELEASE_READ)

@@ -27,6 +27,7 @@ from redoubt.persist.codec.formats import (
     format_of_valkey,
 )
 from redoubt.replication.backlog import Backlog
+from redoubt.replication.popularity import PopularityWalk
 from redoubt.state.server import CLASS_REPLICA, Session
 
 # The states of a replica, as INFO reports them.
@@ -90,6 +91,7 @@ class Peer:
         self.is_redoubt = False
         self.reads_newest_format = False
         self.reads_both_forms = False  # of a listpack's back length
+        self.popularity: PopularityWalk | None = None
         self.has_announced_port = False
         # An archiver, a follower or a standby master. It cannot take over here, so nothing waits for it.
         self.is_observer = False
@@ -276,6 +278,14 @@ class Peer:
             self.send(data)
         elif not self.wants_snapshot_only or self.state == ONLINE:
             self.queue_bytes += len(data)
+
+    def send_popularity(self) -> None:
+        """Send a batch of access stamps, if the link is between two commands and has room."""
+        is_current = self.is_counted() and not self.queue_bytes and self.horizon < 0
+        if self.popularity is not None and is_current and self.link_bytes() < WINDOW_BYTES // 2:
+            messages = self.popularity.step()
+            if messages:
+                self.send(messages)
 
     def send_queued(self, backlog: Backlog, size_bytes_max: int) -> None:
         """Send the oldest queued bytes to an online replica, as far as the link has room."""

@@ -64,8 +64,7 @@ class SyncReceiver:
             for keyspace in state.keyspaces
         ]
         for keyspace, new in zip(state.keyspaces, self.keyspaces, strict=True):
-            new.access = keyspace.access
-            new.clock_ms = keyspace.clock_ms
+            new.track(keyspace.tracking, is_staging=True)
         # The old databases, if they were dropped early.
         self.garbage: list[Keyspace] = []
         self._has_dropped_old = False

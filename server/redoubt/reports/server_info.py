@@ -21,6 +21,7 @@ from redoubt.config.kinds import format_percentile
 from redoubt.data.native.text.info_text import fixed_point
 from redoubt.hooks.memory import RECLAIMING
 from redoubt.reports import info
+from redoubt.reports.cache import cache_fields
 from redoubt.reports.info import Fields
 from redoubt.reports.memory_limit import limit_fields
 from redoubt.reports.memory_report import MemoryReport, human
@@ -380,5 +381,6 @@ for _name, _section in (
     ("errorstats", errorstats),
     ("latencystats", latencystats),
     ("keyspace", keyspace),
+    ("cache", cache_fields),
 ):
     info.register(_name, _section)

@@ -9,6 +9,8 @@ from typing import Final
 
 # Redis's ERRORSTATS_LIMIT. Scripts can invent error codes, so their number must be bounded.
 ERROR_CODES_MAX: Final = 128
+# The buckets of the idle time of evicted keys, from a second to a week.
+EVICTED_IDLE_BOUNDS_S: Final = [1, 10, 60, 300, 900, 3600, 21_600, 86_400, 604_800]
 
 
 class Statistics:
@@ -33,6 +35,14 @@ class Statistics:
         self.exceeded_ms = 0  # the time above maxmemory, excluding a period that is still running
         self.keyspace_hits = 0
         self.keyspace_misses = 0
+        # The misses by cause, while `redoubt.maintenance.cache_estimate` runs.
+        self.misses_evicted = 0
+        self.misses_expired = 0
+        self.misses_never_stored = 0
+        # The idle time of evicted keys: a histogram, the sum, and the latest value.
+        self.evicted_idle_counts = [0] * (len(EVICTED_IDLE_BOUNDS_S) + 1)
+        self.evicted_idle_ms = 0
+        self.evicted_idle_ms_last = 0
         self.expired_keys = 0
         self.expired_fields = 0
         # The part of these two counters that active expiry deleted.
@@ -78,3 +88,12 @@ class Statistics:
         codes = self.errors_by_code
         if code in codes or len(codes) < ERROR_CODES_MAX:
             codes[code] = codes.get(code, 0) + 1
+
+    def count_evicted_idle(self, idle_ms: int) -> None:
+        """Record the idle time of an evicted key."""
+        index = 0
+        while index < len(EVICTED_IDLE_BOUNDS_S) and idle_ms > EVICTED_IDLE_BOUNDS_S[index] * 1000:
+            index += 1
+        self.evicted_idle_counts[index] += 1
+        self.evicted_idle_ms += idle_ms
+        self.evicted_idle_ms_last = idle_ms

@@ -8,7 +8,9 @@ import pytest
 from redoubt.cluster.migration.stream import BATCH_KEYS, EntryReader
 from redoubt.cluster.model.slot_grants import SlotGrant
 from redoubt.data.json.nodes import text_of
+from redoubt.data.keyspace.access_hints import restore_options
 from redoubt.persist.codec.steps import COPIED_BYTES, ELEMENT_WORK, STEP_WORK
+from redoubt.persist.rdb.payload import dump
 from tests.redoubt.cluster.movers import NAME, batch_of, keys_in
 from tests.redoubt.cluster.test_migration_source import Move
 from tests.redoubt.cluster.test_migration_target import FIRST, LAST, importing, state_of, switch
@@ -24,9 +26,10 @@ def sent(move):
     return [argv[2:] for argv in move.target.got if argv[2] in (b"KEYS", b"STREAM")]
 
 
-def taken_over(move):
+def taken_over(move, policy="noeviction"):
     """Feed a source's output to a target, and return the target's keyspace."""
     stage, source, _ = importing()
+    stage.node.maintenance.evictor.set_policy(0, policy, 10, 1)
     assert source.say("CAPA", "PARTS") == [[b"CLUSTER", b"SYNCSLOTS", b"CAPA", b"PARTS"]]
     for word, _, batch in sent(move):
         assert source.say(word, NAME, batch)[0][2] == b"ACK"
@@ -47,6 +50,18 @@ def test_a_value_that_changes_on_its_way_arrives_with_its_changes(kind):
     batches = [batch for word, _, batch in sent(move) if word == b"KEYS"]
     assert len(batches) > 1 and max(map(len, batches)) < 3 * COPIED_BYTES
     assert content(taken_over(move).get(key)) == content(move.stage.node.state.keyspaces[0].get(key))
+
+
+@pytest.mark.parametrize(("policy", "option"), [("allkeys-lru", b"IDLETIME"), ("allkeys-lfu", b"FREQ")])
+def test_keys_arrive_with_their_popularity(policy, option):
+    move = Move()
+    move.client.ask("CONFIG", "SET", "maxmemory-policy", policy)
+    hints = {b"{%s}%d" % (move.keys[0], at): [option, b"%d" % at] for at in range(200)}
+    run(move.client, [["RESTORE", key, 0, dump(b"v"), *hint] for key, hint in hints.items()])
+    move.begin()
+    move.run(100)
+    target = taken_over(move, policy)
+    assert {key: restore_options(target, key) for key in hints} == hints
 
 
 def test_a_batch_ends_with_the_bucket_that_fills_it():

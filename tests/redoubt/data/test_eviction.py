@@ -6,10 +6,9 @@ from random import Random
 
 import pytest
 
-from redoubt.data.keyspace.access_hints import clear_lfu_counters
+from redoubt.data.keyspace.access_hints import clear_stamps, frequency_of
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.eviction import VICTIMS_KEEPING_PACE, VICTIMS_MAX, Evictor, time_limit_us
-from redoubt.data.keyspace.lfu import decayed_counter
 from redoubt.data.keyspace.memory import used_memory
 from tests.redoubt.harness import Client, Harness
 
@@ -28,7 +27,7 @@ POLICIES = (
 
 
 def evictor_of(policy: str, keyspaces: list[Keyspace]) -> Evictor:
-    evictor = Evictor(keyspaces, Random(3))
+    evictor = Evictor(keyspaces)
     evictor.set_policy(0, policy, 10, 1)
     return evictor
 
@@ -56,7 +55,7 @@ def test_a_lower_limit_costs_its_share_of_the_keys_and_no_more(policy: str, perc
     evictor = evictor_of(policy, [keyspace])
     evictor.limit_bytes = used_memory([keyspace]) * percent // 100
     for _ in range(50):  # ticks: what the victims leave in their buckets must not ask for further ones
-        assert evictor.make_room(NOW_MS)
+        assert evictor.make_room()
         keyspace.measure()
     # The tables stay as large as they were.
     assert 0 < 8000 - len(keyspace) <= 1.5 * 8000 * (100 - percent) / 100
@@ -70,7 +69,7 @@ def test_the_dataset_is_brought_below_the_limit(policy: str, is_cluster: bool) -
     victims: list[bytes] = []
     evictor.on_evicted = lambda database, key: victims.append(key)
     evictor.limit_bytes = used_memory([keyspace]) * 9 // 10
-    assert evictor.make_room(NOW_MS)
+    assert evictor.make_room()
     assert used_memory([keyspace]) <= evictor.limit_bytes
     assert len(victims) + len(keyspace) == 2000
     assert len(victims) == len(set(victims)) > 0
@@ -85,7 +84,7 @@ def test_nothing_that_may_go_means_no_room(policy: str) -> None:
         keyspace.set(b"persistent", b"v")
     evictor = evictor_of(policy, [keyspace])
     evictor.limit_bytes = 1
-    assert evictor.make_room(NOW_MS) is (len(keyspace) == 0)
+    assert evictor.make_room() is (len(keyspace) == 0)
     assert len(keyspace) == int(policy.startswith("volatile"))
 
 
@@ -93,17 +92,17 @@ def test_noeviction_frees_nothing() -> None:
     keyspace = filled(10)
     evictor = evictor_of("noeviction", [keyspace])
     evictor.limit_bytes = 1
-    assert not evictor.make_room(NOW_MS)
+    assert not evictor.make_room()
     assert len(keyspace) == 10
     evictor.limit_bytes = 0
-    assert evictor.make_room(NOW_MS)
+    assert evictor.make_room()
 
 
 def test_one_call_has_a_limit_and_says_that_it_is_behind() -> None:
     keyspace = filled(VICTIMS_MAX + 500)
     evictor = evictor_of("allkeys-random", [keyspace])
     evictor.limit_bytes = 1
-    assert evictor.make_room(NOW_MS)
+    assert evictor.make_room()
     assert evictor.is_behind
     assert len(keyspace) == 500
 
@@ -113,10 +112,11 @@ def test_lru_keeps_what_is_used() -> None:
     evictor = evictor_of("allkeys-lru", [keyspace])
     fill(keyspace, 3000)
     used = [b"key:%d" % number for number in range(0, 3000, 10)]
+    keyspace.clock_ms += 100
     for key in used:
         keyspace.lookup(key, NOW_MS)
     evictor.limit_bytes = used_memory([keyspace]) * 3 // 4
-    evictor.make_room(NOW_MS)
+    evictor.make_room()
     assert len(keyspace) < 2500
     assert all(keyspace.get(key) is not None for key in used)
 
@@ -131,6 +131,7 @@ def test_lru_hit_rate_is_that_of_true_lru_within_a_point() -> None:
     true_lru: dict[bytes, None] = {}
     hits = true_hits = 0
     for key in asked:
+        keyspace.clock_ms += 1
         if key in true_lru:
             true_hits += 1
             del true_lru[key]
@@ -143,7 +144,7 @@ def test_lru_hit_rate_is_that_of_true_lru_within_a_point() -> None:
         keyspace.set(key, b"v")
         while len(keyspace) > capacity:
             evictor.limit_bytes = used_memory([keyspace]) - 1
-            evictor.make_room(NOW_MS)
+            evictor.make_room()
     assert abs(hits - true_hits) / accesses < 0.01
 
 
@@ -157,7 +158,7 @@ def test_lfu_keeps_what_is_used_often() -> None:
         for key in often:
             keyspace.lookup(key, NOW_MS)
     evictor.limit_bytes = used_memory([keyspace]) * 3 // 4
-    evictor.make_room(NOW_MS)
+    evictor.make_room()
     assert all(keyspace.get(key) is not None for key in often)
 
 
@@ -168,7 +169,7 @@ def test_the_counters_of_many_keys_go_in_slices() -> None:
     client.ask("CONFIG", "SET", "maxmemory-policy", "noeviction")
     counted = []
     for _ in range(5):
-        counted.append(sum(len(bucket.frequencies) for bucket in keyspace.buckets.all()))
+        counted.append(sum(len(bucket.stamps) for bucket in keyspace.buckets.all()))
         harness.advance(100)
     assert counted[0] == 10_000 > counted[1] > 5000 and counted[-1] == 0
 
@@ -177,12 +178,12 @@ def test_leaving_an_lfu_policy_forgets_the_counters() -> None:
     keyspace = Keyspace(0, Random(1), False)
     evictor = evictor_of("allkeys-lfu", [keyspace])
     keyspace.set(b"k", b"v")
-    assert decayed_counter(keyspace.buckets[0].frequencies[b"k"], keyspace.clock_ms, 1) == 5
-    evictor.set_policy(0, "allkeys-lru", 10, 1)
-    clear_lfu_counters(keyspace)
-    assert len(keyspace.buckets[0].frequencies) == 0
+    assert frequency_of(keyspace, keyspace.buckets[0], b"k") == 5
+    evictor.set_policy(0, "allkeys-random", 10, 1)
+    clear_stamps(keyspace)
+    assert len(keyspace.buckets[0].stamps) == 0
     evictor.set_policy(0, "allkeys-lfu", 10, 1)
-    assert keyspace.buckets[0].writable_frequencies().get(b"k", -1) == -1
+    assert keyspace.buckets[0].writable_stamps().get(b"k", -1) == -1
 
 
 def test_ttl_takes_what_expires_soonest() -> None:
@@ -192,7 +193,7 @@ def test_ttl_takes_what_expires_soonest() -> None:
     evictor.on_evicted = lambda database, key: victims.append(key)
     for _ in range(3):
         evictor.limit_bytes = used_memory([keyspace]) - 1
-        evictor.make_room(NOW_MS)
+        evictor.make_room()
     assert victims == [b"key:0", b"key:2", b"key:4"]
 
 
@@ -206,7 +207,7 @@ def test_every_database_gives_in_proportion_to_its_keys() -> None:
 
     evictor.on_evicted = count
     evictor.limit_bytes = used_memory(keyspaces) * 3 // 4
-    evictor.make_room(NOW_MS)
+    evictor.make_room()
     assert evicted[0] > 5 * evicted[1] > 0
     assert evicted[2] == 0
 
@@ -219,7 +220,7 @@ def test_writers_do_not_outrun_eviction() -> None:
     value = b"x" * 300_000
     highest = 0
     for number in range(200):
-        assert evictor.make_room(NOW_MS)
+        assert evictor.make_room()
         keyspace.set(b"large:%d" % number, value)
         highest = max(highest, used_memory([keyspace]))
     # A hundred victims each time would free 10 KB; 60 MB were written.
@@ -232,7 +233,7 @@ def test_a_lowered_limit_is_reached_in_pieces() -> None:
     evictor.limit_bytes = used_memory([keyspace]) // 2
     sizes = [len(keyspace)]
     while True:
-        assert evictor.make_room(NOW_MS)
+        assert evictor.make_room()
         sizes.append(len(keyspace))
         if not evictor.is_behind:
             break
@@ -297,13 +298,13 @@ def test_a_call_ends_when_its_time_is_over() -> None:
         readings[0] += 200
         return readings[0]
 
-    evictor = Evictor([keyspace], Random(1), clock_us)
+    evictor = Evictor([keyspace], clock_us)
     evictor.set_policy(1, "allkeys-random", 10, 1)
-    assert evictor.make_room(NOW_MS)
+    assert evictor.make_room()
     assert evictor.is_behind
     assert len(keyspace) == 2000 - 3 * 16  # the clock is read after every 16 victims
     evictor.set_effort(100, 5)
-    assert evictor.make_room(NOW_MS)
+    assert evictor.make_room()
     assert (len(keyspace), evictor.is_behind) == (0, False)
 
 
@@ -320,7 +321,7 @@ def test_more_samples_find_better_victims_of_ttl() -> None:
 
         evictor.on_evicted = note
         evictor.limit_bytes = used_memory([keyspace]) - 5000
-        evictor.make_room(NOW_MS)
+        evictor.make_room()
         found.append(sum(victims) / len(victims))
     assert found[1] < found[0]
 
@@ -344,16 +345,18 @@ def test_lrm_evicts_in_the_order_of_changes_and_ignores_reads(
     client = harness.connect()
     for key in "abc":
         client.pipeline(create.format(key), f"EXPIRE {key} 1000")
+        harness.advance(100)
     client.pipeline(change.format("a"), read.format("b"))
     victims: list[bytes] = []
-    evictor = Evictor(harness.node.state.keyspaces, Random(1))
+    evictor = harness.node.maintenance.evictor
     evictor.on_evicted = lambda _, key: victims.append(key)
     evictor.set_policy(1, policy, 10, 1)
-    evictor.make_room(harness.now_ms)
+    evictor.make_room()
     assert victims == [b"b", b"c", b"a"]
 
 
-def test_another_policy_ends_the_tracking_of_changes() -> None:
-    keyspace = filled(1)
-    evictor_of("allkeys-lrm", [keyspace]).set_policy(0, "allkeys-lru", 10, 1)
-    assert keyspace.listeners == []
+def test_keys_have_no_stamps_under_noeviction() -> None:
+    harness = Harness("--maxmemory", "10mb")
+    harness.connect().pipeline("SET key v", "GET key", "RPUSH list a", "RPUSH list b")
+    keyspace = harness.node.state.keyspaces[0]
+    assert (len(keyspace.buckets[0].stamps), keyspace.stamp_bytes) == (0, 0)

@@ -12,7 +12,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from redoubt.data.keyspace import fast_paths
-from redoubt.data.keyspace.database import ACCESS_LFU, ACCESS_LRU, Keyspace
+from redoubt.data.keyspace.access_hints import accessed_ms
+from redoubt.data.keyspace.database import Keyspace
+from redoubt.data.keyspace.eviction import Evictor
 from redoubt.data.keyspace.fast_paths import NOT_HANDLED
 from redoubt.data.native.buckets import entries
 from redoubt.data.native.sorted_sets.zadd_outcome import ADDED, SAME, UPDATED
@@ -224,11 +226,11 @@ def test_a_change_is_seen_by_whoever_must_know() -> None:
     assert fast_paths.push(db, KEY, b"third", True, LIMITS, 1001) == NOT_HANDLED
     assert db.get(KEY) is None
 
-    for access in (ACCESS_LRU, ACCESS_LFU):
+    for policy in ("allkeys-lru", "allkeys-lfu", "allkeys-lrm"):
+        Evictor([db]).set_policy(0, policy, 10, 1)
         db.set(KEY, model)
-        db.set(b"last", b"x")
-        db.set_access_tracking(access)
+        db.clock_ms += 5000
         fast_paths.push(db, KEY, b"second", True, LIMITS, 0)
         bucket = db.bucket_of(KEY)
         assert bucket is not None
-        assert list(bucket.values)[-1] == KEY if access == ACCESS_LRU else KEY in bucket.frequencies
+        assert accessed_ms(db, bucket, KEY) == db.clock_ms

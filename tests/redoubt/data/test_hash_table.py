@@ -59,12 +59,12 @@ def test_a_split_keeps_the_order_of_access_and_moves_what_lies_beside_the_values
     bucket = table.buckets[0]
     for key in bucket.values:
         bucket.writable_expiries()[key] = 5
-        bucket.writable_frequencies()[key] = 6
+        bucket.writable_stamps()[key] = 6
     order = list(bucket.values)
     table.split()
     for part in table.buckets:
         assert list(part.values) == [key for key in order if key in part.values]
-        assert set(part.expiries) == set(part.values) == set(part.frequencies)
+        assert set(part.expiries) == set(part.values) == set(part.stamps)
     assert sum(len(part.values) for part in table.buckets) == KEYS_PER_BUCKET
 
 
@@ -76,16 +76,6 @@ def test_a_merge_undoes_a_split() -> None:
         table.merge()
     assert set(table.buckets[0].values) == keys
     assert table.buckets[0].depth == 0
-
-
-def test_halved_buckets_are_known_while_a_doubling_is_under_way() -> None:
-    table = Table()
-    for _ in range(4):
-        table.split()  # 5 buckets of 8: the first has been halved, with the last as its other half
-    assert [table.is_halved(bucket) for bucket in table.buckets] == [True, False, False, False, True]
-    for _ in range(3):
-        table.split()
-    assert not any(table.is_halved(bucket) for bucket in table.buckets)
 
 
 @given(st.lists(st.integers(-400, 400), max_size=15), st.integers(0, 500), st.integers(40, 400))
@@ -125,9 +115,9 @@ def test_a_scan_goes_on_where_it_was_though_every_key_is_used_in_between(count: 
     found: list[bytes] = []
     cursor = table.scan(0, count, found)
     while cursor:
-        for bucket in table.buckets:  # as the policies of LRU do it
+        for bucket in table.buckets:  # A key moves within its bucket when it gets a TTL.
             for key in list(bucket.values)[::3]:
-                bucket.values.touch(key)
+                bucket.values[key] = bucket.values.pop(key, None)
         cursor = table.scan(cursor, count, found)
     assert sorted(found) == sorted(b"%d" % number for number in range(1000))
 

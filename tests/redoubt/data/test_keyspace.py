@@ -11,7 +11,9 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from redoubt.data.key_slot import key_slot
-from redoubt.data.keyspace.database import ACCESS_LRU, Keyspace
+from redoubt.data.keyspace.access_hints import idle_seconds
+from redoubt.data.keyspace.database import Keyspace
+from redoubt.data.keyspace.eviction import Evictor
 from redoubt.data.keyspace.random_key import random_key
 from redoubt.data.keyspace.scan import scan_keys
 from redoubt.data.keyspace.slot_tables import count_in_slot, delete_slot, keys_in_slot
@@ -284,16 +286,17 @@ def test_an_expired_key_is_only_hidden_when_the_listener_forbids_its_deletion() 
     assert keyspace.lookup(b"k", 0) == b"v"  # a command of our master, who has not let it expire
 
 
-def test_lru_moves_a_used_key_behind_its_neighbours() -> None:
+def test_lru_records_the_use_of_each_key() -> None:
     keyspace = Keyspace(0, Random(1), False)
-    keyspace.set_access_tracking(ACCESS_LRU)
+    Evictor([keyspace]).set_policy(0, "allkeys-lru", 10, 1)
     for key in (b"a", b"b", b"c"):
         keyspace.set(key, b"v")
+    keyspace.clock_ms = 3000
     keyspace.lookup(b"a", NOW_MS)
+    keyspace.clock_ms = 5000
     keyspace.set(b"b", b"w")
-    assert keyspace.all_keys() == [b"c", b"a", b"b"]
     keyspace.peek(b"c", NOW_MS)
-    assert keyspace.all_keys() == [b"c", b"a", b"b"]
+    assert [idle_seconds(keyspace, keyspace.buckets[0], key) for key in (b"a", b"b", b"c")] == [2, 0, 5]
 
 
 def test_random_keys_are_drawn_evenly_although_buckets_differ_in_size() -> None:

@@ -132,4 +132,4 @@ def test_a_key_and_its_expiry_share_one_object_where_there_are_objects() -> None
     bucket = keyspace.buckets[0]
     for _ in range(2):
         assert (next(iter(bucket.values)) is next(iter(bucket.expiries))) != PACKED
-        bucket.values.touch(bytes(bytearray(b"key")))
+        keyspace.store(bytes(bytearray(b"key")), b"w")

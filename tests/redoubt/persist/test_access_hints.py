@@ -1,10 +1,9 @@
-"""How keys were used survives a restart: counters of LFU, idle times and order of LRU."""
+"""How keys were used survives a restart: counters of LFU, and idle times of LRU."""
 
 from __future__ import annotations
 
 import pytest
 
-from redoubt.data.keyspace.access_hints import store_with_access_hints
 from redoubt.persist.rdb.payload import dump
 from tests.redoubt.harness import Harness
 
@@ -32,29 +31,16 @@ def test_counters_are_kept_under_lfu(policy: str) -> None:
     ]
 
 
-def test_idle_times_and_order_are_kept_under_lru() -> None:
-    harness = Harness("--maxmemory-policy", "allkeys-lru")
+@pytest.mark.parametrize("policy", ["allkeys-lru", "volatile-lru", "allkeys-lrm"])
+def test_each_key_keeps_its_own_idle_time(policy: str) -> None:
+    harness = Harness("--maxmemory-policy", policy)
     client = harness.connect()
-    for number in range(40):
-        client.ask("SET", f"key:{number}", "v")
-    for number in (7, 3):
-        client.ask("GET", f"key:{number}")
-    harness.advance(90_000)
-    later = again(harness, "allkeys-lru")
-    (keyspace, *_) = later.node.state.keyspaces
-    order = keyspace.all_keys()
-    assert order == harness.node.state.keyspaces[0].all_keys()
-    assert order[-2:] == [b"key:7", b"key:3"]
-    assert later.connect().ask("OBJECT", "IDLETIME", "key:0") == 90
-
-
-def test_the_longer_idle_of_two_comes_first_whatever_their_order_in_the_file() -> None:
-    harness = Harness("--maxmemory-policy", "allkeys-lru")
-    (keyspace, *_) = harness.node.state.keyspaces
-    for key, idle_s in ((b"young", 5), (b"old", 500), (b"youngest", 1)):
-        store_with_access_hints(keyspace, key, b"v", idle_s, -1)
-    assert keyspace.all_keys() == [b"old", b"young", b"youngest"]
-    assert harness.connect().ask("OBJECT", "IDLETIME", "young") == 1
+    for number in range(KEYS):
+        client.ask("RESTORE", number, number % 2 * 10**9, dump(b"v"), "IDLETIME", number * 1001)
+    harness.advance(9000)
+    for server in (client, again(harness, policy).connect()):
+        idle = [server.ask("OBJECT", "IDLETIME", number) for number in range(KEYS)]
+        assert idle == [number * 1001 + 9 for number in range(KEYS)]
 
 
 @pytest.mark.parametrize(

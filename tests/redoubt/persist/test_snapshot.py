@@ -8,7 +8,8 @@ from hypothesis import strategies as st
 
 from redoubt.data.key_slot import key_slot
 from redoubt.data.keyspace import fast_paths
-from redoubt.data.keyspace.database import ACCESS_LFU, ACCESS_LRU, Keyspace
+from redoubt.data.keyspace.database import Keyspace
+from redoubt.data.keyspace.eviction import Evictor
 from redoubt.data.keyspace.slot_tables import absorb, delete_slot
 from redoubt.data.types.value import GrowableText, text_bytes
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
@@ -261,10 +262,10 @@ def test_a_fast_snapshot_pushes_nothing_into_a_slow_snapshot():
     assert slow.extra_bytes == 0
 
 
-@pytest.mark.parametrize("access", [ACCESS_LRU, ACCESS_LFU])
-def test_a_key_is_saved_at_its_first_change_with_its_expiry_and_access_hints(access):
+@pytest.mark.parametrize("policy", ["allkeys-lru", "allkeys-lfu"])
+def test_a_key_is_saved_at_its_first_change_with_its_expiry_and_access_hints(policy):
     keyspace = Keyspace(0, Random(1), False)
-    keyspace.set_access_tracking(access)
+    Evictor([keyspace]).set_policy(0, policy, 10, 1)
     for i in range(50):
         keyspace.set(b"key:%d" % i * (1 + i), b"old" * 20 * i)
         keyspace.lookup(b"key:0", 0)

@@ -89,7 +89,8 @@ def test_the_handshake_in_full():
             [b"AUTH", b"replicator", b"secret"],
             [b"REPLCONF", b"listening-port", b"7001"],
             [b"REPLCONF", b"ip-address", b"1.2.3.4"],
-            b"REPLCONF capa eof capa psync2 capa redoubt capa rdb-14 capa listpack-forms".split(),
+            b"REPLCONF capa eof capa psync2 capa redoubt capa rdb-14 capa listpack-forms "
+            b"capa redoubt-accessed".split(),
             [b"REPLCONF", b"version", b"9.0.0"],
         )
     )

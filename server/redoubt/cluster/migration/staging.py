@@ -132,10 +132,7 @@ class Staging:
         main = self.state.keyspaces[database]
         hidden = Keyspace(database, self.state.random, True, self.state.limits.compression)
         hidden.on_expired = never_expires
-        hidden.clock_ms = self.state.now_ms
-        hidden.lfu_log_factor = main.lfu_log_factor
-        hidden.lfu_decay_minutes = main.lfu_decay_minutes
-        hidden.set_access_tracking(main.access)
+        hidden.track(main.tracking, is_staging=True)
         main.arriving.append(hidden)
         self.state.search.import_began(hidden)
         self.hidden[database] = hidden

@@ -31,6 +31,7 @@ from redoubt.command_table.call_keys import key_references
 from redoubt.command_table.declare import MOVABLE_KEYS, TABLE, Row, find, keys_of
 from redoubt.command_table.keyspecs import OW, RM, RW
 from redoubt.command_table.renaming import with_original_name
+from redoubt.data.keyspace.access_hints import apply_access_hints
 from redoubt.data.keyspace.field_expiry_index import index_field_expiry
 from redoubt.data.keyspace.snapshot_cursor import Item, SnapshotCursor
 from redoubt.data.storage.hash_table import Bucket, Table
@@ -65,7 +66,7 @@ class KeyBatches:
     """Serializes the keys of all databases into one sequence of batches."""
 
     def __init__(self) -> None:
-        self.queue = EntryQueue(RdbWriter(is_compressed=False, is_checksummed=False), writes_usage=False)
+        self.queue = EntryQueue(RdbWriter(is_compressed=False, is_checksummed=False))
         self.queue.is_whole = True
         self.queue.is_portable = (
             False  # Writers may be waiting, and Redis's graph can take minutes to derive.
@@ -354,6 +355,9 @@ class EntryReader(RdbSink):
     def __init__(self, limits: Limits | None = None) -> None:
         """`limits` selects the encodings of values. None means the Redis defaults."""
         self._items: list[tuple[bytes, Value, int, int]] = []
+        # The idle time and the LFU counter of the next entry, and of each entry of the latest `read`.
+        self._hint = (-1, -1)
+        self._hints: list[tuple[int, int]] = []
         self._reader: RdbReader | None = None
         self._limits = limits
         self._database = 0
@@ -370,6 +374,7 @@ class EntryReader(RdbSink):
 
         Raise CorruptFile.
         """
+        self._hints = []
         reader = self._reader
         if reader is None:
             reader = RdbReader("a slot migration", self, limits=self._limits)
@@ -384,18 +389,25 @@ class EntryReader(RdbSink):
         items, self._items = self._items, []
         return items
 
+    def access_hint(self, idle_s: int, frequency: int) -> None:
+        self._hint = (idle_s, frequency)
+
     def entry(self, database: int, key: bytes, value: Value, expires_ms: int) -> None:
         self._items.append((key, value, expires_ms, database))
+        self._hints.append(self._hint)
+        self._hint = (-1, -1)
 
     def store(self, batch: bytes, keyspace_of: Callable[[int], Keyspace]) -> int:
         """Decode one step, store the entries that end in it, and return the count. Raise CorruptFile."""
         items = self.read(batch, STEP_BYTES)
-        for key, value, expires_ms, database in items:
+        for index, (key, value, expires_ms, database) in enumerate(items):
             keyspace = keyspace_of(database)
             keyspace.store(key, value)
             index_field_expiry(keyspace, key, value)
             if expires_ms:
                 keyspace.set_expire(key, expires_ms)
+            idle_s, frequency = self._hints[index]
+            apply_access_hints(keyspace, key, idle_s, frequency)
         return len(items)
 
     def give_up(self, keyspace: Keyspace) -> None:

@@ -16,6 +16,7 @@ from redoubt.command_table.gates import GATE_LOADING
 from redoubt.commands.arguments import number
 from redoubt.commands.connections.connection import is_permitted
 from redoubt.commands.lookup import NO_SUCH_KEY
+from redoubt.data.keyspace.access_hints import accessed_ms
 from redoubt.data.keyspace.digest import dataset_digest
 from redoubt.data.types.digest import DIGEST_BYTES
 from redoubt.data.types.value import encoding_name, value_digest
@@ -181,14 +182,14 @@ def _reload(ctx: Session, options: list[bytes]) -> Reply:
 
 
 def _object(ctx: Session, key: bytes) -> Reply:
-    """Describe a value. `lru` is the access time of the key's bucket, and the address is always 0."""
+    """Describe a value. The address is always 0."""
     value = ctx.db.peek(key, ctx.now_ms)
     bucket = ctx.db.bucket_of(key)
     if value is None or bucket is None:
         raise CommandError(NO_SUCH_KEY)
     written: list[bytes] = []
     type_of(value).write(value, ctx.state.config.rdbcompression, written)
-    touched_ms = bucket.touched_ms or ctx.now_ms
+    touched_ms = accessed_ms(ctx.db, bucket, key) or ctx.now_ms
     return SimpleString(
         b"Value at:0x0 refcount:1 encoding:%s serializedlength:%d lru:%d lru_seconds_idle:%d"
         % (

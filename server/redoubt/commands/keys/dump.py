@@ -33,7 +33,7 @@ from redoubt.data.encodings.back_lengths import LONG_FORM, SHORT_FORM
 from redoubt.data.encodings.integers import INTEGER_MAX
 from redoubt.data.keyspace.access_hints import apply_access_hints
 from redoubt.data.keyspace.field_expiry_index import index_field_expiry
-from redoubt.data.keyspace.lfu import COUNTER_MAX
+from redoubt.data.native.buckets.ranks import COUNTER_MAX
 from redoubt.data.types.array import SparseArray
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.stream import Stream

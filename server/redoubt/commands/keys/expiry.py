@@ -219,7 +219,7 @@ def pexpiretime(ctx: Session, argv: list[bytes]) -> Reply:
 
 def _due_time(ctx: Session, key: bytes) -> int:
     """Return the key's absolute expiry time in milliseconds, `_NO_KEY` or `_NO_EXPIRY`."""
-    if not count_lookup(ctx, key, ctx.db.exists(key, ctx.now_ms)):
+    if not count_lookup(ctx, key, ctx.db.exists(key, ctx.now_ms, is_read=True)):
         return _NO_KEY
     return ctx.db.expire_at(key) or _NO_EXPIRY
 

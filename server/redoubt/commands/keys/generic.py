@@ -78,8 +78,7 @@ def _delete(ctx: Session, argv: list[bytes], is_lazy: bool = False) -> Reply:
     db = ctx.db
     for index in range(1, len(argv)):
         key = argv[index]
-        # The lookup deletes an expired key, which does not count.
-        if db.live_bucket(key, ctx.now_ms) is not None and db.delete(key, is_lazy):
+        if db.delete_live(key, ctx.now_ms, is_lazy):
             ctx.notify(EVENT_GENERIC, b"del", key)
             deleted += 1
             if deleted % MANY_ARGUMENTS == 0:
@@ -103,7 +102,7 @@ def _delete(ctx: Session, argv: list[bytes], is_lazy: bool = False) -> Reply:
 def exists(ctx: Session, argv: list[bytes]) -> Reply:
     count = 0
     for index in range(1, len(argv)):
-        count += count_lookup(ctx, argv[index], ctx.db.exists(argv[index], ctx.now_ms))
+        count += count_lookup(ctx, argv[index], ctx.db.exists(argv[index], ctx.now_ms, is_read=True))
     return count
 
 
@@ -131,7 +130,7 @@ def count_lookup(ctx: Session, key: bytes, is_hit: bool) -> bool:
 def touch(ctx: Session, argv: list[bytes]) -> Reply:
     count = 0
     for index in range(1, len(argv)):
-        count += count_lookup(ctx, argv[index], ctx.db.touch(argv[index], ctx.now_ms))
+        count += count_lookup(ctx, argv[index], ctx.db.touch(argv[index], ctx.now_ms, is_read=True))
     return count
 
 

@@ -25,6 +25,7 @@ from redoubt.clients.blocking import ROLE_CHANGED
 from redoubt.clients.keyspace_events import EVENT_GENERIC
 from redoubt.clients.outbound import Route
 from redoubt.command_table.gates import GATE_PAUSED
+from redoubt.data.keyspace.access_hints import restore_options
 from redoubt.hooks.cluster import TransfersHook
 from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.hooks.process import CONNECTING, READING, WRITING
@@ -246,6 +247,7 @@ class Transfers(TransfersHook):
                 transfer.sent = []
                 return
             options = [b"REPLACE"] if transfer.is_replacing else []
+            options += restore_options(transfer.keyspace, key)
             pieces += command_around([name, key, b"%d" % ttl_ms], payload, options)
             transfer.sent.append(key)
         link.out.extend(pieces)

@@ -1,7 +1,7 @@
 """OBJECT: the encoding, idle time and access frequency of a key.
 
-Access times are stored per bucket, not per key, so a key may have been idle for longer than reported, but
-never for less. Values are not shared, so the reference count is always 1.
+Under an LRU or LRM policy, each key has its own access time. Otherwise the keys of a bucket share one, so a
+key may have been idle for longer than reported. Values are not shared, so the reference count is 1.
 
 Reference: OBJECT in the Redis documentation. Encodings have Redis's names.
 """
@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import GENERIC, READONLY, RO, command, container
 from redoubt.command_table.tips import NONDETERMINISTIC
-from redoubt.data.keyspace.database import ACCESS_LFU
-from redoubt.data.keyspace.lfu import decayed_counter, initial_frequency
+from redoubt.data.keyspace.access_hints import accessed_ms, frequency_of
+from redoubt.data.native.buckets.ranks import RANK_FREQUENCY
 from redoubt.data.types.value import encoding_name
 from redoubt.resp.replies import ErrorReply, Reply
 
@@ -71,17 +71,17 @@ def object_refcount(ctx: Session, argv: list[bytes]) -> Reply:
     key_flags=RO,
     since="2.2.3",
     complexity="O(1)",
-    summary="Return the approximate idle time of a key in seconds. Keys in the same hash bucket share "
-    "one access time, so the result can be too low.",
+    summary="Return the idle time of a key in seconds. Without an LRU or LRM policy, the keys of a hash "
+    "bucket share one access time, so the result can be too low.",
     tips=NONDETERMINISTIC,
 )
 def object_idletime(ctx: Session, argv: list[bytes]) -> Reply:
     if not ctx.db.exists(argv[2], ctx.now_ms):
         return None
-    if ctx.db.access == ACCESS_LFU:
+    if ctx.db.tracking.rank == RANK_FREQUENCY:
         return NOT_LRU
     bucket = ctx.db.bucket_of(argv[2])
-    return 0 if bucket is None else max(0, ctx.now_ms - bucket.touched_ms) // 1000
+    return 0 if bucket is None else max(0, ctx.now_ms - accessed_ms(ctx.db, bucket, argv[2])) // 1000
 
 
 @command(
@@ -98,9 +98,8 @@ def object_idletime(ctx: Session, argv: list[bytes]) -> Reply:
 def object_freq(ctx: Session, argv: list[bytes]) -> Reply:
     if not ctx.db.exists(argv[2], ctx.now_ms):
         return None
-    if ctx.db.access != ACCESS_LFU:
+    if ctx.db.tracking.rank != RANK_FREQUENCY:
         return NOT_LFU
     bucket = ctx.db.bucket_of(argv[2])
     assert bucket is not None
-    packed = bucket.frequencies.get(argv[2], initial_frequency(ctx.now_ms))
-    return decayed_counter(packed, ctx.now_ms, ctx.db.lfu_decay_minutes)
+    return frequency_of(ctx.db, bucket, argv[2])

@@ -37,8 +37,8 @@ ROWS: Final[list[Directive]] = [
     Directive(
         "maxmemory-samples",
         Integer(1, 2147483647),
-        "Sample size for choosing a key to evict. At 5, the server samples 3 buckets of 64 keys (LRU and "
-        "LRM), 40 keys (LFU) or 16 keys (TTL).",
+        "Number of keys that the server examines for each evicted key, up to 64. The LRU and LRM policies "
+        "examine twice as many, and `volatile-ttl` three fifths as many.",
     ),
     Directive(
         "maxmemory-eviction-tenacity",
@@ -103,6 +103,12 @@ ROWS: Final[list[Directive]] = [
         "lfu-decay-time",
         Integer(0, INT_MAX),
         "Idle minutes after which a key's LFU counter decreases by 1. 0 disables the decay.",
+    ),
+    Directive(
+        "hit-ratio-window",
+        Integer(0, 604_800),
+        "Seconds of traffic from which a cache estimates its hit ratio at other memory sizes. 0 disables the "
+        "estimate.",
     ),
     Directive(
         "lua-memory-limit",

@@ -13,9 +13,8 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.data.native.memory.gc_tracking import untracked
 from redoubt.data.native.memory.list_growth import grown
-from redoubt.data.native.memory.object_sizes import INTEGER_BYTES
 from redoubt.data.storage.hash_table import Bucket
-from redoubt.data.storage.sizes import BUCKET_BASE_BYTES, PACKED
+from redoubt.data.storage.sizes import BUCKET_BASE_BYTES, STAMP_BYTES
 
 # Each bucket causes a cache miss, so a batch takes 0.2 ms.
 BUCKETS_PER_MERGE: Final = 1024
@@ -110,7 +109,14 @@ def measure_buckets(buckets: BucketList) -> int:
     for position in range(0, len(buckets), step):
         bucket = buckets[position]
         total += bucket.values.overhead_bytes()
-        if not PACKED and bucket.frequencies:
-            total += bucket.frequencies.__sizeof__() + INTEGER_BYTES * len(bucket.frequencies)
         measured += 1
     return BUCKET_BASE_BYTES + total // max(1, measured)
+
+
+def measure_stamps(buckets: BucketList) -> int:
+    """Return the average size of an access stamp per key in bytes, from the same samples."""
+    stamps = keys = 0
+    for position in range(0, len(buckets), max(1, len(buckets) // BUCKETS_MEASURED)):
+        stamps += len(buckets[position].stamps)
+        keys += len(buckets[position].values)
+    return STAMP_BYTES * stamps // max(1, keys)

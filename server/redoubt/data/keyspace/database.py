@@ -20,19 +20,16 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.data.keyspace.key_tables import KeyTables
 from redoubt.data.keyspace.lazy_free import LazyFreeQueue
-from redoubt.data.keyspace.lfu import frequency_after_access, initial_frequency
 from redoubt.data.keyspace.listener import KeyListener
+from redoubt.data.keyspace.tracking import NO_ACCESSES, NO_TRACKING, Accesses, Tracking
 from redoubt.data.native.buckets import entries
+from redoubt.data.native.buckets.entries import Access
 from redoubt.data.storage.compression import Compression
 from redoubt.data.storage.hash_table import Bucket, Table
-from redoubt.data.storage.sizes import SHORT_MAX, size_of_key
+from redoubt.data.storage.sizes import SHORT_MAX, STAMP_BYTES, size_of_key
 from redoubt.data.types.inline import from_inline, inlined
 from redoubt.data.types.value import Value, size_of
 
-# The kinds of access tracking that eviction policies need.
-ACCESS_UNTRACKED: Final = 0
-ACCESS_LRU: Final = 1  # LRU: the order within each bucket
-ACCESS_LFU: Final = 2  # LFU: a counter per key
 # Creating or freeing a value of this size takes about 20 us. Other changes take 1 us.
 LARGE_BYTES: Final = 64 * 1024
 # Bound once, because compiled code would otherwise look up a Cython module's attribute on every call.
@@ -42,6 +39,8 @@ _probe: Final = entries.probe
 _put: Final = entries.put
 _discard: Final = entries.discard
 _set_expiry: Final = entries.set_expiry
+# Stands in for the bucket of an empty slot, so that the miniature caches see every miss and deletion.
+_NO_BUCKET: Final = Bucket(0)
 
 entries.set_inline_codec(inlined, from_inline)
 
@@ -83,16 +82,11 @@ class Keyspace(KeyTables):
         self.changes = 0
         # Notified of every changed key. The list is replaced, so a listener may unsubscribe during a call.
         self.listeners: list[KeyListener] = []
-        # The time of the latest tick. This is precise enough for idle times and costs nothing to read.
-        self.clock_ms = 0
-        self.access = ACCESS_UNTRACKED
-        # Set during the commands of a CLIENT NO-TOUCH client.
-        self.is_untouched = False
-        # Set by `Evictor.set_policy`.
-        self.lfu_log_factor = 10
-        self.lfu_decay_minutes = 1
-        # The number of buckets that may still hold counters from a previous LFU policy.
-        self.counted_buckets = 0
+        self._clock_ms = 0
+        self.tracking = NO_TRACKING
+        self.accesses = NO_ACCESSES
+        # The number of buckets that may still hold stamps from a previous policy.
+        self.stamped_buckets = 0
         self.snapshots: list[ChangeReceiver] = []
         self.discarded = LazyFreeQueue()
         # Staging keyspaces of slots that are being imported. Their keys are invisible until `absorb`, but
@@ -105,41 +99,54 @@ class Keyspace(KeyTables):
         self._boxed_now_ms: object = 0
         self.start_empty()
 
+    @property
+    def clock_ms(self) -> int:
+        """The time of the latest tick. This is precise enough for idle times and costs nothing to read."""
+        return self._clock_ms
+
+    @clock_ms.setter
+    def clock_ms(self, now_ms: int) -> None:
+        self._clock_ms = now_ms
+        self.tracking.set_clock(now_ms)
+
+    def read(self, key: bytes, now_ms: int) -> Value | None:
+        """Like `lookup`, for a command that counts a hit or a miss."""
+        return self._value(key, now_ms, self.accesses.read, True)
+
     def lookup(self, key: bytes, now_ms: int) -> Value | None:
         """Return the value of a live key, or None, and record the access."""
-        bucket = self.bucket_of(key)
-        if bucket is None:
-            return None
-        found = _fetch(bucket.values, key, self._boxed(now_ms), self._tracks_order())
-        if not self._is_live(key, found):
-            return None
-        self._stamp(bucket, key)
-        return cast(Value, found)
+        return self._value(key, now_ms, self.accesses.use, True)
 
-    def peek(self, key: bytes, now_ms: int) -> Value | None:
-        """Return the value of a live key without recording the access, for TYPE and OBJECT."""
-        bucket = self.bucket_of(key)
-        if bucket is None:
-            return None
-        found = _fetch(bucket.values, key, self._boxed(now_ms), False)
-        return cast(Value, found) if self._is_live(key, found) else None
+    def peek(self, key: bytes, now_ms: int, is_read: bool = False) -> Value | None:
+        """Like `lookup`, or `read` with `is_read`, but keep the key's idle time, for TYPE and OBJECT."""
+        return self._value(key, now_ms, self.accesses.inspect if is_read else None, False)
 
-    def touch(self, key: bytes, now_ms: int) -> bool:
+    def touch(self, key: bytes, now_ms: int, is_read: bool = False) -> bool:
         """Like `lookup`, but only return whether the key exists, which creates no object."""
-        bucket = self.bucket_of(key)
-        if bucket is None:
+        bucket = self._searched_bucket(key)
+        access = self.accesses.read if is_read else self.accesses.use
+        if not self._is_live(key, _probe(bucket.values, key, self._boxed(now_ms), access)):
             return False
-        if not self._is_live(key, _probe(bucket.values, key, self._boxed(now_ms), self._tracks_order())):
-            return False
-        self._stamp(bucket, key)
+        bucket.touched_ms = self._clock_ms
         return True
 
-    def exists(self, key: bytes, now_ms: int) -> bool:
+    def exists(self, key: bytes, now_ms: int, is_read: bool = False) -> bool:
         """Like `peek`, but only return whether the key exists, which creates no object."""
+        access = self.accesses.inspect if is_read else None
+        return self._is_live(key, _probe(self._searched_bucket(key).values, key, self._boxed(now_ms), access))
+
+    def _value(self, key: bytes, now_ms: int, access: Access | None, touches: bool) -> Value | None:
+        bucket = self._searched_bucket(key)
+        found = _fetch(bucket.values, key, self._boxed(now_ms), access)
+        if not self._is_live(key, found):
+            return None
+        if touches:
+            bucket.touched_ms = self._clock_ms
+        return cast(Value, found)
+
+    def _searched_bucket(self, key: bytes) -> Bucket:
         bucket = self.bucket_of(key)
-        if bucket is None:
-            return False
-        return self._is_live(key, _probe(bucket.values, key, self._boxed(now_ms), False))
+        return _NO_BUCKET if bucket is None else bucket
 
     def live_bucket(self, key: bytes, now_ms: int) -> Bucket | None:
         """Return the bucket in which to search for `key`, or None if the key has expired or has no bucket."""
@@ -148,7 +155,7 @@ class Keyspace(KeyTables):
 
     def expire_if_due(self, bucket: Bucket, key: bytes, now_ms: int) -> bool:
         """Return whether `key` has expired, and delete it if `on_expired` allows that."""
-        if not self.expiring_count or _probe(bucket.values, key, self._boxed(now_ms), False) is not _EXPIRED:
+        if not self.expiring_count or _probe(bucket.values, key, self._boxed(now_ms), None) is not _EXPIRED:
             return False
         self.delete_expired(key)
         return True
@@ -159,21 +166,12 @@ class Keyspace(KeyTables):
             self._boxed_now_ms = now_ms
         return self._boxed_now_ms
 
-    def _tracks_order(self) -> bool:
-        return self.access == ACCESS_LRU and not self.is_untouched
-
     def _is_live(self, key: bytes, found: object) -> bool:
         """Evaluate the result of a search, and delete an expired key."""
         if found is _EXPIRED:
             self.delete_expired(key)
             return False
         return found is not None
-
-    def _stamp(self, bucket: Bucket, key: bytes) -> None:
-        """Record an access whose LRU order the search has already updated."""
-        bucket.touched_ms = self.clock_ms
-        if self.access == ACCESS_LFU:
-            self.note_access(bucket, key)
 
     def delete_expired(self, key: bytes) -> bool:
         """Delete an expired key if `on_expired` allows that. Return whether the key was deleted.
@@ -183,23 +181,13 @@ class Keyspace(KeyTables):
         """
         if self.on_expired is not None and not self.on_expired(self.database, key):
             return False
-        return self._remove(key, True, False)
+        return self._remove(key, True, False, None)
 
-    def note_access(self, bucket: Bucket, key: bytes) -> None:
-        """Record an LRU or LFU access to an existing key."""
-        if self.is_untouched:
-            return
-        if self.access == ACCESS_LRU:
-            bucket.values.touch(key)
-        elif self.access == ACCESS_LFU:
-            frequencies = bucket.writable_frequencies()
-            frequencies[key] = frequency_after_access(
-                frequencies.get(key, -1),
-                self.clock_ms,
-                self.random,
-                self.lfu_log_factor,
-                self.lfu_decay_minutes,
-            )
+    def note_access(self, bucket: Bucket, key: bytes, access: Access | None) -> None:
+        """Record an access to an existing key that the caller has found in its bucket."""
+        bucket.touched_ms = self._clock_ms
+        if access is not None:
+            _probe(bucket.values, key, 0, access)
 
     def set(self, key: bytes, value: Value) -> None:
         """Store a value under `key` and remove any TTL."""
@@ -225,9 +213,11 @@ class Keyspace(KeyTables):
         table = self.located_table
         if self.snapshots:
             self.save_key(table, bucket, key)
-        bucket.touched_ms = self.clock_ms
+        bucket.touched_ms = self._clock_ms
         growth = size_of(value)
-        old = _put(bucket.values, key, value, due_ms, self._tracks_order())
+        old = _put(
+            bucket.values, key, value, due_ms, self.accesses.change if due_ms is None else self.accesses.write
+        )
         if due_ms is not None and due_ms != 0:
             self.expiring_count += 1
         if old is None:
@@ -245,7 +235,6 @@ class Keyspace(KeyTables):
                 self.discarded.free(old[0])
             if due_ms is not None:
                 self.expiring_count -= description & 1
-                self._stamp(bucket, key)
             if self.field_deadlines.next_ms:
                 self.field_deadlines.remove(key)
         self.changes += 1
@@ -263,8 +252,6 @@ class Keyspace(KeyTables):
         table.key_count += 1
         if table.key_count > self.table_keys_max:
             self.table_keys_max = table.key_count
-        if self.access == ACCESS_LFU:
-            bucket.writable_frequencies()[key] = initial_frequency(self.clock_ms)
         if table.wants_split():
             self._split(table)
             bucket = table.bucket_of(key)
@@ -285,8 +272,13 @@ class Keyspace(KeyTables):
 
     def end_change(self, value: Value, size_before: int) -> None:
         """Complete the in-place change that `begin_change` started."""
-        if self._record_change(value, size_before) > LARGE_BYTES:
+        growth = self._record_change(value, size_before)
+        if growth > LARGE_BYTES:
             self.note_slow_change()
+        if self.tracking.ignores_reads or (growth and self.tracking.miniatures is not None):
+            self.note_access(
+                self._searched_bucket(self.changing_key), self.changing_key, self.accesses.change
+            )
         self.changes += 1
         if self.listeners:
             self.notify_key_changed(self.changing_key)
@@ -316,26 +308,33 @@ class Keyspace(KeyTables):
         """Delete `key`, even if expired, and return whether it existed. `is_lazy` goes to the lazy-free
         queue.
         """
-        if not self._remove(key, True, is_lazy):
+        if not self._remove(key, True, is_lazy, self.accesses.inspect):
             return False
         self.changes += 1
         return True
 
+    def delete_live(self, key: bytes, now_ms: int, is_lazy: bool) -> bool:
+        """Like `delete`, but a key that has expired does not count."""
+        return not self.expire_if_due(self._searched_bucket(key), key, now_ms) and self.delete(key, is_lazy)
+
+    def evict(self, key: bytes) -> None:
+        """Delete an existing key that a larger cache would keep."""
+        self._remove(key, True, False, None)
+        self.changes += 1
+
     def withdraw(self, key: bytes) -> Value | None:
         """Remove `key` and return its value without freeing the value."""
         value = self.get(key)
-        if self._remove(key, False, False):
+        if self._remove(key, False, False, self.accesses.inspect):
             self.changes += 1
         return value
 
-    def _remove(self, key: bytes, frees: bool, is_lazy: bool) -> bool:
-        bucket = self.bucket_of(key)
-        if bucket is None:
-            return False
+    def _remove(self, key: bytes, frees: bool, is_lazy: bool, access: Access | None) -> bool:
+        bucket = self._searched_bucket(key)
         table = self.located_table
         if self.snapshots and key in bucket.values:
             self.save_key(table, bucket, key)
-        old = _discard(bucket.values, key)
+        old = _discard(bucket.values, key, access)
         if old is None:
             return False
         description = _size_and_expiry(old)
@@ -368,6 +367,8 @@ class Keyspace(KeyTables):
         if self.snapshots:
             self.save_key(self.located_table, bucket, key)
         self.expiring_count += _set_expiry(bucket.values, key, due_ms)
+        if self.tracking.ignores_reads or self.tracking.miniatures is not None:
+            self.note_access(bucket, key, self.accesses.change)
         self.changes += 1
         if self.listeners:
             self.notify_key_changed(key)
@@ -392,6 +393,9 @@ class Keyspace(KeyTables):
         """
         for listener in self.listeners:
             listener.database_flushed(self)
+        miniatures = self.tracking.miniatures
+        if miniatures is not None and self.accesses.inspect is not None and self.key_count:
+            miniatures.flush(self.database)
         if at_once is not None and len(self.buckets) > at_once:
             self.discarded.add_buckets(self.tables, [], self.key_count)
             for part in self.buckets.parts():
@@ -415,6 +419,7 @@ class Keyspace(KeyTables):
         for listener in other.listeners:
             listener.database_swapped(other, self)
         self.swap_tables(other)
+        self.tracking.is_disturbed = True
         self.snapshots, other.snapshots = other.snapshots, self.snapshots
         # Discarded data that a snapshot may need moves with the snapshot's cursor.
         self.discarded, other.discarded = other.discarded, self.discarded
@@ -455,11 +460,17 @@ class Keyspace(KeyTables):
         self.forget_location()
         self.buckets.remove(table.merge())
 
-    def set_access_tracking(self, access: int) -> None:
-        """Select the access tracking (ACCESS_*) that the eviction policy needs."""
-        if (self.access == ACCESS_LFU) != (access == ACCESS_LFU):
-            self.counted_buckets = 0 if access == ACCESS_LFU else len(self.buckets)
-        self.access = access
+    def track(self, tracking: Tracking, is_staging: bool = False) -> None:
+        """Record the accesses that the eviction policy needs. The miniatures ignore a staging keyspace."""
+        if tracking.has_stamps != self.has_stamps:
+            self.has_stamps = tracking.has_stamps
+            self.stamped_buckets = 0 if self.has_stamps else len(self.buckets)
+            self.stamp_bytes = STAMP_BYTES if self.has_stamps and not self.key_count else 0
+        self.tracking = tracking
+        self._clock_ms = tracking.now_ms
+        miniatures = None if is_staging else tracking.miniatures
+        is_tracked = tracking.has_stamps or miniatures is not None
+        self.accesses = Accesses(tracking, self.database, miniatures) if is_tracked else NO_ACCESSES
 
     def save_key(self, table: Table, bucket: Bucket, key: bytes) -> None:
         """Pass a key to every snapshot that lacks it. Call this before creating or changing the key."""

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final, cast
 
-from redoubt.data.keyspace.database import ACCESS_UNTRACKED, LARGE_BYTES, Keyspace
+from redoubt.data.keyspace.database import LARGE_BYTES, Keyspace
 from redoubt.data.native.buckets import inline_ops
 from redoubt.data.native.buckets.entries import Entries
 from redoubt.data.native.sorted_sets.zadd_outcome import SAME
@@ -91,7 +91,7 @@ def field(db: Keyspace, key: bytes, name: bytes, now_ms: int) -> bytes | None:
     bucket = _bucket_of(db, key, now_ms, False)
     value = None if bucket is None else _field(bucket.values, key, name)
     if bucket is not None and value is not None:
-        _note_access(db, bucket, key)
+        db.note_access(bucket, key, db.accesses.read)
     return value
 
 
@@ -173,7 +173,7 @@ def _record_object_change(
 
 
 def _record_change(db: Keyspace, bucket: Bucket, key: bytes, growth: int, has_changed: bool) -> None:
-    _note_access(db, bucket, key)
+    db.note_access(bucket, key, db.accesses.write if has_changed else db.accesses.use)
     if has_changed:
         if growth:
             db.value_bytes += growth
@@ -181,9 +181,3 @@ def _record_change(db: Keyspace, bucket: Bucket, key: bytes, growth: int, has_ch
         db.changes += 1
         if db.listeners:
             db.notify_key_changed(key)
-
-
-def _note_access(db: Keyspace, bucket: Bucket, key: bytes) -> None:
-    bucket.touched_ms = db.clock_ms
-    if db.access != ACCESS_UNTRACKED:
-        db.note_access(bucket, key)

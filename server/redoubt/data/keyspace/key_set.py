@@ -38,7 +38,7 @@ class KeySet:
         table = self._tables[slot // SLOTS_PER_TABLE]
         if table is None:
             table = self._tables[slot // SLOTS_PER_TABLE] = Table(is_compact=True)
-        if _put(table.bucket_of(key).values, key, b"", None, False) is not None:
+        if _put(table.bucket_of(key).values, key, b"", None, None) is not None:
             return False
         table.key_count += 1
         self.size_bytes += size_of_key(key) + SLACK_BYTES

@@ -1,10 +1,9 @@
 """The tables of one database, and the lookups that have no side effects.
 
 The keys are stored in one hash table (`redoubt.data.storage.hash_table`), or in cluster mode in one table per
-hash slot, so the keys of a slot need no second index. Each bucket also holds the expiry times and LFU
-counters of its keys. This layout gives inserts of bounded cost, SCAN with Redis's guarantee, random keys in
-O(1), snapshots bucket by bucket, and LRU without a clock per key: an accessed key moves to the end of its
-bucket.
+hash slot, so the keys of a slot need no second index. Each bucket also holds the expiry times and access
+stamps of its keys. This layout gives inserts of bounded cost, SCAN with Redis's guarantee, random keys in
+O(1), and snapshots bucket by bucket.
 
 `Keyspace` subclasses `KeyTables` and adds expiry, access tracking and all writes.
 """
@@ -15,11 +14,11 @@ from random import Random
 from typing import Final
 
 from redoubt.data.key_slot import SLOTS, key_slot
-from redoubt.data.keyspace.bucket_list import BucketList, measure_buckets
+from redoubt.data.keyspace.bucket_list import BucketList, measure_buckets, measure_stamps
 from redoubt.data.native.buckets.entries import expiry_of
 from redoubt.data.native.memory.gc_tracking import untracked
 from redoubt.data.storage.hash_table import Bucket, Table, value_in
-from redoubt.data.storage.sizes import BUCKET_BYTES, TABLE_BYTES
+from redoubt.data.storage.sizes import BUCKET_BYTES, STAMP_BYTES, TABLE_BYTES
 from redoubt.data.types.expiry_index import ExpiryIndex
 from redoubt.data.types.value import Value
 
@@ -37,6 +36,8 @@ class KeyTables:
         self.is_cluster = is_cluster
         self._slot_key = b""
         self._slot = 0
+        # Whether the eviction policy gives keys an access stamp.
+        self.has_stamps = False
         self.tables: list[Table | None] = []
 
     def start_empty(self) -> None:
@@ -53,6 +54,8 @@ class KeyTables:
         self.value_bytes = 0
         # The overhead of one bucket, as last measured.
         self.bucket_bytes = BUCKET_BYTES
+        # The average size of a stamp. After a change of the policy, a key gets its stamp at its next use.
+        self.stamp_bytes = STAMP_BYTES if self.has_stamps else 0
         # Slots that hold keys, in cluster mode.
         self.slot_table_count = 0
         # The most keys that a table has held, which bounds the keys of a bucket for random sampling.
@@ -125,24 +128,16 @@ class KeyTables:
         """Return a uniformly random bucket. The keyspace must not be empty."""
         return self.buckets[int(self.random_fraction() * self.buckets.count)]
 
-    def fill_of(self, bucket: Bucket) -> int:
-        """Return a bucket's key count, doubled if the current round of splits has already split the
-        bucket.
-        """
-        fill = len(bucket.values)
-        if fill == 0 or bucket.depth == 0:
-            return fill
-        table = self.table_of(bucket.values.key_at(0)) if self.is_cluster else self._single
-        assert table is not None
-        return fill * 2 if table.is_halved(bucket) else fill
-
     def table_bytes(self) -> int:
-        """Return the overhead of all tables and buckets, excluding keys and values."""
-        return self.bucket_bytes * self.buckets.count + TABLE_BYTES * self.slot_table_count
+        """Return the overhead of all tables, buckets and access stamps, excluding keys and values."""
+        tables = self.bucket_bytes * self.buckets.count + TABLE_BYTES * self.slot_table_count
+        return tables + self.stamp_bytes * self.key_count
 
     def measure(self) -> None:
         """Update the estimate of the overhead per bucket from a sample. Called on every tick."""
         self.bucket_bytes = measure_buckets(self.buckets)
+        if self.has_stamps and self.stamp_bytes < STAMP_BYTES:
+            self.stamp_bytes = max(self.stamp_bytes, measure_stamps(self.buckets))
 
     def reserve(self, key_count: int) -> None:
         """Preallocate some of the buckets for `key_count` keys. The small per-slot tables just grow."""

@@ -50,7 +50,7 @@ def bytes_in_slot(keyspace: Keyspace, slot: int) -> int:
         return 0
     expiring_count = sum([len(bucket.expiries) for bucket in table.buckets])
     occupied = TABLE_BYTES + keyspace.bucket_bytes * len(table.buckets) + EXPIRY_BYTES * expiring_count
-    return occupied + table.content_bytes
+    return occupied + table.content_bytes + keyspace.stamp_bytes * table.key_count
 
 
 def delete_slot(keyspace: Keyspace, slot: int) -> int:
@@ -68,6 +68,7 @@ def delete_slot(keyspace: Keyspace, slot: int) -> int:
         keyspace.expiring_count -= len(bucket.expiries)
     keyspace.key_count -= table.key_count
     keyspace.drop_table(slot)
+    keyspace.tracking.is_disturbed = True
     keyspace.changes += 1
     return table.key_count
 
@@ -86,6 +87,7 @@ def absorb(keyspace: Keyspace, arrived: Keyspace) -> None:
         delete_slot(keyspace, slot)
         keyspace.tables[slot] = table
     keyspace.buckets.join(arrived.buckets)
+    keyspace.tracking.is_disturbed = True
     keyspace.slot_table_count += arrived.slot_table_count
     keyspace.key_count += arrived.key_count
     keyspace.table_keys_max = max(keyspace.table_keys_max, arrived.table_keys_max)

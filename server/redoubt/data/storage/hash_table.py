@@ -22,7 +22,7 @@ from mypy_extensions import i64, mypyc_attr
 
 from redoubt.data.native.buckets.entries import (
     EXPIRIES,
-    FREQUENCIES,
+    STAMPS,
     Entries,
     Numbers,
     bucket_in,
@@ -32,8 +32,7 @@ from redoubt.data.native.memory.gc_tracking import untracked
 from redoubt.data.native.memory.list_growth import grown
 from redoubt.data.native.text.glob_match import Matcher
 
-# Small enough for fast splits, and large enough that a bucket's access order approximates global LRU. Buckets
-# of 16 keys lose up to a point of hit rate.
+# Small enough for fast splits, and large enough that a bucket's overhead is a few bytes per key.
 KEYS_PER_BUCKET: Final = 64
 # Far below the split threshold, so that a fluctuating table does not split and merge repeatedly.
 KEYS_PER_BUCKET_MIN: Final = 16
@@ -48,7 +47,7 @@ SCAN_POSITIONS: Final = 1 << SCAN_POSITION_BITS
 ROOM_OF_BUCKET: Final = 128
 # As in Redis.
 RANDOM_TRIES_MAX: Final = 100
-# The shared, always empty table of buckets without expiry times or counters.
+# The shared, always empty table of buckets without expiry times or stamps.
 NO_NUMBERS: Final[Numbers] = Numbers()
 # Bound once, because compiled code would otherwise look up these methods on every call.
 value_in: Final[Callable[[Entries[Any], bytes], Any]] = Entries.get
@@ -60,7 +59,7 @@ _scan_entries: Final = scan_entries
 
 @mypyc_attr(acyclic=True)
 class Bucket:
-    """About 64 keys and their values, with optional expiry times and LFU counters."""
+    """About 64 keys and their values, with optional expiry times and access stamps."""
 
     def __init__(self, depth: int) -> None:
         # Up to five attributes fit in 64 bytes, and cluster mode has a bucket for each slot. In a
@@ -86,17 +85,17 @@ class Bucket:
         return self.values.numbers(EXPIRIES) if _number_count(self.values, EXPIRIES) else NO_NUMBERS
 
     @property
-    def frequencies(self) -> Numbers:
-        """The counters of an LFU policy, for reading: minutes << 8 | logarithmic counter."""
-        return self.values.numbers(FREQUENCIES) if _number_count(self.values, FREQUENCIES) else NO_NUMBERS
+    def stamps(self) -> Numbers:
+        """The access stamps of an LRU, LRM or LFU policy, for reading."""
+        return self.values.numbers(STAMPS) if _number_count(self.values, STAMPS) else NO_NUMBERS
 
     def writable_expiries(self) -> Numbers:
         """Return the expiry times for a change."""
         return self.values.numbers(EXPIRIES)
 
-    def writable_frequencies(self) -> Numbers:
-        """Return the LFU counters for a change."""
-        return self.values.numbers(FREQUENCIES)
+    def writable_stamps(self) -> Numbers:
+        """Return the access stamps for a change."""
+        return self.values.numbers(STAMPS)
 
 
 @mypyc_attr(acyclic=True)
@@ -182,10 +181,6 @@ class Table:
     def wants_merge(self) -> bool:
         """Return whether the average bucket is too empty."""
         return self.mask > 0 and self.key_count < KEYS_PER_BUCKET_MIN * (self.bucket_count() - 1)
-
-    def is_halved(self, bucket: Bucket) -> bool:
-        """Return whether the current round of splits has already split this bucket."""
-        return self.mask >> bucket.depth == 0 and self.bucket_count() <= self.mask
 
     def scan(self, position: int, count: int, keys: list[bytes]) -> int:
         """Append about `count` keys of one bucket from `position`. Return the next position, or 0 at the end.

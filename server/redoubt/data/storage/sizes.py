@@ -22,6 +22,8 @@ COMPRESSED_BYTES: Final = 64
 # When packed, only the time. Otherwise also a dict entry at the usual load, with allocator overhead
 # (measured).
 EXPIRY_BYTES: Final = PACKED_NUMBER_BYTES if PACKED else INTEGER_BYTES + 56
+# An access stamp, likewise.
+STAMP_BYTES: Final = 4 if PACKED else INTEGER_BYTES + 56
 # The `Bucket` object, its entries object, and its slots in two lists.
 BUCKET_BYTES: Final = 160 if PACKED else 192
 # The part of that size which `Entries.overhead_bytes` does not report.

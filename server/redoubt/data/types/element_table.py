@@ -92,7 +92,7 @@ class ElementTable(Table):
         values = self.bucket_of(name).values
         if self.is_indexed and len(name) > COPIED_MAX and _add_shared(values, name, value):
             return None
-        return _put(values, name, value, None, False)
+        return _put(values, name, value, None, None)
 
     def _name_bytes(self, name: bytes) -> int:
         return size_of_shared_key(name) if self.is_indexed and len(name) > COPIED_MAX else size_of_key(name)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.data.keyspace.access_hints import store_with_access_hints
+from redoubt.data.keyspace.access_hints import apply_access_hints
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.field_expiry_index import index_field_expiry
 from redoubt.data.native.buckets.prefetch import KEYS_MAX, PREFETCH_MIN_TABLE_KEYS, prefetch_keys
@@ -174,14 +174,11 @@ class DatasetLoader(RdbSink):
             keyspace.reserve(self._announced[self._database])
         if self.replaces:
             keyspace.delete(key)
-        if entry.idle_s >= 0 or entry.frequency >= 0:
-            store_with_access_hints(keyspace, key, value, entry.idle_s, entry.frequency)
-            if expires_ms:
-                keyspace.set_expire(key, expires_ms)
-        elif expires_ms:
+        if expires_ms:
             keyspace.set_until(key, value, expires_ms)
         else:
             keyspace.store(key, value)
+        apply_access_hints(keyspace, key, entry.idle_s, entry.frequency)
         if isinstance(value, Hash) and value.deadlines is not None:
             index_field_expiry(keyspace, key, value)
         self.keys_loaded += 1

@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from redoubt.data.keyspace.access_hints import frequency_of, idle_seconds
-from redoubt.data.keyspace.database import ACCESS_UNTRACKED, LARGE_BYTES, Keyspace
+from redoubt.data.keyspace.database import LARGE_BYTES, Keyspace
 from redoubt.data.keyspace.lazy_free import LazyFreeQueue
 from redoubt.data.keyspace.snapshot_cursor import Item
 from redoubt.data.storage.hash_table import Bucket
@@ -53,10 +53,8 @@ class WaitingEntry:
 class EntryQueue:
     """Serializes keys to one writer in bounded steps."""
 
-    def __init__(self, writer: RdbWriter, writes_usage: bool) -> None:
-        """With `writes_usage`, entries include the LRU or LFU data that the eviction policy tracks."""
+    def __init__(self, writer: RdbWriter) -> None:
         self.writer = writer
-        self.writes_usage = writes_usage
         # Serialize every value immediately, because the reader does not accept partial values.
         self.is_whole = False
         # See `SnapshotView.is_portable`.
@@ -85,10 +83,10 @@ class EntryQueue:
         writer = self.writer
         left = EARLY_WORK if is_early else BUCKET_WORK
         writer.select(database)
-        writes_usage = self.writes_usage and keyspace.access != ACCESS_UNTRACKED
-        idle_s = idle_seconds(keyspace, bucket) if writes_usage else -1
+        writes_usage = keyspace.tracking.has_stamps
         has_compressed = keyspace.compression.stats.values > 0
         for key, value, expires_ms in items:
+            idle_s = idle_seconds(keyspace, bucket, key) if writes_usage else -1
             frequency = frequency_of(keyspace, bucket, key) if writes_usage else -1
             work = writer.work_of(value)
             if has_compressed and isinstance(value, Structure) and value.may_hold_compressed():

@@ -166,7 +166,7 @@ class Snapshot:
         # These follow the keys, and are not part of the point-in-time view.
         self.index_images: Iterator[bytes] | None = None
         self._writer = writer
-        self._queue = EntryQueue(writer, writes_usage=True)
+        self._queue = EntryQueue(writer)
         self._queue.on_held = self.check_alarm
         # The number of small chunks at the end of `chunks`.
         self._small_count = 0

@@ -87,11 +87,10 @@ def test_idle_time_and_frequency_are_taken_over() -> None:
     recorded = Recorded()
     restore(recorded, "IDLETIME", 1000)
     assert recorded.ask("OBJECT IDLETIME k") == 1000
-    # Beside other keys, the bucket was used now: the key only goes to the front, to be evicted first.
+    recorded.ask("CONFIG SET maxmemory-policy allkeys-lru")
     recorded.ask("SET other v")
     restore(recorded, "IDLETIME", 1000, key="late")
-    bucket = recorded.harness.node.state.keyspaces[0].bucket_of(b"late")
-    assert bucket is not None and next(iter(bucket.values)) == b"late"
+    assert [recorded.ask(f"OBJECT IDLETIME {key}") for key in ("late", "other")] == [1000, 0]
     recorded.ask("CONFIG SET maxmemory-policy allkeys-lfu")
     restore(recorded, "FREQ", 77, key="often")
     assert recorded.ask("OBJECT FREQ often") == 77

@@ -1,11 +1,11 @@
-"""The keys and values of one hash table bucket, in LRU order.
+"""The keys and values of one hash table bucket.
 
 This Python twin is a dict. The compiled server uses `entries.pyx`, which packs keys, short values, expiry
-times and LFU counters into one buffer. That takes a third of the memory and keeps the data of a lookup
+times and access stamps into one buffer. That takes a third of the memory and keeps the data of a lookup
 together. `entries.pyi` declares the types of both versions, because mypyc would otherwise compile dict
 operations for the packed class.
 
-`Entries` holds the values. `Numbers` holds the expiry times or the LFU counters of some keys. A keyspace uses
+`Entries` holds the values. `Numbers` holds the expiry times or access stamps of some keys. A keyspace uses
 the functions of this module, which handle a value and its numbers together. `put` and `discard` describe the
 value that they remove, so that the caller can account for it without creating an object:
 
@@ -19,10 +19,24 @@ Other values keep their identity. A value is never None.
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable
 from itertools import islice
+from operator import itemgetter
 from typing import Any, Final, Generic, TypeVar, cast
 
+from redoubt.data.native.buckets.miniatures import Miniatures
+from redoubt.data.native.buckets.policy import Policy
+from redoubt.data.native.buckets.ranks import (
+    COUNTER_INITIAL,
+    RANK_FREQUENCY,
+    RANK_RANDOM,
+    RANK_RECENCY,
+    RANK_TTL,
+    READS,
+    TOUCHES,
+    WRITES,
+)
 from redoubt.data.native.memory.object_sizes import INTEGER_BYTES, size_of_length
 from redoubt.data.native.text.glob_match import Matcher
 
@@ -35,7 +49,7 @@ IS_PACKED = False
 SHORT_MAX = -1
 # The kinds of `Numbers`.
 EXPIRIES: Final = 0
-FREQUENCIES: Final = 1
+STAMPS: Final = 1
 # The result of `fetch` and `probe` for an expired key.
 EXPIRED: Final = object()
 # `put` and `discard` free a string of up to this length themselves.
@@ -48,14 +62,14 @@ def set_inline_codec(encode: Callable[[object], bytes], decode: Callable[[int, b
 
 
 class Entries(dict[bytes, V], Generic[V]):
-    """A mapping of keys to values, with the most recently used key last."""
+    """A mapping of keys to values."""
 
-    __slots__ = ("expiries", "frequencies")
+    __slots__ = ("expiries", "stamps")
 
     def __init__(self) -> None:
         super().__init__()
         self.expiries: Numbers | None = None
-        self.frequencies: Numbers | None = None
+        self.stamps: Numbers | None = None
 
     def increase(self, key: bytes, number: int) -> int | None:
         """Add to a 64-bit integer and return the sum. Return None on overflow or if the key has no
@@ -70,29 +84,15 @@ class Entries(dict[bytes, V], Generic[V]):
         self[key] = cast(V, total)
         return total
 
-    def touch(self, key: bytes) -> None:
-        """Mark an existing key as the most recently used."""
-        self[key] = self.pop(key)
-        if self.expiries and key in self.expiries:
-            self.expiries[key] = self.expiries.pop(key)  # both dicts share one key object
-
-    def put_first(self, key: bytes) -> None:
-        """Mark an existing key as the least recently used."""
-        if key not in self:
-            raise KeyError(key)
-        others = [other for other in self if other != key]
-        for other in others:
-            self[other] = self.pop(other)
-
     def key_at(self, position: int) -> bytes:
-        """Return the key at a position in LRU order. Position 0 is the least recently used key."""
+        """Return the key at a position in iteration order."""
         return next(islice(self, position, None))
 
     def expect(self, count: int) -> None:
         """Announce that a load brings about `count` keys in total. The kernel then grows in larger steps."""
 
     def shallow_copy(self) -> Entries[V]:
-        """Return a shallow copy, including the expiry times and LFU counters."""
+        """Return a shallow copy, including the expiry times and access stamps."""
         result: Entries[V] = Entries()
         result.update(self)
         result._copy_numbers(self)
@@ -103,21 +103,21 @@ class Entries(dict[bytes, V], Generic[V]):
         return [value for value in self.values() if not isinstance(value, (bytes, int, float))]
 
     def numbers(self, which: int) -> Numbers:
-        """Return a mutable view of the expiry times (EXPIRIES) or the LFU counters (FREQUENCIES)."""
+        """Return a mutable view of the expiry times (EXPIRIES) or the access stamps (STAMPS)."""
         if which == EXPIRIES:
             if self.expiries is None:
                 self.expiries = Numbers()
             return self.expiries
-        if self.frequencies is None:
-            self.frequencies = Numbers()
-        return self.frequencies
+        if self.stamps is None:
+            self.stamps = Numbers()
+        return self.stamps
 
     def number_count(self, which: int) -> int:
-        """Return the number of keys that have an expiry time, or an LFU counter."""
-        return len((self.expiries if which == EXPIRIES else self.frequencies) or ())
+        """Return the number of keys that have an expiry time, or an access stamp."""
+        return len((self.expiries if which == EXPIRIES else self.stamps) or ())
 
     def divide(self, half: Entries[V], mask: int, own: int) -> None:
-        """Move the keys with `hash(key) & mask == own` into `half`. Both buckets keep their LRU order."""
+        """Move the keys with `hash(key) & mask == own` into `half`. Both buckets keep their order."""
         kept: dict[bytes, V] = {}
         for key, value in self.items():
             if hash(key) & mask == own:
@@ -126,7 +126,7 @@ class Entries(dict[bytes, V], Generic[V]):
                 kept[key] = value
         self.clear()
         self.update(kept)
-        for which in (EXPIRIES, FREQUENCIES):
+        for which in (EXPIRIES, STAMPS):
             if self.number_count(which):
                 numbers = self.numbers(which)
                 pairs = list(numbers.items())
@@ -139,10 +139,10 @@ class Entries(dict[bytes, V], Generic[V]):
         self.update(other)
         self._copy_numbers(other)
         other.clear()
-        other.expiries = other.frequencies = None
+        other.expiries = other.stamps = None
 
     def _copy_numbers(self, other: Entries[V]) -> None:
-        for which in (EXPIRIES, FREQUENCIES):
+        for which in (EXPIRIES, STAMPS):
             if other.number_count(which):
                 self.numbers(which).update(other.numbers(which))
 
@@ -152,7 +152,122 @@ class Entries(dict[bytes, V], Generic[V]):
 
 
 class Numbers(dict[bytes, int]):
-    """The expiry times or LFU counters of some keys of a bucket. The iteration order is unspecified."""
+    """The expiry times or access stamps of some keys of a bucket. The iteration order is unspecified."""
+
+
+class Access:
+    """One kind of access to the keys of a database. It updates their stamps and informs the miniatures."""
+
+    __slots__ = ("database", "effects", "miniatures", "policy", "size_of")
+
+    def __init__(
+        self,
+        policy: Policy,
+        miniatures: Miniatures | None,
+        database: int,
+        effects: int,
+        size_of: Callable[[Any], int],
+    ) -> None:
+        """`effects` combines TOUCHES, READS and WRITES. `size_of` measures a value."""
+        self.policy = policy
+        self.miniatures = miniatures
+        self.database = database & 0xFFFF
+        self.effects = effects
+        self.size_of = size_of
+
+    def identity(self, key: bytes) -> int:
+        return hash(key) & (1 << 64) - (1 << 16) | self.database
+
+    def sampling(self, key: bytes) -> Miniatures | None:
+        """Return the miniatures if they sample the key."""
+        miniatures = self.miniatures
+        return miniatures if miniatures is not None and miniatures.samples(self.identity(key)) else None
+
+    def touches(self) -> bool:
+        return bool(self.effects & TOUCHES) and not self.policy.is_untouched
+
+    def found(self, values: Entries[V], key: bytes, is_new: bool = False) -> None:
+        policy, touches = self.policy, self.touches() and not is_new
+        if (touches or is_new) and policy.rank in (RANK_RECENCY, RANK_FREQUENCY):
+            stamps = values.numbers(STAMPS)
+            stamps[key] = policy.stamp(0, COUNTER_INITIAL) if is_new else policy.touched(stamps.get(key, -1))
+        miniatures = self.sampling(key)
+        if miniatures is None:
+            return
+        identity = self.identity(key)
+        if self.effects & WRITES or not miniatures.access(
+            identity, True, bool(self.effects & READS), touches
+        ):
+            miniatures.write(identity, len(key) + self.size_of(values[key]), expiry_of(values, key), touches)
+
+    def missed(self, key: bytes) -> None:
+        if self.effects & READS and (miniatures := self.sampling(key)) is not None:
+            miniatures.access(self.identity(key), False, True, self.touches())
+
+
+class VictimPool:
+    """The best eviction candidates of all databases among the keys examined so far."""
+
+    def __init__(self, policy: Policy, count_max: int) -> None:
+        # The database of the key that `take` has returned.
+        self.database = 0
+        self._policy = policy
+        self._count_max = count_max
+        self._taken_score = 0
+        # The score, the database and the key. A byte of the key's hash breaks ties.
+        self._victims: list[tuple[int, int, bytes]] = []
+
+    def __len__(self) -> int:
+        return len(self._victims)
+
+    def key_bytes(self) -> int:
+        """Return the total length of the candidates' names."""
+        return sum(len(key) for _, _, key in self._victims)
+
+    def examine(self, buckets: list[Any], database: int, position: int, stride: int, count: int) -> int:
+        """Rank the evictable keys of `count` buckets that are `stride` apart. Return their number."""
+        victims, examined = self._victims, 0
+        for step in range(count if buckets else 0):
+            values = buckets[(position + step * stride) % len(buckets)].values
+            evictable = values.expiries if self._policy.is_volatile else values
+            for key in reversed(values) if evictable else ():
+                if key in evictable:
+                    examined += 1
+                    score = self._score(values, key) << 8 | hash(key) >> 40 & 255
+                    if len(victims) < self._count_max or score < victims[-1][0]:
+                        self._insert((score, database, key))
+        return examined
+
+    def take(self) -> bytes | None:
+        """Remove and return the best candidate, which the caller must `confirm`."""
+        if not self._victims:
+            return None
+        self._taken_score, self.database, key = self._victims.pop(0)
+        return key
+
+    def confirm(self, values: Entries[V], key: bytes) -> int:
+        """Return the idle time of the taken key in ms, or -1 if it is gone or has become a worse victim."""
+        policy = self._policy
+        if key not in values or (policy.is_volatile and not expiry_of(values, key)):
+            return -1
+        if policy.rank != RANK_RANDOM and self._score(values, key) > self._taken_score >> 8:
+            return -1
+        return policy.now_ms - policy.accessed_ms(stamp_of(values, key))
+
+    def _score(self, values: Entries[V], key: bytes) -> int:
+        policy, stamp = self._policy, stamp_of(values, key)
+        if policy.rank == RANK_RECENCY:
+            return policy.accessed_ms(stamp) if stamp >= 0 else 0
+        if policy.rank == RANK_FREQUENCY:
+            return policy.frequency_score(policy.stored_counter(stamp), policy.accessed_ms(stamp))
+        return min(expiry_of(values, key), 1 << 54) if policy.rank == RANK_TTL else policy.draw()
+
+    def _insert(self, victim: tuple[int, int, bytes]) -> None:
+        victims, score_of = self._victims, itemgetter(0)
+        at = bisect_right(victims, victim[0], key=score_of)
+        if victim not in victims[bisect_left(victims, victim[0], key=score_of) : at]:
+            victims.insert(at, victim)
+            del victims[self._count_max :]
 
 
 def bucket_in(buckets: list[V], key: bytes) -> V:
@@ -162,32 +277,32 @@ def bucket_in(buckets: list[V], key: bytes) -> V:
     return buckets[index if index < len(buckets) else index & mask >> 1]
 
 
-def fetch(values: Entries[V], key: bytes, now_ms: int, touches: bool) -> object:
-    """Return the value of a key, None or EXPIRED. With `touches`, mark a live key as most recently used."""
+def fetch(values: Entries[V], key: bytes, now_ms: int, access: Access | None) -> object:
+    """Return the value of a key, None or EXPIRED, and record the access."""
     value = values.get(key)
-    if value is None:
-        return None
-    if values.expiries and (due_ms := values.expiries.get(key)) and now_ms > due_ms:
-        return EXPIRED
-    if touches:
-        values.touch(key)
+    if value is None or (values.expiries and (due_ms := values.expiries.get(key)) and now_ms > due_ms):
+        if access is not None:
+            access.missed(key)
+        return None if value is None else EXPIRED
+    if access is not None:
+        access.found(values, key)
     return value
 
 
-def probe(values: Entries[V], key: bytes, now_ms: int, touches: bool) -> object:
+def probe(values: Entries[V], key: bytes, now_ms: int, access: Access | None) -> object:
     """Like `fetch`, but return True instead of the value."""
-    found = fetch(values, key, now_ms, touches)
+    found = fetch(values, key, now_ms, access)
     return found if found is None or found is EXPIRED else True
 
 
-def put(values: Entries[V], key: bytes, value: V, due_ms: int | None, touches: bool) -> Any:
+def put(values: Entries[V], key: bytes, value: V, due_ms: int | None, access: Access | None) -> Any:
     """Store a value and describe the old value. `due_ms` is as in `set_expiry`, or None for no change."""
     old = _describe(values, key)
     values[key] = value
     if due_ms is not None:
         set_expiry(values, key, due_ms)
-    if touches and old is not None:
-        values.touch(key)
+    if access is not None:
+        access.found(values, key, old is None)
     return old
 
 
@@ -199,15 +314,17 @@ def add_shared(values: Entries[V], key: bytes, value: V) -> bool:
     return True
 
 
-def discard(values: Entries[V], key: bytes) -> Any:
-    """Remove a key with its numbers, and describe its value."""
+def discard(values: Entries[V], key: bytes, access: Access | None = None) -> Any:
+    """Remove a key with its numbers, and describe its value. With `access`, the miniatures remove it too."""
+    if access is not None and (miniatures := access.sampling(key)) is not None:
+        miniatures.delete(access.identity(key))
     old = _describe(values, key)
     if old is not None:
         del values[key]
         if values.expiries:
             values.expiries.pop(key, 0)
-        if values.frequencies:
-            values.frequencies.pop(key, 0)
+        if values.stamps:
+            values.stamps.pop(key, 0)
     return old
 
 
@@ -230,7 +347,7 @@ def expiry_of(values: Entries[V], key: bytes) -> int:
 
 def set_expiry(values: Entries[V], key: bytes, due_ms: int) -> int:
     """Set the expiry time of an existing key, or remove it with 0. Return the change of the number of keys
-    that have an expiry time. A key that had none becomes the most recently used.
+    that have an expiry time. A key that had none moves to the end.
     """
     if key not in values:
         raise KeyError(key)
@@ -239,15 +356,37 @@ def set_expiry(values: Entries[V], key: bytes, due_ms: int) -> int:
     expiries = values.numbers(EXPIRIES)
     is_new = key not in expiries
     if is_new:
-        values.touch(key)  # Both dicts then share one key object.
+        values[key] = values.pop(key)  # The dicts then share one key object.
+        if values.stamps and key in values.stamps:
+            values.stamps[key] = values.stamps.pop(key)
     expiries[key] = due_ms
     return int(is_new)
 
 
-def first_expiring(values: Entries[V]) -> bytes | None:
-    """Return the least recently used key that has an expiry time, or None."""
-    expiries = values.expiries or ()
-    return next((key for key in values if key in expiries), None)
+def stamp_of(values: Entries[V], key: bytes) -> int:
+    """Return the access stamp of a key, or -1."""
+    return values.stamps.get(key, -1) if values.stamps else -1
+
+
+def adopt_keys(values: Entries[V], access: Access) -> int:
+    """Add the sampled keys to miniatures that have just started. Return the number of sampled keys."""
+    policy, sampled = access.policy, 0
+    for key, value in values.items():
+        if (miniatures := access.sampling(key)) is not None:
+            sampled += 1
+            size, stamp = len(key) + access.size_of(value), stamp_of(values, key)
+            use = policy.accessed_ms(stamp), policy.stored_counter(stamp)
+            miniatures.adopt(access.identity(key), size, expiry_of(values, key), *use)
+    return sampled
+
+
+def used_since(values: Entries[V], policy: Policy, since_ms: int) -> list[tuple[bytes, int, int]]:
+    """Return each key that was used since a time, with its idle time in ms and its stored LFU counter."""
+    return [
+        (key, policy.now_ms - accessed_ms, policy.stored_counter(stamp))
+        for key in values
+        if (stamp := stamp_of(values, key)) >= 0 and (accessed_ms := policy.accessed_ms(stamp)) >= since_ms
+    ]
 
 
 def scan_entries(
@@ -269,7 +408,7 @@ def scan_entries(
 
 
 def append_keys(values: Entries[V], matcher: Matcher | None, keys: list[bytes]) -> None:
-    """Append the matching keys to `keys`, in LRU order."""
+    """Append the matching keys to `keys`, in iteration order."""
     keys += values if matcher is None else matcher.select(list(values))
 
 

@@ -4,14 +4,14 @@
 
 One buffer holds all entries of a bucket, behind an index of tags and offsets:
 
-    tags     1 byte of the key's hash per entry, in LRU order
+    tags     1 byte of the key's hash per entry, in insertion order
     offsets  3 bytes per entry, in the same order
     entries  laid out as `entry_format.pxd` describes
 
 A `position` is a position in the index. A lookup finds candidate tags with `memchr` and confirms the key with
-`memcmp`. For a random key, that touches three cache lines, where a dict of objects touches five. An LRU
-update moves only the tag and the offset. New and enlarged entries go to the end of the buffer. Moved and
-removed entries leave gaps, which are compacted when the buffer is full.
+`memcmp`. For a random key, that touches three cache lines, where a dict of objects touches five. New and
+enlarged entries go to the end of the buffer. Moved and removed entries leave gaps, which are compacted when
+the buffer is full.
 
 The space of removed keys counts as free, because new keys reuse it. If it counted as overhead, each eviction
 would trigger another eviction. The buffer shrinks when that space exceeds a quarter of the live bytes.
@@ -34,7 +34,7 @@ from redoubt.data.native.buckets.entry_format cimport (
     DOUBLE,
     EMBEDDED_MAX,
     ENTRY_HEADER_BYTES,
-    HAS_COUNTER,
+    HAS_STAMP,
     HAS_EXPIRY,
     INDEX_BYTES,
     INLINE,
@@ -45,6 +45,7 @@ from redoubt.data.native.buckets.entry_format cimport (
     OFFSET_MAX,
     POINTER_BYTES,
     REFERENCE,
+    STAMP_BYTES,
     TEXT,
     EncodedValue,
     decode_key,
@@ -54,8 +55,14 @@ from redoubt.data.native.buckets.entry_format cimport (
     read_offset,
     read_pointer,
     reference_count,
+    tag_in,
     tag_of,
     write_offset,
+)
+from redoubt.data.native.buckets.miniatures cimport Miniatures, is_sampled
+from redoubt.data.native.buckets.policy cimport (
+    COUNTER_INITIAL, RANK_FREQUENCY, RANK_RANDOM, RANK_RECENCY, RANK_TTL, READS, TOUCHES, WRITES, Policy,
+    accessed_ms_of, counter_of, draw_bits, make_stamp, score_frequency, stored_counter_of, touched_stamp,
 )
 from redoubt.data.native.text.glob_match cimport Matcher
 from redoubt.data.native.memory.heap cimport allocate_buffer, free_buffer, moved_buffer, moved_object
@@ -63,6 +70,7 @@ from redoubt.data.native.memory.heap cimport allocate_buffer, free_buffer, moved
 cdef extern from *:
     int __builtin_clzl(unsigned long value) nogil
     uint32_t __builtin_bswap32(uint32_t value) nogil
+    void __builtin_prefetch(const void *address) nogil
 
 cdef enum:
     # Freeing fewer bytes is not worth a reallocation.
@@ -71,7 +79,7 @@ cdef enum:
 IS_PACKED = True
 SHORT_MAX = EMBEDDED_MAX
 EXPIRIES = 0
-FREQUENCIES = 1
+STAMPS = 1
 
 
 cdef object _encode_inline = None
@@ -100,6 +108,12 @@ cdef inline object _decode_value(const uint8_t *entry):
         return PyLong_FromLongLong(number)
     memcpy(&real, value, sizeof(real))
     return PyFloat_FromDouble(real)
+
+
+cdef inline Py_hash_t _hash_of(const uint8_t *entry) except -1:
+    if entry[0] & LONG_KEY:
+        return hash(<object>read_pointer(entry + key_offset(entry)))
+    return hash_bytes(entry + key_offset(entry), entry[1])
 
 
 cdef inline object _encode_value(object value, EncodedValue *encoded):
@@ -138,7 +152,7 @@ cdef inline object _encode_value(object value, EncodedValue *encoded):
 
 @cython.final
 cdef class Entries:
-    """A mapping of keys to values, with the most recently used key last."""
+    """A mapping of keys to values."""
 
     # The attributes fit an object of 64 bytes. Cluster mode has one object for each slot.
     cdef uint8_t *buffer
@@ -152,7 +166,7 @@ cdef class Entries:
     # Entry and index bytes that were freed since the last reallocation and have not been reused.
     cdef uint32_t removed
     cdef uint32_t references
-    # The number of entries with an expiry time, and with an LFU counter.
+    # The number of entries with an expiry time, and with an access stamp.
     cdef uint16_t number_counts[2]
     # During a load, the buffer doubles up to this capacity.
     cdef uint16_t doubles_until
@@ -178,11 +192,13 @@ cdef class Entries:
     cdef inline uint8_t *entry_at(self, uint32_t position) noexcept nogil:
         return self.entries() + read_offset(self.offset_at(position))
 
-    cdef Py_ssize_t find(self, bytes key) noexcept:
+    cdef inline Py_ssize_t find(self, bytes key) noexcept:
+        return self.find_tagged(key, tag_of(key))
+
+    cdef Py_ssize_t find_tagged(self, bytes key, int tag) noexcept:
         # Return the index position of a key, or -1.
         cdef Py_ssize_t length = PyBytes_GET_SIZE(key)
         cdef const char *text = PyBytes_AS_STRING(key)
-        cdef int tag = tag_of(key)
         cdef uint8_t *tags = self.buffer
         cdef uint8_t *hit
         cdef uint8_t *entry
@@ -269,7 +285,7 @@ cdef class Entries:
                 self.gap_bytes -= delta
             return 0
         if is_last and position == self.count - 1 and self.used + delta > self.size:
-            # This is usually a new key that gets an expiry time or a counter. Compaction keeps it last.
+            # This is usually a new key that gets an expiry time. Compaction keeps it last.
             self.grow(delta)
             entry = self.entry_at(position)
         if is_last and self.used + delta <= self.size:
@@ -288,14 +304,15 @@ cdef class Entries:
         self.gap_bytes += length
         return 0
 
-    cdef inline int add(self, bytes key, EncodedValue *value, int64_t due_ms) except -1:
-        return self.add_as(key, PyBytes_GET_SIZE(key) > EMBEDDED_MAX, value, due_ms)
+    cdef inline int add(self, bytes key, EncodedValue *value, int64_t due_ms, int64_t stamp) except -1:
+        return self.add_as(key, PyBytes_GET_SIZE(key) > EMBEDDED_MAX, value, due_ms, stamp)
 
-    cdef int add_as(self, bytes key, bint is_long, EncodedValue *value, int64_t due_ms) except -1:
-        # Append an entry for a key that is not in the bucket. An expiry time of 0 means none.
+    cdef int add_as(self, bytes key, bint is_long, EncodedValue *value, int64_t due_ms, int64_t stamp) except -1:
+        # Append an entry for a key that is not in the bucket. An expiry time of 0 or a stamp of -1 is none.
         cdef Py_ssize_t key_length = PyBytes_GET_SIZE(key)
         cdef uint32_t key_bytes = POINTER_BYTES if is_long else key_length
         cdef uint32_t key_at = ENTRY_HEADER_BYTES + (sizeof(due_ms) if due_ms else 0)
+        key_at += STAMP_BYTES if stamp >= 0 else 0
         cdef uint32_t length = key_at + key_bytes + value.length
         cdef uint8_t *entry
         cdef PyObject *reference = <PyObject *>key
@@ -310,6 +327,10 @@ cdef class Entries:
             entry[0] |= HAS_EXPIRY
             memcpy(entry + ENTRY_HEADER_BYTES, &due_ms, sizeof(due_ms))
             self.number_counts[0] += 1
+        if stamp >= 0:
+            entry[0] |= HAS_STAMP
+            memcpy(entry + key_at - STAMP_BYTES, &stamp, STAMP_BYTES)
+            self.number_counts[1] += 1
         if is_long:
             Py_INCREF(key)
             memcpy(entry + key_at, &reference, POINTER_BYTES)
@@ -361,7 +382,7 @@ cdef class Entries:
         cdef uint32_t trailing = self.count - position - 1
         self.references -= reference_count(entry)
         self.number_counts[0] -= (entry[0] & HAS_EXPIRY) != 0
-        self.number_counts[1] -= (entry[0] & HAS_COUNTER) != 0
+        self.number_counts[1] -= (entry[0] & HAS_STAMP) != 0
         if entry[0] & LONG_KEY:
             key = read_pointer(entry + key_offset(entry))
         if (entry[0] & KIND_MASK) == REFERENCE:
@@ -386,18 +407,12 @@ cdef class Entries:
             Py_DECREF(<object>value)
         return 0
 
-    cdef void move(self, uint32_t position, uint32_t target) noexcept nogil:
-        # Move an entry to another position in the LRU order.
+    cdef void move_last(self, uint32_t position) noexcept nogil:
         cdef uint8_t tag = self.buffer[position]
         cdef uint32_t offset = read_offset(self.offset_at(position))
-        if position < target:
-            memmove(self.buffer + position, self.buffer + position + 1, target - position)
-            memmove(
-                self.offset_at(position), self.offset_at(position + 1), (target - position) * OFFSET_BYTES
-            )
-        else:
-            memmove(self.buffer + target + 1, self.buffer + target, position - target)
-            memmove(self.offset_at(target + 1), self.offset_at(target), (position - target) * OFFSET_BYTES)
+        cdef uint32_t target = self.count - 1
+        memmove(self.buffer + position, self.buffer + position + 1, target - position)
+        memmove(self.offset_at(position), self.offset_at(position + 1), (target - position) * OFFSET_BYTES)
         self.buffer[target] = tag
         write_offset(self.offset_at(target), offset)
 
@@ -412,7 +427,7 @@ cdef class Entries:
         self.count += 1
         self.references += reference_count(entry)
         self.number_counts[0] += (entry[0] & HAS_EXPIRY) != 0
-        self.number_counts[1] += (entry[0] & HAS_COUNTER) != 0
+        self.number_counts[1] += (entry[0] & HAS_STAMP) != 0
 
     cdef void reset(self) noexcept nogil:
         # Empty the bucket without releasing references, after another bucket has stolen them.
@@ -436,7 +451,7 @@ cdef class Entries:
         cdef EncodedValue encoded
         owner = _encode_value(value, &encoded)
         if position < 0:
-            self.add(key, &encoded, 0)
+            self.add(key, &encoded, 0, -1)
         else:
             self.set_value(position, &encoded)
 
@@ -470,12 +485,6 @@ cdef class Entries:
         total += number
         memcpy(at, &total, sizeof(total))
         return total
-
-    def touch(self, bytes key not None):
-        self.move(self.find_existing(key), self.count - 1)
-
-    def put_first(self, bytes key not None):
-        self.move(self.find_existing(key), 0)
 
     def key_at(self, Py_ssize_t position):
         if not 0 <= position < self.count:
@@ -517,20 +526,13 @@ cdef class Entries:
 
     def divide(self, Entries half not None, Py_hash_t mask, Py_hash_t own):
         cdef Entries kept = Entries()
-        cdef uint8_t *entry
         cdef uint32_t position
-        cdef Py_hash_t hashed
         if not self.count:
             return
         half.reallocate(half.count + self.count, half.live_bytes() + self.live_bytes())
         kept.reallocate(self.count, self.live_bytes())
         for position in range(self.count):
-            entry = self.entry_at(position)
-            if entry[0] & LONG_KEY:
-                hashed = hash(<object>read_pointer(entry + key_offset(entry)))
-            else:
-                hashed = hash_bytes(entry + key_offset(entry), entry[1])
-            if hashed & mask == own:
+            if _hash_of(self.entry_at(position)) & mask == own:
                 half.copy_from(self, position)
             else:
                 kept.copy_from(self, position)
@@ -554,7 +556,9 @@ cdef class Entries:
 
 
 include "entries_c_api.pxi"
+include "entry_access.pxi"
 include "entry_moves.pxi"
 include "entry_numbers.pxi"
 include "entry_operations.pxi"
 include "entry_scan.pxi"
+include "entry_victims.pxi"

@@ -3,7 +3,7 @@
 
     header   flags, key length and value length, 1 byte each
     expiry   8 bytes, only with HAS_EXPIRY
-    counter  4 bytes, only with HAS_COUNTER
+    stamp    4 bytes, only with HAS_STAMP (see `policy.py`)
     key      the key, or a pointer to a bytes object with LONG_KEY
     value    a string, an integer, a double, an inline collection or a pointer to an object
 """
@@ -41,14 +41,15 @@ cdef enum:
     REFERENCE = 3
     KIND_MASK = 3
     # The other flags. `key_offset` relies on their values: HAS_EXPIRY is the size of its field, and
-    # HAS_COUNTER is four times the size of its field.
+    # HAS_STAMP is four times the size of its field.
     LONG_KEY = 4
     HAS_EXPIRY = 8
-    HAS_COUNTER = 16
+    HAS_STAMP = 16
     # With TEXT: the value is a type byte and a listpack or intset (`redoubt.data.types.inline`).
     INLINE = 32
     ENTRY_HEADER_BYTES = 3
     POINTER_BYTES = 8
+    STAMP_BYTES = 4
     EMBEDDED_MAX = 255
     # The index has a tag and an offset per entry. Three bytes address 30,000 entries of the largest size.
     OFFSET_BYTES = 3
@@ -64,13 +65,17 @@ cdef struct EncodedValue:
     int64_t number
 
 
+cdef inline uint8_t tag_in(Py_hash_t hashed) noexcept:
+    return (hashed >> 40) & 255
+
+
 cdef inline uint8_t tag_of(bytes key) noexcept:
-    return (PyObject_Hash(key) >> 40) & 255
+    return tag_in(PyObject_Hash(key))
 
 
 cdef inline uint32_t key_offset(const uint8_t *entry) noexcept nogil:
     # Return the offset of the key within an entry.
-    return ENTRY_HEADER_BYTES + (entry[0] & HAS_EXPIRY) + ((entry[0] & HAS_COUNTER) >> 2)
+    return ENTRY_HEADER_BYTES + (entry[0] & HAS_EXPIRY) + ((entry[0] & HAS_STAMP) >> 2)
 
 
 cdef inline uint32_t entry_length(const uint8_t *entry) noexcept nogil:

@@ -1,7 +1,7 @@
 # Part of `entries.pyx`. As an include file, it calls `Entries` directly and the C compiler can inline calls.
 
 cdef class Numbers:
-    """A view of the expiry times or the LFU counters that are stored in the entries."""
+    """A view of the expiry times or the access stamps that are stored in the entries."""
 
     cdef Entries values
     cdef int which

@@ -19,19 +19,22 @@ cdef inline int64_t _due_ms(const uint8_t *entry) noexcept nogil:
     return due_ms
 
 
-cdef inline object _access(Entries values, bytes key, object now_ms, bint touches, bint wants_value):
-    cdef Py_ssize_t position = values.find(key)
-    cdef uint8_t *entry
-    cdef int64_t due_ms
-    if position < 0:
-        return None
-    entry = values.entry_at(position)
-    due_ms = _due_ms(entry)
-    if due_ms and <int64_t>now_ms > due_ms:
-        return _EXPIRED
-    if touches and position != values.count - 1:
-        values.move(position, values.count - 1)
-    return _decode_value(entry) if wants_value else True
+cdef inline object _access(Entries values, bytes key, object now_ms, Access access, bint wants_value):
+    cdef Py_hash_t hashed = PyObject_Hash(key)
+    cdef Py_ssize_t position = values.find_tagged(key, tag_in(hashed))
+    cdef int64_t due_ms = 0 if position < 0 else _due_ms(values.entry_at(position))
+    if position < 0 or (due_ms and <int64_t>now_ms > due_ms):
+        if access is not None:
+            access.missed(hashed)
+        return None if position < 0 else _EXPIRED
+    if access is not None:
+        access.found(values, position, hashed)
+    return _decode_value(values.entry_at(position)) if wants_value else True
+
+
+cdef inline size_t _string_bytes(object string) noexcept:
+    cdef size_t size = BYTES_HEADER_BYTES + PyBytes_GET_SIZE(string)
+    return (size + (MALLOC_HEADER_BYTES if size > SMALL_BYTES_MAX else 0) + 15) & ~<size_t>15
 
 
 cdef inline object _describe(const uint8_t *entry):
@@ -42,8 +45,7 @@ cdef inline object _describe(const uint8_t *entry):
         value = <object>read_pointer(entry + key_offset(entry) + entry[1])
         if not PyBytes_CheckExact(value) or PyBytes_GET_SIZE(value) > _MEASURED_MAX:
             return value, has_expiry
-        size = BYTES_HEADER_BYTES + PyBytes_GET_SIZE(value)
-        size = (size + (MALLOC_HEADER_BYTES if size > SMALL_BYTES_MAX else 0) + 15) & ~<size_t>15
+        size = _string_bytes(value)
     return size << 1 | has_expiry
 
 
@@ -80,27 +82,39 @@ def bucket_in(list buckets not None, bytes key not None):
     return buckets[index if index < count else index & mask >> 1]
 
 
-def fetch(Entries values not None, bytes key not None, now_ms, bint touches):
-    return _access(values, key, now_ms, touches, True)
+def fetch(Entries values not None, bytes key not None, now_ms, Access access):
+    return _access(values, key, now_ms, access, True)
 
 
-def probe(Entries values not None, bytes key not None, now_ms, bint touches):
-    return _access(values, key, now_ms, touches, False)
+def probe(Entries values not None, bytes key not None, now_ms, Access access):
+    return _access(values, key, now_ms, access, False)
 
 
-def put(Entries values not None, bytes key not None, value, due_ms, bint touches):
+def put(Entries values not None, bytes key not None, value, due_ms, Access access):
     cdef int64_t due = 0 if due_ms is None else due_ms
     cdef EncodedValue encoded
     cdef uint8_t *entry
     owner = _encode_value(value, &encoded)
-    cdef Py_ssize_t position = values.find(key)
+    cdef Py_hash_t hashed = PyObject_Hash(key)
+    cdef Py_ssize_t position = values.find_tagged(key, tag_in(hashed))
+    cdef int64_t stamp = -1
+    cdef bint gains_expiry = False
     if position < 0:
-        values.add(key, &encoded, due)
+        if access is not None and access.has_stamps():
+            stamp = make_stamp(access.policy, 0, COUNTER_INITIAL)
+        values.add(key, &encoded, due, stamp)
+        if access is not None and access.samples(hashed):
+            access.written(values.entry_at(values.count - 1), hashed, False)
         return None
     entry = values.entry_at(position)
+    if access is not None and not entry[0] & HAS_STAMP and access.has_stamps() and access.touches():
+        # Allocate before the value changes, so that a failure leaves the caller's byte counts right.
+        stamp = make_stamp(access.policy, 0, counter_of(access.policy, -1))
+        entry = _add_stamp(values, position)
+        memcpy(_stamp_address(entry), &stamp, STAMP_BYTES)
     old = _describe(entry)
     if due_ms is not None and (due != 0) != ((entry[0] & HAS_EXPIRY) != 0):
-        touches |= due != 0
+        gains_expiry = due != 0
         if (entry[0] & KIND_MASK) == REFERENCE:
             # Keep the whole pointer, because `set_value` releases it. Shrinking the value cannot fail.
             _toggle_expiry(values, position, max(<int>encoded.length - POINTER_BYTES, 0))
@@ -109,8 +123,10 @@ def put(Entries values not None, bytes key not None, value, due_ms, bint touches
     values.set_value(position, &encoded)
     if due:
         memcpy(values.entry_at(position) + ENTRY_HEADER_BYTES, &due, sizeof(due))
-    if touches and position != values.count - 1:
-        values.move(position, values.count - 1)
+    if access is not None:
+        access.found(values, position, hashed)
+    if gains_expiry:
+        values.move_last(position)
     return old
 
 
@@ -119,12 +135,15 @@ def add_shared(Entries values not None, bytes key not None, value):
     if values.find(key) >= 0:
         return False
     owner = _encode_value(value, &encoded)
-    values.add_as(key, True, &encoded, 0)
+    values.add_as(key, True, &encoded, 0, -1)
     return True
 
 
-def discard(Entries values not None, bytes key not None):
-    cdef Py_ssize_t position = values.find(key)
+def discard(Entries values not None, bytes key not None, Access access=None):
+    cdef Py_hash_t hashed = PyObject_Hash(key)
+    cdef Py_ssize_t position = values.find_tagged(key, tag_in(hashed))
+    if access is not None and access.samples(hashed):
+        access.miniatures.delete(access.identity(hashed))
     if position < 0:
         return None
     old = _describe(values.entry_at(position))
@@ -145,13 +164,5 @@ def set_expiry(Entries values not None, bytes key not None, int64_t due_ms):
     if due_ms:
         memcpy(values.entry_at(position) + ENTRY_HEADER_BYTES, &due_ms, sizeof(due_ms))
     if change > 0:
-        values.move(position, values.count - 1)
+        values.move_last(position)
     return change
-
-
-def first_expiring(Entries values not None):
-    cdef uint32_t position
-    for position in range(values.count):
-        if values.entry_at(position)[0] & HAS_EXPIRY:
-            return decode_key(values.entry_at(position))
-    return None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import itertools
 import sys
-from types import ModuleType
+from types import ModuleType, SimpleNamespace
 from typing import Any
 
 import pytest
@@ -13,10 +13,13 @@ from hypothesis import strategies as st
 
 from redoubt.data.encodings import listpack
 from redoubt.data.native.buckets import entries
+from redoubt.data.native.buckets.miniatures import Miniatures
+from redoubt.data.native.buckets.ranks import CACHES, RANK_RECENCY, READS, TOUCHES, WRITES
 from redoubt.data.native.memory.object_sizes import size_of_length
 from redoubt.data.native.text.glob_match import Matcher
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.inline import from_inline, inlined
+from tests.redoubt.data.native.buckets.test_policy import NOW_MS, policy_of
 from tests.redoubt.twins import needs_kernels, twin_of
 
 KEYS = st.sampled_from([b"", b"a", b"b", b"key:1", b"key:2", b"key:3", b"x" * 255, b"y" * 256, b"z" * 9000])
@@ -32,15 +35,23 @@ TIMES = st.sampled_from([0, 1, 2, 2**48, 2**63 - 1])
 STEPS = st.lists(
     st.one_of(
         st.tuples(st.just("set"), KEYS, VALUES),
-        st.tuples(st.sampled_from(["pop", "touch", "first"]), KEYS, st.none()),
+        st.tuples(st.sampled_from(["pop", "evict"]), KEYS, st.none()),
         st.tuples(st.just("increase"), KEYS, st.integers(-(2**63), 2**63 - 1)),
         st.tuples(st.sampled_from(["expire", "persist"]), KEYS, NUMBERS),
         st.tuples(st.sampled_from(["count", "forget"]), KEYS, st.integers(0, 2**24)),
-        st.tuples(st.sampled_from(["copy", "clear"]), st.just(b""), st.none()),
+        st.tuples(st.sampled_from(["copy", "clear", "adopt"]), st.just(b""), st.none()),
         st.tuples(st.just("expect"), st.just(b""), st.integers(0, 128)),
         st.tuples(st.just("divide"), st.just(b""), st.integers(0, 3)),
-        st.tuples(st.just("put"), KEYS, st.tuples(VALUES, st.none() | TIMES, st.booleans())),
-        st.tuples(st.sampled_from(["fetch", "probe"]), KEYS, st.tuples(TIMES, st.booleans())),
+        st.tuples(
+            st.just("put"),
+            KEYS,
+            st.tuples(VALUES, st.none() | TIMES, st.sampled_from([0, WRITES, WRITES | TOUCHES])),
+        ),
+        st.tuples(
+            st.sampled_from(["fetch", "probe"]),
+            KEYS,
+            st.tuples(TIMES, st.sampled_from([0, READS, TOUCHES, READS | TOUCHES, WRITES])),
+        ),
         st.tuples(st.just("discard"), KEYS, st.none()),
         st.tuples(st.just("set_expiry"), KEYS, TIMES),
     ),
@@ -51,9 +62,24 @@ STEPS = st.lists(
 class Side:
     """One implementation, used as `redoubt.data.storage.hash_table` uses it."""
 
-    def __init__(self, form: ModuleType) -> None:
+    def __init__(self, form: ModuleType, rank: int = RANK_RECENCY, is_volatile: bool = False) -> None:
         self.form = form
         self.values: Any = form.Entries()
+        self.policy = policy_of(rank)
+        self.policy.is_volatile = is_volatile
+        self.pool = form.VictimPool(self.policy, 3)
+        self.miniatures = Miniatures(self.policy, 0.7, 16)
+        self.miniatures.set_limits([1e9] * CACHES, 0.0)
+
+    def access(self, effects: int) -> Any:
+        return self.form.Access(self.policy, self.miniatures, 3, effects, lambda _: 8) if effects else None
+
+    def evict(self) -> object:
+        """Take a candidate of the previous round, and examine the bucket again."""
+        pool = self.pool
+        key = pool.take()
+        taken = None if key is None else (key, pool.database, pool.confirm(self.values, key))
+        return taken, pool.examine([self], 3, 0, 1, 2), len(pool), pool.key_bytes()
 
     @property
     def expiries(self) -> Any:
@@ -61,18 +87,21 @@ class Side:
 
     @property
     def counters(self) -> Any:
-        return self.values.numbers(self.form.FREQUENCIES)
+        return self.values.numbers(self.form.STAMPS)
 
     def operate(self, step: str, key: bytes, argument: Any) -> object:
         """Run one of the functions that a keyspace uses."""
         form, values = self.form, self.values
         if step in ("fetch", "probe"):
-            found = getattr(form, step)(values, key, *argument)
+            found = getattr(form, step)(values, key, argument[0], self.access(argument[1]))
             return "expired" if found is form.EXPIRED else found
         if step == "set_expiry":
             return form.set_expiry(values, key, argument) if key in values else None
         before = values.get(key)
-        old = form.discard(values, key) if step == "discard" else form.put(values, key, *argument)
+        if step == "discard":
+            old = form.discard(values, key, self.access(READS))
+        else:
+            old = form.put(values, key, *argument[:2], self.access(argument[2]))
         if isinstance(old, tuple):  # the implementations embed different values
             assert old[0] is before
             return old[1]
@@ -82,6 +111,7 @@ class Side:
 
     def do(self, step: str, key: bytes, argument: Any) -> object:
         values = self.values
+        self.policy.now_ms += 9000
         if step in ("put", "fetch", "probe", "discard", "set_expiry"):
             return self.operate(step, key, argument)
         if step == "set":
@@ -90,6 +120,10 @@ class Side:
             return self.expiries.pop(key, 0), self.counters.pop(key, 0), values.pop(key, None)
         elif step == "divide":
             return self.divide(argument)
+        elif step == "evict":
+            return self.evict()
+        elif step == "adopt":
+            return self.form.adopt_keys(values, self.access(READS))
         elif step == "expect":
             values.expect(argument)
         elif step == "copy":
@@ -100,10 +134,6 @@ class Side:
             return None
         elif step == "increase":
             return values.increase(key, argument)
-        elif step == "touch":
-            values.touch(key)
-        elif step == "first":
-            values.put_first(key)
         elif step == "expire":
             self.expiries[key] = argument
         elif step == "persist":
@@ -141,30 +171,30 @@ class Side:
             (len(values), len(self.expiries), len(self.counters)),
             [self.expiries.get(key, -1) for key in values],
             [self.form.expiry_of(values, key) for key in [*values, b"absent"]],
-            (values.number_count(self.form.EXPIRIES), values.number_count(self.form.FREQUENCIES)),
-            self.form.first_expiring(values),
+            (values.number_count(self.form.EXPIRIES), values.number_count(self.form.STAMPS)),
+            [self.form.stamp_of(values, key) for key in values],
+            self.form.used_since(values, self.policy, NOW_MS + 30_000),
+            (self.miniatures.take_misses(), self.miniatures.count),
             values.objects().count(OBJECT),
             self.form.move_entries(values).count(OBJECT),
         )
 
 
 @settings(max_examples=300)
-@given(STEPS)
-def test_both_forms_say_the_same(steps: list[tuple[str, bytes, Any]]) -> None:
-    sides = [Side(twin_of(entries)), Side(entries)]
+@given(STEPS, st.integers(1, 4), st.booleans())
+def test_both_forms_say_the_same(steps: list[tuple[str, bytes, Any]], rank: int, is_volatile: bool) -> None:
+    sides = [Side(form, rank, is_volatile) for form in (twin_of(entries), entries)]
     for step in steps:
         said = [side.do(*step) for side in sides]
         assert said[0] == said[1], step
         assert sides[0].content() == sides[1].content(), step
 
 
-def test_what_a_bucket_is_asked_is_answered_in_the_order_of_use() -> None:
+def test_a_bucket_keeps_the_order_of_insertion() -> None:
     values: Any = entries.Entries()
     for number in range(100):
         values[b"key:%d" % number] = b"value:%d" % number
-    values.touch(b"key:0")
-    values.put_first(b"key:50")
-    assert (values.key_at(0), values.key_at(1), values.key_at(99)) == (b"key:50", b"key:1", b"key:0")
+    assert (values.key_at(0), values.key_at(1), values.key_at(99)) == (b"key:0", b"key:1", b"key:99")
     assert values.get(b"key:70") == b"value:70"
     assert values.get(b"key:100") is None
     with pytest.raises(KeyError):
@@ -213,14 +243,24 @@ def test_objects_live_as_long_as_their_entries() -> None:
     assert Value.gone == (4 if isinstance(held, Value) else 5)
 
 
-@pytest.mark.parametrize("method", ["touch", "put_first"])
-def test_moving_an_absent_key_is_an_error_and_changes_nothing(method: str) -> None:
+@needs_kernels
+@pytest.mark.parametrize("size", [1, 50, 256])
+def test_both_pools_choose_the_same_victims_over_many_rounds(size: int) -> None:
+    results = []
     for module in (entries, twin_of(entries)):
-        values: Any = module.Entries()
-        values[b"a"], values[b"b"] = 1, 2
-        with pytest.raises(KeyError):
-            getattr(values, method)(b"absent")
-        assert list(values.items()) == [(b"a", 1), (b"b", 2)]
+        policy = policy_of(RANK_RECENCY)
+        buckets = [SimpleNamespace(values=module.Entries()) for _ in range(50)]
+        pool, access = module.VictimPool(policy, size), module.Access(policy, None, 0, WRITES, len)
+        taken = []
+        for number in range(2000):
+            policy.now_ms += 3
+            module.put(buckets[number % 50].values, b"%d" % number, b"v", None, access)
+            if number > 400:
+                pool.examine(buckets, 0, number, 31, 20 if number % 9 == 0 else 0)
+                taken.append(key := pool.take() or b"0")
+                module.discard(buckets[int(key) % 50].values, key)
+        results.append(taken)
+    assert results[0] == results[1]
 
 
 @needs_kernels
@@ -282,8 +322,8 @@ def test_the_caller_frees_a_long_string_and_the_bucket_frees_a_shorter_one() -> 
     values: Any = entries.Entries()
     text = bytes(entries.MEASURED_MAX + 1)
     references = sys.getrefcount(text)
-    assert entries.put(values, b"k", text, None, False) is None
-    assert entries.put(values, b"k", text[1:], 5, False) == (text, 0)
+    assert entries.put(values, b"k", text, None, None) is None
+    assert entries.put(values, b"k", text[1:], 5, None) == (text, 0)
     assert entries.discard(values, b"k") == 2 * size_of_length(entries.MEASURED_MAX) + 1
     assert sys.getrefcount(text) == references
 

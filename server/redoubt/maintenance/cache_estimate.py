@@ -1,0 +1,177 @@
+"""Runs the miniature caches that estimate the hit ratio at other memory sizes, and the causes of misses.
+
+The miniatures exist on a master with a memory limit and an eviction policy. A replica has none, because it
+cannot distinguish its master's evictions from deletions. After a start, a walk over the buckets gives the
+miniatures the keys that already exist. Whatever invalidates their contents starts them again.
+
+`redoubt.data.native.buckets.miniatures` has the model, and `redoubt.statistics.hit_ratio_curve` the window.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from redoubt.command_table.gates import GATE_LOADING
+from redoubt.data.keyspace.eviction import Evictor
+from redoubt.data.native.buckets.entries import adopt_keys
+from redoubt.data.native.buckets.miniatures import RECORDS_MAX, Miniatures
+from redoubt.data.storage.sizes import EXPIRY_BYTES, size_of_name
+from redoubt.statistics.hit_ratio_curve import FACTORS, HitRatioCurve
+
+if TYPE_CHECKING:
+    from redoubt.state.server import ServerState
+
+# The work of the walk per tick, about 0.3 ms. An examined key costs 1.
+WALK_WORK: Final = 8192
+BUCKET_WORK: Final = 3
+ADOPTION_WORK: Final = 8
+# Records checked for expiry per tick. All are checked in about a second.
+RECORDS_SWEPT: Final = RECORDS_MAX // 10
+# The miniatures follow a change of the limit up to this fraction (1/N), as a hard limit causes all the time.
+LIMIT_DRIFT_SHARE: Final = 8
+# The sampling rate can only fall. A sample that has shrunk to this size is replaced.
+RECORDS_MIN: Final = RECORDS_MAX // 16
+# The times in the records last longer than this.
+LIFETIME_MS: Final = 200 * 86_400_000
+# Sampled misses that wait for real misses to explain. More would blame later misses on an old cause.
+UNMATCHED_SAMPLES_MAX: Final = 64
+
+
+class CacheEstimate:
+    """The estimate of one server."""
+
+    def __init__(self, state: ServerState, evictor: Evictor, curve: HitRatioCurve) -> None:
+        self.state = state
+        self.evictor = evictor
+        self.curve = curve
+        self._started_ms = 0
+        self._limit_bytes = 0
+        self._was_full = False
+        # The next bucket of the walk.
+        self._database = 0
+        self._position = 0
+        # The server's counters at the last tick.
+        self._hits = 0
+        self._misses = 0
+        self._evicted_keys = 0
+        self._unmatched_evicted = 0.0
+        self._unmatched_expired = 0.0
+
+    def tick(self, now_ms: int) -> None:
+        tracking, statistics = self.evictor.tracking, self.state.statistics
+        is_wanted = self._is_wanted()
+        if tracking.miniatures is not None and (not is_wanted or self._is_outdated(now_ms)):
+            self._install(None)
+            self.curve.clear(now_ms)
+        if is_wanted:
+            self._run(now_ms)
+        self._hits, self._misses = statistics.keyspace_hits, statistics.keyspace_misses
+        self._evicted_keys = statistics.evicted_keys
+
+    def _is_wanted(self) -> bool:
+        state = self.state
+        if state.replication.is_replica or state.replication.is_standby or state.gates & GATE_LOADING:
+            return False
+        is_cache = self.evictor.limit_bytes > 0 and self.evictor.tracking.name != "noeviction"
+        return is_cache and state.config.hit_ratio_window > 0
+
+    def _is_outdated(self, now_ms: int) -> bool:
+        tracking = self.evictor.tracking
+        miniatures = tracking.miniatures
+        assert miniatures is not None
+        return (
+            tracking.is_disturbed
+            or abs(self.evictor.limit_bytes - self._limit_bytes) * LIMIT_DRIFT_SHARE > self._limit_bytes
+            or abs(now_ms - self._started_ms) > LIFETIME_MS
+            or (not self._is_walking() and miniatures.count < RECORDS_MIN and miniatures.rate() < 1.0)
+        )
+
+    def _run(self, now_ms: int) -> None:
+        miniatures = self.evictor.tracking.miniatures or self._start(now_ms)
+        self._set_limits(miniatures)
+        if self._is_walking():
+            self._walk()
+            miniatures.take_misses()
+            self.curve.clear(now_ms)
+        else:
+            miniatures.sweep(RECORDS_SWEPT)
+            self._collect(miniatures, now_ms)
+
+    def _start(self, now_ms: int) -> Miniatures:
+        tracking = self.evictor.tracking
+        keys = sum([keyspace.key_count for keyspace in self.state.keyspaces])
+        miniatures = Miniatures(tracking.policy, min(RECORDS_MAX / (keys + 1), 1.0), RECORDS_MAX)
+        self._install(miniatures)
+        tracking.is_disturbed = self._was_full = False
+        self._started_ms = now_ms
+        self._limit_bytes = self.evictor.limit_bytes
+        self._database = self._position = 0
+        return miniatures
+
+    def _install(self, miniatures: Miniatures | None) -> None:
+        self.evictor.tracking.miniatures = miniatures
+        for keyspace in self.state.keyspaces:
+            keyspace.track(self.evictor.tracking)
+
+    def _set_limits(self, miniatures: Miniatures) -> None:
+        """Pass on the sizes, and each key's share of the tables, expiry times and search indexes."""
+        keys = overhead = 0
+        for keyspace in self.state.keyspaces:
+            if keyspace.key_count:
+                keys += keyspace.key_count
+                overhead += (
+                    keyspace.table_bytes() + keyspace.expiring_count * EXPIRY_BYTES + keyspace.search_bytes
+                )
+        limits = [self.evictor.limit_bytes * factor - self.evictor.buffer_bytes for factor in FACTORS]
+        miniatures.set_limits(limits, size_of_name(0) + overhead / max(keys, 1))
+
+    def _is_walking(self) -> bool:
+        return self._database < len(self.state.keyspaces)
+
+    def _walk(self) -> None:
+        work = 0
+        while work < WALK_WORK and self._is_walking():
+            keyspace = self.state.keyspaces[self._database]
+            access = keyspace.accesses.inspect
+            assert access is not None
+            if self._position < keyspace.buckets.count:
+                values = keyspace.buckets[self._position].values
+                work += BUCKET_WORK + len(values) + ADOPTION_WORK * adopt_keys(values, access)
+                self._position += 1
+            else:
+                self._database += 1
+                self._position = 0
+
+    def _collect(self, miniatures: Miniatures, now_ms: int) -> None:
+        """Add the reads since the last tick to the window."""
+        statistics, interval = self.state.statistics, self.curve.current
+        hits, misses = statistics.keyspace_hits - self._hits, statistics.keyspace_misses - self._misses
+        sampled, rate = miniatures.take_misses(), miniatures.rate()
+        if hits < 0 or misses < 0:  # CONFIG RESETSTAT
+            self.curve.clear(now_ms)
+            return
+        evicted, expired, never_stored = sampled[len(FACTORS) :]
+        interval.reads += hits + misses
+        interval.misses += misses
+        interval.sampled_reads += (hits + misses) * rate
+        interval.sampled_misses += evicted + expired + never_stored
+        for index in range(len(FACTORS)):
+            interval.miniature_misses[index] += sampled[index]
+        self._attribute(misses, evicted, expired, UNMATCHED_SAMPLES_MAX / rate)
+        if statistics.evicted_keys > self._evicted_keys and not self._was_full:
+            self._was_full = True
+            self.curve.unsettle()
+        self.curve.advance(now_ms, self.state.config.hit_ratio_window * 1000)
+
+    def _attribute(self, misses: int, evicted: float, expired: float, unmatched_max: float) -> None:
+        """Divide real misses among the causes. One sampled miss can explain the misses of several ticks."""
+        statistics = self.state.statistics
+        evicted += self._unmatched_evicted
+        expired += self._unmatched_expired
+        explained = min(misses, int(evicted + expired))
+        by_eviction = min(int(explained * evicted / (evicted + expired) + 0.5), explained) if explained else 0
+        statistics.misses_evicted += by_eviction
+        statistics.misses_expired += explained - by_eviction
+        statistics.misses_never_stored += misses - explained
+        self._unmatched_evicted = min(max(evicted - by_eviction, 0.0), unmatched_max)
+        self._unmatched_expired = min(max(expired - (explained - by_eviction), 0.0), unmatched_max)

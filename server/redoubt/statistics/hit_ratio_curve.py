@@ -1,0 +1,103 @@
+"""The estimated hit ratio at eight memory sizes, over a sliding window.
+
+The server counts its own hits and misses exactly. The miniature caches contribute only the difference that
+another size makes. A very popular key hits at every size, so it does not matter whether that key is sampled.
+
+`redoubt.maintenance.cache_estimate` supplies the counts.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+# The sizes of the miniature caches, as multiples of the current limit.
+FACTORS: Final = (0.25, 0.5, 0.75, 1.0, 1.5, 2.0, 3.0, 4.0)
+CURRENT: Final = 3
+INTERVALS: Final = 10
+# The first estimate needs this many intervals, and enough sampled reads for a standard error of 1.5 points.
+INTERVALS_MIN: Final = 2
+SAMPLED_READS_MIN: Final = 1000
+# A sample with slightly too many or too few misses is rescaled. A larger deviation comes from a single key,
+# such as a missing key that clients poll, and says nothing about the other keys.
+RESCALED_MAX: Final = 0.15
+
+
+class Interval:
+    """The counts of a part of the window. Sampled misses are scaled to all keys."""
+
+    def __init__(self, started_ms: int) -> None:
+        self.started_ms = started_ms
+        self.reads = 0
+        self.misses = 0
+        self.sampled_reads = 0.0
+        self.sampled_misses = 0.0
+        self.miniature_misses = [0.0] * len(FACTORS)
+
+
+class HitRatioCurve:
+    """The window of one server."""
+
+    def __init__(self) -> None:
+        # The hit ratio for each of FACTORS. Empty while there is no estimate.
+        self.ratios: list[float] = []
+        self.reads_per_s = 0.0
+        self.current = Interval(0)
+        self._closed: list[Interval] = []
+        self._steady_intervals = 0
+
+    def is_settled(self) -> bool:
+        """Return whether a whole window has passed since the start and since the cache became full."""
+        return self._steady_intervals >= INTERVALS
+
+    def unsettle(self) -> None:
+        self._steady_intervals = 0
+
+    def clear(self, now_ms: int) -> None:
+        self.ratios = []
+        self.reads_per_s = 0.0
+        self.current = Interval(now_ms)
+        self._closed = []
+        self.unsettle()
+
+    def advance(self, now_ms: int, window_ms: int) -> None:
+        """Close the current interval if it is due. Under little traffic, it can last a whole window."""
+        elapsed_ms = now_ms - self.current.started_ms
+        if (
+            self.current.sampled_reads * INTERVALS >= SAMPLED_READS_MIN
+            and elapsed_ms * INTERVALS >= window_ms
+        ):
+            self._closed = [*self._closed[1 - INTERVALS :], self.current]
+            self.current = Interval(now_ms)
+            self._steady_intervals += 1
+            self._estimate(now_ms)
+        elif not 0 <= elapsed_ms <= window_ms:
+            self.clear(now_ms)
+
+    def _estimate(self, now_ms: int) -> None:
+        total = Interval(self._closed[0].started_ms)
+        for interval in self._closed:
+            total.reads += interval.reads
+            total.misses += interval.misses
+            total.sampled_reads += interval.sampled_reads
+            total.sampled_misses += interval.sampled_misses
+            for index, misses in enumerate(interval.miniature_misses):
+                total.miniature_misses[index] += misses
+        if len(self._closed) >= INTERVALS_MIN and total.sampled_reads >= SAMPLED_READS_MIN:
+            self.ratios = _ratios(total)
+            self.reads_per_s = total.reads * 1000 / (now_ms - total.started_ms)
+
+
+def _ratios(total: Interval) -> list[float]:
+    """Return a curve that passes through the measured hit ratio and never falls."""
+    scale = 1.0
+    if abs(total.sampled_misses - total.misses) < RESCALED_MAX * total.misses:
+        scale = total.misses / total.sampled_misses
+    own = total.miniature_misses[CURRENT]
+    ratios = [
+        1.0 - (total.misses + (misses - own) * scale) / total.reads for misses in total.miniature_misses
+    ]
+    for index in range(CURRENT + 1, len(ratios)):
+        ratios[index] = min(max(ratios[index], ratios[index - 1]), 1.0)
+    for index in range(CURRENT - 1, -1, -1):
+        ratios[index] = max(min(ratios[index], ratios[index + 1]), 0.0)
+    return ratios

@@ -1,0 +1,116 @@
+"""The estimated hit ratio and the causes of misses, as INFO cache reports them."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+
+from tests.redoubt.harness import Client, Harness
+
+VALUE = Random(1).randbytes(6000)
+
+
+def cache(policy: str = "allkeys-lru", maxmemory: int = 1_000_000) -> tuple[Harness, Client]:
+    harness = Harness("--maxmemory-policy", policy, "--maxmemory", str(maxmemory), "--hit-ratio-window", "10")
+    harness.advance(200)
+    return harness, harness.connect()
+
+
+def replay(harness: Harness, client: Client, ticks: int) -> dict[str, str]:
+    """Read and fill keys with mixed sizes and TTLs, and return INFO cache."""
+    random = Random(2)
+    for _ in range(ticks):
+        for number in (int(1200 * random.random() ** 3) for _ in range(25)):
+            if not client.ask("STRLEN", number):
+                client.ask(
+                    "SET", number, VALUE[: 1000 + number % 6 * 1000], "PX", 3000 if number % 3 else 60_000
+                )
+        client.ask("DEL", random.randrange(300))
+        harness.advance(100)
+    return client.info("cache")
+
+
+def misses(harness: Harness, client: Client) -> list[int]:
+    harness.advance(100)
+    return [int(client.info("cache")[f"misses_{cause}"]) for cause in ("evicted", "expired", "never_stored")]
+
+
+@pytest.mark.parametrize(("policy", "tolerance"), [("allkeys-lru", 0.02), ("allkeys-lfu", 0.04)])
+def test_a_server_of_another_size_measures_what_was_predicted(policy: str, tolerance: float) -> None:
+    predicted = replay(*cache(policy), 150)
+    assert float(predicted["hit_ratio_at_200_percent"]) > float(predicted["hit_ratio_at_50_percent"]) + 0.08
+    for percent in (50, 200):
+        measured = float(replay(*cache(policy, 10_000 * percent), 150)["hit_ratio_at_100_percent"])
+        assert float(predicted[f"hit_ratio_at_{percent}_percent"]) == pytest.approx(measured, abs=tolerance)
+
+
+def test_memory_does_not_help_a_scan() -> None:
+    harness, client = cache(maxmemory=300_000)
+    for number in range(1500):
+        client.pipeline(f"GET {number}", f"SET {number} {'x' * 1000}")
+        harness.advance(10)
+    found = client.info("cache")
+    assert (found["hit_ratio_estimate"], found["hit_ratio_at_400_percent"]) == ("settled", "0.0000")
+    assert misses(harness, client) == [0, 0, 1500]
+    assert int(found["evicted_key_idle_ms_avg"]) == pytest.approx(10 * client.ask("DBSIZE"), rel=0.2)
+
+
+@pytest.mark.parametrize("read", ["GET {}", "EXISTS {}", "HGET {} f", "TTL {}", "TYPE {}"])
+def test_each_miss_has_its_cause(read: str) -> None:
+    harness, client = cache(maxmemory=100_000)
+    client.pipeline("SET evicted v", "SET deleted v")
+    for number in range(30):
+        harness.advance(100)
+        client.ask("SET", number, VALUE)
+    assert client.pipeline("DEL deleted", "SET expired v PX 50")[0] == 0
+    harness.advance(2000)
+    client.pipeline(*map(read.format, ["evicted"] * 4 + ["expired"] * 3 + ["deleted", "unknown"]))
+    assert misses(harness, client) == [4, 3, 2]
+    client.pipeline("FLUSHALL", read.format("evicted"))
+    assert misses(harness, client) == [4, 3, 3]
+
+
+@pytest.mark.parametrize(
+    ("command", "wait_ms", "status"),
+    [
+        ("PING", 1000, "preliminary"),
+        ("PING", 12_000, "collecting"),
+        ("CONFIG RESETSTAT", 100, "collecting"),
+        ("CONFIG SET maxmemory 2000000", 100, "collecting"),
+        ("CONFIG SET maxmemory-policy allkeys-lfu", 100, "collecting"),
+        ("SWAPDB 0 1", 100, "collecting"),
+        ("CONFIG SET maxmemory 0", 100, "off"),
+        ("CONFIG SET maxmemory-policy noeviction", 100, "off"),
+        ("CONFIG SET hit-ratio-window 0", 100, "off"),
+        ("REPLICAOF 127.0.0.1 1", 100, "off"),
+    ],
+)
+def test_an_outdated_estimate_is_withdrawn(command: str, wait_ms: int, status: str) -> None:
+    harness, client = cache()
+    for _ in range(2):
+        client.ask("MGET", *range(600))
+        harness.advance(1000)
+    client.pipeline(command)
+    harness.advance(wait_ms)
+    found = client.info("cache")
+    assert (found["hit_ratio_estimate"], "hit_ratio_at_200_percent" in found) == (
+        status,
+        status == "preliminary",
+    )
+
+
+def test_keys_from_before_the_start_and_growing_values_take_memory_in_the_estimate() -> None:
+    harness, client = cache("volatile-lru", 0)
+    client.ask("SET", "permanent", VALUE * 60)
+    client.ask("CONFIG", "SET", "maxmemory", 1_000_000)
+    harness.advance(200)
+    for number in range(50):
+        client.pipeline(f"SET {number} v EX 1000")
+        client.ask("APPEND", number, VALUE)
+    for number in range(1500):
+        client.ask("STRLEN", number % 50)
+        harness.advance(10)
+    found = client.info("cache")
+    assert (found["hit_ratio_at_25_percent"], found["hit_ratio_at_100_percent"]) == ("0.0000", "1.0000")
+    assert float(found["hit_ratio_at_50_percent"]) < 0.5
