@@ -78,11 +78,10 @@ class Link:
         # The parts of these totals that a user's account has received.
         self.charged_input_bytes = 0
         self.charged_output_bytes = 0
-        # The owner sets this to stop the runtime from reading, for a blocked or throttled client.
+        # The owner sets this to stop the runtime from reading. For a client, see redoubt.clients.holds.
         self.is_paused = False
-        # For the fair queue: the client's last batch was expensive, and the client waits for its turn.
+        # For the fair queue: the client's last batch was expensive.
         self.is_heavy = False
-        self.is_queued = False
         # The peer connected with TLS, so redirects and topology replies give it TLS ports.
         self.is_encrypted = False
         self.tls_bytes = 0  # see redoubt.clients.connection_memory

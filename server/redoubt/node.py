@@ -14,7 +14,7 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import audit, authentication, blocking, pauses, tracking, user_limits
+from redoubt.clients import audit, authentication, blocking, holds, pauses, tracking, user_limits
 from redoubt.clients.connection_memory import set_tls_bytes
 from redoubt.clients.key_waits import KeyWaitListener
 from redoubt.clients.keyspace_events import KeyspaceEvents
@@ -242,6 +242,17 @@ class Node(LifecycleHook):
         """Note that a paused client has closed or half-closed its connection. Its input has yet to run."""
         if isinstance(link, Session) and not link.is_closed:
             user_limits.note_hangup(link)
+            holds.hung_up(link)
+
+    def input_ended(self, link: Link, now_ms: int) -> None:
+        """Close a link whose peer has finished sending, after the replies to all of its commands."""
+        self.state.now_ms = now_ms
+        if isinstance(link, Session) and link.holds and not link.is_closed:
+            user_limits.note_hangup(link)
+            holds.input_ended(link)
+        else:
+            link.closes_after_flush = True
+            self.state.mark_dirty(link)
 
     def closed(self, link: Link, now_ms: int) -> None:
         self.state.now_ms = now_ms
@@ -357,7 +368,7 @@ class Node(LifecycleHook):
 
     def wants_turn(self) -> bool:
         """Return whether another event-loop iteration is needed after the flush."""
-        return bool(self.state.resumable) or bool(self.state.effects) or len(self.connections.queue.ready) > 0
+        return bool(self.state.effects) or self.connections.has_due_sessions()
 
     # LifecycleHook.
 

@@ -13,9 +13,10 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import blocking, pauses
+from redoubt.clients import blocking, holds, pauses
 from redoubt.interfaces import Exit, FileJob
 from redoubt.resp.replies import ErrorReply
+from redoubt.state import wait_reasons
 from redoubt.state.server import Waiter
 
 if TYPE_CHECKING:
@@ -46,7 +47,7 @@ class Shutdown(FileJob):
     def wait(self, ctx: Session) -> None:
         """Block a client until the process exits or the shutdown fails."""
         self.waiting.append(ctx)
-        blocking.block(ctx, Waiter(0))
+        holds.block(ctx, Waiter(0), wait_reasons.OPERATION)
 
     def tick(self, now_ms: int) -> None:
         """Start the final save once the switchover and the catch-up have finished or timed out."""
@@ -113,5 +114,5 @@ class Shutdown(FileJob):
         self.state.replication.is_exiting = False
         pauses.unpause(self.state, PAUSE)
         for ctx in self.waiting:
-            if ctx.is_blocked and not ctx.is_closed:
+            if ctx.holds & wait_reasons.OPERATION.bit and not ctx.is_closed:
                 blocking.unblock(ctx, error)

@@ -38,7 +38,7 @@ def client_line(session: Session) -> bytes:
     username = session.user.name.decode("latin-1")
     input_bytes = session.input_bytes()
     unsent_bytes = session.unsent_bytes + sum(map(len, session.out))
-    argument_bytes = sum(map(len, session.postponed or []))
+    argument_bytes = sum(map(len, session.wait.postponed or []))
     transaction = session.transaction
     queued_count = -1 if transaction is None else len(transaction.calls)
     queued_bytes = 0 if transaction is None else transaction.size_bytes
@@ -49,7 +49,7 @@ def client_line(session: Session) -> bytes:
     fields = (
         f"id={session.session_id} addr={session.peer} laddr={session.local} fd=-1 "
         f"name={session.name.decode('latin-1')} age={(now_ms - session.created_ms) // 1000} "
-        f"idle={(now_ms - session.active_ms) // 1000} flags={flags(session)} db={session.database} "
+        f"idle={session.idle_ms() // 1000} flags={flags(session)} db={session.database} "
         f"sub={listening[CHANNEL]} psub={listening[PATTERN]} ssub={listening[SHARD_CHANNEL]} "
         f"multi={queued_count} watch={0 if session.watched is None else len(session.watched.keys)} "
         f"qbuf={input_bytes} qbuf-free=0 argv-mem={argument_bytes} multi-mem={queued_bytes} rbs=0 rbp=0 "
@@ -58,8 +58,8 @@ def client_line(session: Session) -> bytes:
         f"events={'' if session.is_paused else 'r'}{'w' if unsent_bytes else ''} "
         f"cmd={session.row.name if session.row else 'NULL'} user={username} "
         f"redir={-1 if session.tracking is None else session.tracking.redirect_id} resp={session.resp} "
-        f"lib-name={session.library_name.decode('latin-1')} "
-        f"lib-ver={session.library_version.decode('latin-1')}"
+        f"lib-name={session.introduction.library_name.decode('latin-1')} "
+        f"lib-ver={session.introduction.library_version.decode('latin-1')}"
     )
     release = [int(part) for part in session.state.config.reported_version().split(".")]
     if release >= IO_THREAD_RELEASE:
@@ -95,8 +95,8 @@ def flags(session: Session) -> str:
         ("d", session.watched is not None and session.watched.is_changed),
         ("c", session.closes_after_flush),
         ("U", session.peer.startswith("/")),
-        ("r", session.is_readonly),
-        ("e", session.is_eviction_exempt),
+        ("r", session.cluster_mode.is_readonly),
+        ("e", session.buffers.is_eviction_exempt),
         ("I", session.is_import_source),
         ("T", bool(session.own_gates & GATE_NO_TOUCH)),
     )

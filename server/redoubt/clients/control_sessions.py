@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 def is_control(ctx: Session) -> bool:
     """Return whether a session has sent REDOUBT RESERVE and is logged in as a user that may use it."""
-    return ctx.claims_reserve and ctx.is_authenticated and may_use_reserve(ctx.user)
+    return ctx.introduction.claims_reserve and ctx.is_authenticated and may_use_reserve(ctx.user)
 
 
 def may_use_reserve(user: User) -> bool:

@@ -10,10 +10,32 @@ defer only work that they cannot disturb. Scripts cannot block, so these command
 
 from __future__ import annotations
 
-from redoubt.clients import blocking
+from redoubt.clients import blocking, holds
 from redoubt.clients.replies import count_error
 from redoubt.resp.replies import ErrorReply, Reply
-from redoubt.state.server import ExecReplies, Session, Waiter
+from redoubt.state import wait_reasons
+from redoubt.state.server import Session, Waiter
+
+
+class ExecReplies(Waiter):
+    """The reply array of EXEC, which can have gaps for deferred replies."""
+
+    def __init__(self) -> None:
+        super().__init__(0)
+        self.replies: list[Reply] = []
+        self.missing = 0
+
+    def reserve(self) -> int:
+        """Append a gap and return its index."""
+        self.replies.append(None)
+        self.missing += 1
+        return len(self.replies) - 1
+
+    def fill(self, index: int, reply: Reply) -> bool:
+        """Fill a gap and return whether the array is complete."""
+        self.replies[index] = reply
+        self.missing -= 1
+        return not self.missing
 
 
 class DeferredReply:
@@ -22,12 +44,11 @@ class DeferredReply:
     def __init__(self, ctx: Session) -> None:
         self.ctx = ctx
         exec_replies = ctx.state.blocking.exec_replies if ctx.is_atomic else None
-        self.index = 0 if exec_replies is None else exec_replies.reserve()
+        self.index = exec_replies.reserve() if isinstance(exec_replies, ExecReplies) else 0
         self.waiter: Waiter
         if exec_replies is None:
             self.waiter = Waiter(0)
-            self.waiter.ignores_client_unblock = True
-            blocking.block(ctx, self.waiter)
+            holds.block(ctx, self.waiter, wait_reasons.RESULT)
         else:
             self.waiter = exec_replies
 
@@ -40,5 +61,5 @@ class DeferredReply:
             if not waiter.fill(self.index, reply):
                 return
             reply = waiter.replies
-        if ctx.waiter is waiter:
+        if ctx.wait.waiter is waiter:
             blocking.unblock(ctx, reply)

@@ -18,8 +18,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.access.user import digest
-from redoubt.clients import blocking
+from redoubt.clients import blocking, holds
 from redoubt.resp.replies import NO_REPLY, CommandError, ErrorReply, Reply
+from redoubt.state import wait_reasons
 from redoubt.state.server import Waiter
 
 if TYPE_CHECKING:
@@ -45,19 +46,24 @@ def reject(ctx: Session, name: bytes, password: bytes, argv: list[bytes]) -> Rep
         return WRONG_PASSWORD
     row = ctx.row
     # The Sentinel port cannot block a session. Its clients try the next Sentinel after any error.
-    if row is None or ctx.is_atomic or not ctx.waits_at_login or ctx.owner is not state.client_owner:
+    if (
+        row is None
+        or ctx.is_atomic
+        or not ctx.introduction.waits_at_login
+        or ctx.owner is not state.client_owner
+    ):
         return STARTED_JUST_NOW
     login = DelayedLogin(state.now_ms + LOGIN_WAIT_MS, row, argv, name, password)
     if login.fingerprint() in state.abandoned_logins:
         return STARTED_JUST_NOW
-    blocking.block(ctx, login)
+    holds.block(ctx, login, wait_reasons.LOGIN)
     return NO_REPLY
 
 
 def retry(state: ServerState) -> None:
     """Complete the delayed logins whose credentials the server accepts now."""
     for ctx in list(state.blocking.waiting.values()):
-        login = ctx.waiter
+        login = ctx.wait.waiter
         if isinstance(login, DelayedLogin):
             user = state.users.by_name.get(login.name)
             if user is not None and user.accepts(login.password):
@@ -72,7 +78,6 @@ class DelayedLogin(Waiter):
 
     def __init__(self, deadline_ms: int, row: Row, argv: list[bytes], name: bytes, password: bytes) -> None:
         super().__init__(deadline_ms)
-        self.ignores_client_unblock = True
         self.row = row
         self.argv.extend(argv)
         self.name = name
@@ -84,8 +89,6 @@ class DelayedLogin(Waiter):
 
     def timed_out(self, ctx: Session) -> Reply:
         """Close the connection without a reply, so that the client retries."""
-        ctx.closes_after_flush = True
-        ctx.state.mark_dirty(ctx)
         return NO_REPLY
 
     def abandoned(self, ctx: Session) -> None:
@@ -95,6 +98,6 @@ class DelayedLogin(Waiter):
         replica that moves to a new master must not end the waiting for those.
         """
         abandoned = ctx.state.abandoned_logins
-        is_lone_auth = self.row.name == "auth" and not ctx.parser.pending_bytes()
-        if is_lone_auth and len(abandoned) < ABANDONED_MAX:
+        is_lone_auth = self.row.name == "auth" and not ctx.input_bytes()
+        if is_lone_auth and ctx.state.now_ms < self.deadline_ms and len(abandoned) < ABANDONED_MAX:
             abandoned.add(self.fingerprint())

@@ -8,10 +8,12 @@ write may still survive.
 
 from __future__ import annotations
 
+from redoubt.clients import holds
 from redoubt.command_table.declare import READONLY, SKIP_MONITOR, Row, keys_of
 from redoubt.command_table.gates import GATE_SYNCHRONOUS
 from redoubt.hooks.synchronous import AWAITS_ALL, AWAITS_LEASE
 from redoubt.state.server import REPLIES_ON, ServerState, Session
+from redoubt.state.wait_reasons import COMMIT
 
 
 def note_command(ctx: Session, row: Row, argv: list[bytes]) -> None:
@@ -68,6 +70,7 @@ class HeldReplies:
         queue = self.queues.get(ctx.session_id)
         if queue is None:
             self.queues[ctx.session_id] = [output]
+            holds.hold(ctx, COMMIT)
         else:
             queue.append(output)
         self.size_bytes += output.size_bytes
@@ -98,8 +101,9 @@ class HeldReplies:
             self.size_bytes -= output.size_bytes
         if not ctx.is_closed:
             self.disconnections += 1
+        holds.disconnect(ctx, "synchronous replicas have not confirmed the writes behind its replies")
+        holds.release(ctx, COMMIT)
         ctx.out.clear()
-        self.state.close(ctx)
 
     def _send(self, ctx: Session, queue: list[HeldOutput], count: int) -> None:
         for index in range(count):
@@ -107,6 +111,7 @@ class HeldReplies:
             self.size_bytes -= queue[index].size_bytes
         if count == len(queue):
             del self.queues[ctx.session_id]
+            holds.release(ctx, COMMIT)
         else:
             del queue[:count]
         self.state.mark_dirty(ctx)

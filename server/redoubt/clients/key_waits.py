@@ -20,9 +20,10 @@ from typing import Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.clients import blocking
+from redoubt.clients import blocking, holds
 from redoubt.data.keyspace.listener import KeyListener
 from redoubt.resp.replies import NO_REPLY, QUEUED
+from redoubt.state import wait_reasons
 from redoubt.state.server import ServerState, Session, Waiter
 from redoubt.state.waits import KeyWaits, Place, WaitQueue
 
@@ -95,7 +96,7 @@ def wait_for_keys(
     waiter.argv = argv
     waiter.database = ctx.database
     waiter.keys = keys
-    blocking.block(ctx, waiter)
+    holds.block(ctx, waiter, wait_reasons.KEYS)
     blocked = ctx.state.blocking
     by_key = blocked.key_waiters.get(ctx.database)
     if by_key is None:
@@ -156,7 +157,7 @@ def unblock_all_after_demotion(state: ServerState) -> None:
 
 def sessions(state: ServerState) -> list[Session]:
     """Return the clients that are blocked on keys."""
-    return [ctx for ctx in state.blocking.waiting.values() if isinstance(ctx.waiter, KeyWaiter)]
+    return [ctx for ctx in state.blocking.waiting.values() if isinstance(ctx.wait.waiter, KeyWaiter)]
 
 
 def key_count(state: ServerState) -> int:
@@ -186,7 +187,7 @@ def _serve_queue(state: ServerState, database: int, queue: WaitQueue) -> None:
             return
         ctx = state.blocking.waiting[place.session_id]
         place = place.behind
-        waiter = ctx.waiter
+        waiter = ctx.wait.waiter
         assert waiter is not None
         # A client that is disconnecting would lose the element.
         if ctx.is_closed or ctx.closes_after_flush or (is_missing and not waiter.wakes_on_deletion):

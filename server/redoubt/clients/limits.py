@@ -6,14 +6,19 @@ second, spread over the ticks, so that 10,000 idle clients cause no noticeable p
 
 from __future__ import annotations
 
+import logging
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients import holds
 from redoubt.clients.memory import ClientMemory
 from redoubt.clients.reserve import Reserve
 from redoubt.state.server import CLASS_NORMAL, CLASS_PUBSUB, CLASS_REPLICA, Session
+from redoubt.state.wait_reasons import NEVER_IDLE
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
+
+log = logging.getLogger("redoubt")
 
 ROUND_MS: Final = 1000
 # A tick that is late catches up by at most this much, so that the visits cause no pause.
@@ -53,37 +58,43 @@ class ClientLimits:
         self.ticked_ms = now_ms
         self.state.buffer_peaks.tick(now_ms)
         self.reserve.tick(now_ms)
+        if self.state.holds.active:
+            holds.tick(self.state)
         if not self.round:
             self.round = list(self.state.sessions.values())
         visits = max(len(self.state.sessions) * elapsed_ms // ROUND_MS + 1, VISITS_MIN)
         while visits > 0 and self.round:
             visits -= 1
             session = self.round.pop()
+            self.close_idle(session)
             if not session.is_closed:
-                self.close_idle(session, now_ms)
                 self.check_output(session, now_ms)
                 self.memory.measure(session)
         self.memory.evict()
 
-    def close_idle(self, session: Session, now_ms: int) -> None:
-        """Close a client that has been idle for `timeout` seconds. Waiting clients are exempt."""
+    def close_idle(self, session: Session) -> None:
+        """Close a client that has neither sent nor received anything for `timeout` seconds."""
         timeout_ms = self.state.config.timeout * 1000
         is_exempt = (
-            session.is_blocked
-            or session.is_queued
+            session.holds & NEVER_IDLE != 0
             or session.is_master_link
             or session.is_monitor
             or session.client_class != CLASS_NORMAL
         )
-        if timeout_ms > 0 and not is_exempt and now_ms - session.active_ms > timeout_ms:
-            self.state.close(session)
+        if timeout_ms > 0 and not is_exempt and session.idle_ms() > timeout_ms:
+            if session.unsent_bytes:
+                holds.disconnect(session, "it has read none of its replies within `timeout`")
+                self.state.process.drop_connection(session)  # After QUIT, the runtime still holds the output.
+            else:
+                log.debug("Closing idle client %d (%s)", session.session_id, session.peer)
+                self.state.close(session)
 
     def check_output(self, session: Session, now_ms: int) -> None:
         """Close a client whose unsent output exceeds the hard or soft limit of its class."""
         if not session.unsent_bytes:
-            session.over_soft_limit_since_ms = 0
+            session.buffers.over_soft_limit_since_ms = 0
             return
-        if session.unsent_bytes > session.counted_bytes:
+        if session.unsent_bytes > session.buffers.counted_bytes:
             self.memory.measure(session)
             self.memory.evict()
         # A monitor receives other clients' traffic, like a subscriber. Redis has no limit for monitors.
@@ -94,15 +105,15 @@ class ClientLimits:
             unsent = 0  # A partial resync may send the whole backlog, whatever the limit.
         is_over = 0 < limit.hard_bytes < unsent
         if 0 < limit.soft_bytes < unsent:
-            if session.over_soft_limit_since_ms == 0:
-                session.over_soft_limit_since_ms = now_ms
-            elif now_ms - session.over_soft_limit_since_ms > limit.soft_seconds * 1000:
+            if session.buffers.over_soft_limit_since_ms == 0:
+                session.buffers.over_soft_limit_since_ms = now_ms
+            elif now_ms - session.buffers.over_soft_limit_since_ms > limit.soft_seconds * 1000:
                 is_over = True
         else:
-            session.over_soft_limit_since_ms = 0
+            session.buffers.over_soft_limit_since_ms = 0
         if is_over and not session.is_closed:
             self.state.statistics.output_limit_disconnections += 1
-            self.state.close(session)
+            holds.disconnect(session, f"it has reached client-output-buffer-limit {name}")
 
 
 def is_local(peer: str) -> bool:

@@ -19,9 +19,10 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import pubsub, watches
+from redoubt.clients import holds, pubsub, watches
 from redoubt.clients.client_info import client_line
 from redoubt.resp.requests import RequestParser
+from redoubt.state.wait_reasons import ABANDONING
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState, Session
@@ -66,7 +67,7 @@ class ClientMemory:
         if not self.state.config.maxmemory_clients and not self.state.memory.limit_bytes:
             return
         _release_input(session)
-        if session.input_bytes() > INPUT_BYTES_NOTED or session.counted_bytes > INPUT_BYTES_NOTED:
+        if session.input_bytes() > INPUT_BYTES_NOTED or session.buffers.counted_bytes > INPUT_BYTES_NOTED:
             self.measure(session)
             self.evict()
 
@@ -86,10 +87,10 @@ class ClientMemory:
 def set_share(session: Session, size_bytes: int, limited_bytes: int) -> None:
     """Record the memory of a client, and the part that maxmemory-clients applies to."""
     state = session.state
-    state.client_bytes += size_bytes - session.counted_bytes
-    state.limited_client_bytes += limited_bytes - session.limited_bytes
-    session.counted_bytes = size_bytes
-    session.limited_bytes = limited_bytes
+    state.client_bytes += size_bytes - session.buffers.counted_bytes
+    state.limited_client_bytes += limited_bytes - session.buffers.limited_bytes
+    session.buffers.counted_bytes = size_bytes
+    session.buffers.limited_bytes = limited_bytes
 
 
 def evict(session: Session) -> None:
@@ -103,8 +104,7 @@ def evict(session: Session) -> None:
     session.out.clear()
     session.unsent_bytes = 0
     session.parser = RequestParser()
-    session.held_input = None
-    session.postponed = None
+    holds.drop_input(session)
     session.transaction = None
     watches.unwatch_all(session)
     pubsub.unsubscribe_all(state.pubsub, session)
@@ -112,7 +112,7 @@ def evict(session: Session) -> None:
 
 def may_be_evicted(session: Session) -> bool:
     """Return whether a client may be closed to free memory. After QUIT, a client can still hold output."""
-    if session.is_replica or session.is_master_link or session.is_eviction_exempt:
+    if session.is_replica or session.is_master_link or session.buffers.is_eviction_exempt:
         return False
     is_running = session is session.state.current or session is session.state.busy_caller
     return not is_running and (not session.is_closed or session.unsent_bytes > 0)
@@ -121,6 +121,10 @@ def may_be_evicted(session: Session) -> bool:
 def is_stalled(session: Session) -> bool:
     """Return whether a client has stopped in the middle of reading its output or of sending a request."""
     since_ms = session.state.now_ms - STALLED_MS
+    if session.unsent_bytes and session.wait.backlog is not None and not is_listener(session):
+        return (
+            session.idle_ms() > STALLED_MS
+        )  # The client may read only after it has sent its whole pipeline.
     if session.unsent_bytes:
         return session.sent_ms < since_ms
     is_awaited = session.parser.arguments_missing > 0 and not session.is_paused
@@ -146,8 +150,10 @@ def _tolerated_bytes(session: Session) -> int:
     if is_stalled(session):
         return min(session.unsent_bytes, session.sending_bytes)
     request_bytes = session.parser.gathered_bytes if session.parser.arguments_missing else 0
+    if not session.holds & ABANDONING:  # Redis would have run this input instead of buffering it.
+        request_bytes += session.wait.backlog_bytes()
     return request_bytes + session.unsent_bytes + sum([len(piece) for piece in session.out])
 
 
 def _limited_bytes(session: Session) -> int:
-    return session.limited_bytes
+    return session.buffers.limited_bytes

@@ -1,40 +1,27 @@
-"""Postpones commands before they run, and retries them when the cause is gone.
-
-There are four causes:
+"""Keeps track of three causes that postpone commands, and retries the commands when a cause is gone.
 
 - A pause (CLIENT PAUSE, a switchover, a master without a majority) holds writes or all commands. Each pause
   has a reason as its name, and several can be active at once.
 - MIGRATE holds writes to the keys that it transfers.
 - A managed node holds commands for a limited time until it has a role.
-- Near the hard memory limit, writes wait until memory has been reclaimed.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from redoubt.clients import blocking, key_waits
+from redoubt.clients import holds, key_waits
 from redoubt.command_table.gates import GATE_HELD, GATE_PAUSED
 from redoubt.state.clients import Pause
 from redoubt.state.server import ServerState, Session
+from redoubt.state.wait_reasons import FAILOVER, ROLE, Reason
 
 _NO_KEYS: Final[frozenset[bytes]] = frozenset()
 
 
-def postpone(ctx: Session, argv: list[bytes]) -> None:
-    """Hold a command until `retry_postponed`."""
-    ctx.is_blocked = True
-    ctx.postponed = argv
-    ctx.state.blocking.postponed[ctx.session_id] = ctx
-
-
 def retry_postponed(state: ServerState) -> None:
     """Retry all postponed commands and held waiters. Admission holds them again if another cause remains."""
-    postponed = list(state.blocking.postponed.values())
-    state.blocking.postponed.clear()
-    for ctx in postponed:
-        ctx.is_blocked = False
-        state.resumable.append(ctx)
+    holds.retry_postponed(state)
     key_waits.wake_deferred(state)
 
 
@@ -53,7 +40,7 @@ def tick(state: ServerState, now_ms: int) -> None:
         if deadline_ms <= now_ms:
             del held.role_deadlines_ms[session_id]
             if session_id in held.postponed:
-                blocking.disconnect(held.postponed[session_id])
+                holds.close_after_replies(held.postponed[session_id], "this server still has no role")
     held.earliest_ms = held.role_wait_until_ms
     for deadline_ms in held.role_deadlines_ms.values():
         _schedule_tick(state, deadline_ms)
@@ -71,9 +58,11 @@ def _schedule_tick(state: ServerState, deadline_ms: int) -> None:
 # Pauses.
 
 
-def pause(state: ServerState, reason: str, holds_reads: bool, until_ms: int) -> None:
+def pause(
+    state: ServerState, reason: str, holds_reads: bool, until_ms: int, waits_for: Reason = FAILOVER
+) -> None:
     """Start a pause, replacing any pause with the same reason. An `until_ms` of 0 means no deadline."""
-    state.blocking.pauses[reason] = Pause(holds_reads, until_ms)
+    state.blocking.pauses[reason] = Pause(holds_reads, until_ms, waits_for)
     _schedule_tick(state, until_ms)
     state.set_gate(GATE_PAUSED, True)
 
@@ -84,6 +73,11 @@ def unpause(state: ServerState, reason: str) -> None:
         if not state.blocking.pauses:
             state.set_gate(GATE_PAUSED, False)
         retry_postponed(state)
+
+
+def postpone_for_pause(ctx: Session, argv: list[bytes]) -> None:
+    """Postpone a command with the reason of the oldest pause."""
+    holds.postpone(ctx, argv, next(iter(ctx.state.blocking.pauses.values())).waits_for)
 
 
 def are_reads_paused(state: ServerState) -> bool:
@@ -131,7 +125,7 @@ def postpone_until_role(ctx: Session, argv: list[bytes]) -> None:
     After a disconnect, client libraries refresh their slot map and retry. Most of them would pass an error
     reply on to the application.
     """
-    postpone(ctx, argv)
+    holds.postpone(ctx, argv, ROLE)
     state = ctx.state
     deadline_ms = state.now_ms + state.blocking.role_wait_ms
     # A command that was retried for another cause keeps its first deadline.

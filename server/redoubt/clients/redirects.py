@@ -20,7 +20,7 @@ def refusal(ctx: Session, flags: int) -> ErrorReply | None:
     state = ctx.state
     if not state.replication.is_replica or state.cluster is not None:
         return None
-    if ctx.is_readonly and not flags & WRITE:
+    if ctx.cluster_mode.is_readonly and not flags & WRITE:
         return None
     host, port = state.replication.master_address()
     return ErrorReply(b"REDIRECT %b:%d" % (host.encode("utf-8", "surrogateescape"), port))

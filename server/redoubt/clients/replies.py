@@ -8,6 +8,7 @@ from __future__ import annotations
 import logging
 from typing import Final
 
+from redoubt.clients.client_info import client_line
 from redoubt.command_table.declare import READONLY
 from redoubt.hooks.memory import GUARDED, UNGUARDED
 from redoubt.resp.replies import ErrorReply, Push, Pushes, Reply, encode
@@ -61,10 +62,10 @@ def _append_within_budget(ctx: Session, reply: Reply) -> int:
     text = memory.refusal("the reply").text
     if is_read:
         return append_reply(ctx, ErrorReply(text))
+    line = client_line(ctx).decode("latin-1")
     log.warning(
-        "Closing client %d (%s): its command has run, but the reply does not fit in the memory limit",
-        ctx.session_id,
-        ctx.peer,
+        "Closing a client because its command has run, but the reply does not fit in the memory limit: %s",
+        line,
     )
     ctx.state.statistics.output_limit_disconnections += 1
     ctx.closes_after_flush = True
@@ -74,6 +75,8 @@ def _append_within_budget(ctx: Session, reply: Reply) -> int:
 
 def passes_reply_mode(ctx: Session, reply: Reply) -> bool:
     """Return whether CLIENT REPLY lets this reply through, and advance CLIENT REPLY SKIP."""
+    if ctx.is_blocked:
+        return False  # The mode applies to the reply that follows the wait.
     replies = ctx.replies
     if replies == REPLIES_SKIP_NEXT:
         ctx.replies = REPLIES_SKIP

@@ -74,7 +74,7 @@ class Reserve(LinkOwner):
         ctx.owner = self
         if len(self.candidates) > CANDIDATES_MAX:
             earlier = list(self.candidates.values())[:-1]
-            silent = [one for one in earlier if not one.claims_reserve]
+            silent = [one for one in earlier if not one.introduction.claims_reserve]
             self._refuse_candidate((silent or earlier)[0])
 
     def admit_again(self, ctx: Session) -> None:
@@ -156,7 +156,9 @@ class Reserve(LinkOwner):
                 return ctx.net_input_bytes < CANDIDATE_INPUT_BYTES_MAX
             row = find(argv)
             name = row.name if isinstance(row, Row) else ""
-            is_login = name in LOGIN_COMMANDS if ctx.claims_reserve else name == "redoubt|reserve"
+            is_login = (
+                name in LOGIN_COMMANDS if ctx.introduction.claims_reserve else name == "redoubt|reserve"
+            )
             if not is_login or ctx.commands_processed >= CANDIDATE_COMMANDS_MAX:
                 return False
             send_reply(ctx, ctx.execute(argv))

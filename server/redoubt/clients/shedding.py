@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.clients.memory import evict, is_listener, is_stalled, may_be_evicted
 from redoubt.command_table.declare import READONLY
 from redoubt.state.clients import CHANNEL, PATTERN, SHARD_CHANNEL
+from redoubt.state.wait_reasons import NOT_READING
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState, Session
@@ -98,7 +99,7 @@ def _is_sending(session: Session) -> bool:
 
 def is_waiting_to_write(session: Session) -> bool:
     """Return whether a client holds only input, which is freed when its postponed command may run."""
-    if session.postponed is None or session.unsent_bytes > LARGE_CLIENT_BYTES:
+    if session.wait.postponed is None or session.unsent_bytes > LARGE_CLIENT_BYTES:
         return False
     return session.transaction is None or session.transaction.size_bytes <= LARGE_CLIENT_BYTES
 
@@ -116,7 +117,7 @@ def _rank(session: Session) -> int:
 
 def _delayed_bytes(session: Session) -> int:
     """Return the input that waits only for the client's next turn."""
-    return session.input_bytes() if session.is_interrupted and not session.parser.big_missing else 0
+    return session.input_bytes() if session.holds & NOT_READING and not session.parser.big_missing else 0
 
 
 def _registered_bytes(session: Session) -> int:

@@ -10,8 +10,8 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients import holds
 from redoubt.clients.control_sessions import is_control, may_use_reserve
-from redoubt.command_table.gates import GATE_HUNG_UP
 from redoubt.state.server import CLASS_NORMAL
 from redoubt.statistics.accounts import ACCOUNTS_MAX, NO_LIMITS, Account
 
@@ -37,7 +37,7 @@ def refuses_login(ctx: Session, name: bytes) -> bool:
         return False
     if not 0 < account.limits.get("connections", 0) <= account.connections:
         return False
-    if ctx.claims_reserve and may_use_reserve(ctx.state.users.by_name[name]):
+    if ctx.introduction.claims_reserve and may_use_reserve(ctx.state.users.by_name[name]):
         return False
     account.rejected_connections += 1
     ctx.state.statistics.connections_rejected += 1
@@ -72,7 +72,7 @@ def follow_login(ctx: Session) -> None:
     ctx.account = account
     account.connections += 1
     if account.has_rate_limit and ctx is state.current and ctx.parser.pending_bytes():
-        ctx.is_interrupted = True  # The limits must apply to the rest of this pipeline.
+        holds.yield_turn(ctx)  # The limits must apply to the rest of this pipeline.
 
 
 def leave(ctx: Session) -> None:
@@ -87,14 +87,10 @@ def leave(ctx: Session) -> None:
 
 
 def note_hangup(ctx: Session) -> None:
-    """Free the connection of a delayed client that has disconnected, and refuse its blocking commands.
-
-    Its other commands still run, because the client may only have half-closed the connection.
-    """
-    if ctx.own_gates & GATE_HUNG_UP or not is_rate_limited(ctx):
-        return
-    ctx.set_own_gate(GATE_HUNG_UP, True)
+    """Free the connection of a delayed client that has disconnected, although its commands still run."""
     account = ctx.account
+    if ctx.session_id in account.hung_up_ids or not is_rate_limited(ctx):
+        return
     if len(account.hung_up_ids) < HUNG_UP_MAX:
         account.hung_up_ids.add(ctx.session_id)
         account.connections -= 1

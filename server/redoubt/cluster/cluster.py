@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from redoubt.clients import pauses, pubsub
+from redoubt.clients import holds, pubsub
 from redoubt.cluster.bus.config_file import ConfigFile
 from redoubt.cluster.bus.failure_detector import FailureDetector
 from redoubt.cluster.bus.gossip import Gossip
@@ -45,6 +45,7 @@ from redoubt.command_table.declare import WRITE, Row, flags_of
 from redoubt.command_table.gates import GATE_CLUSTER, GATE_LOADING
 from redoubt.interfaces import Link
 from redoubt.resp.replies import NO_REPLY, Reply
+from redoubt.state import wait_reasons
 from redoubt.state.clients import Transaction
 from redoubt.state.server import ClusterRouter, ServerState, Session
 
@@ -177,8 +178,8 @@ class Cluster(ClusterRouter):
             return self.standalone_clients.refusal(ctx, flags_of(ctx, row, argv), argv)
         if self.state.now_ms > self.fence.deadline_ms and row.flags & WRITE:
             refusal = self.routing.refusal(ctx, row, argv)
-            if refusal is None and self.fence.engage_if_expired(self.state.now_ms) and not ctx.is_blocked:
-                pauses.postpone(ctx, argv)
+            if refusal is None and self.fence.engage_if_expired(self.state.now_ms) and ctx.may_postpone():
+                holds.postpone(ctx, argv, wait_reasons.FAILOVER)
                 return NO_REPLY
             return refusal
         return self.routing.refusal(ctx, row, argv)
@@ -204,9 +205,9 @@ class Cluster(ClusterRouter):
             refusal is None
             and is_late
             and self.fence.engage_if_expired(self.state.now_ms)
-            and not ctx.is_blocked
+            and ctx.may_postpone()
         ):
-            pauses.postpone(ctx, argv)
+            holds.postpone(ctx, argv, wait_reasons.FAILOVER)
             return NO_REPLY
         return refusal
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.access.databases import named_database
-from redoubt.clients import blocking, key_waits, pauses
+from redoubt.clients import blocking, holds, key_waits, pauses
 from redoubt.cluster.failover.availability import Availability
 from redoubt.cluster.model.endpoints import endpoint_for
 from redoubt.cluster.model.nodes import ClusterNode
@@ -23,6 +23,7 @@ from redoubt.cluster.slots import SLOTS, ranges_of, slots_of
 from redoubt.command_table import declare
 from redoubt.data.native.buckets.slot_crc import share_slot
 from redoubt.resp.replies import NO_REPLY, ErrorReply, NoReply
+from redoubt.state import wait_reasons
 from redoubt.state.server import ServerState
 
 if TYPE_CHECKING:
@@ -90,12 +91,14 @@ class Routing:
         """Unblock clients that wait for keys no longer served here. A client's keys share one slot."""
         topology = self.topology
         for ctx in key_waits.sessions(self.state):
-            waiter = ctx.waiter
+            waiter = ctx.wait.waiter
             if waiter is None or not waiter.keys:
                 continue
             slot = ctx.db.slot_of(waiter.keys[0])
             owner = topology.owners[slot]
-            is_reading = ctx.is_readonly and ctx.row is not None and ctx.row.flags & declare.READONLY
+            is_reading = (
+                ctx.cluster_mode.is_readonly and ctx.row is not None and ctx.row.flags & declare.READONLY
+            )
             is_ours = owner is topology.myself or (is_reading and topology.myself.master is owner)
             if not self.availability.is_ok:
                 blocking.unblock(ctx, DOWN)
@@ -166,7 +169,7 @@ class Routing:
             flags = row.find_flags(ctx, row, argv)
         has_keys = bool(flags & (declare.READONLY | declare.WRITE))
         is_channel = bool(flags & declare.PUBSUB) and not has_keys
-        is_asking = ctx.is_asking or bool(flags & declare.ASKING)
+        is_asking = ctx.cluster_mode.is_asking or bool(flags & declare.ASKING)
         if owner is None:
             return UNSERVED
         if not self.availability.is_ok:
@@ -191,7 +194,7 @@ class Routing:
         if owner is topology.myself:
             return None
         # A script without a write flag is checked again for each command that it runs.
-        may_read_here = ctx.is_readonly and not flags & declare.WRITE
+        may_read_here = ctx.cluster_mode.is_readonly and not flags & declare.WRITE
         if topology.myself.master is owner and (is_channel or may_read_here):
             return None
         return self.moved(ctx, slot, owner)
@@ -213,8 +216,8 @@ class Routing:
             return UNSERVED
         if how == HELD_WRITES and not flags & (declare.WRITE | declare.MAY_REPLICATE):
             return None
-        if not ctx.is_blocked:
-            pauses.postpone(ctx, argv)
+        if ctx.may_postpone():
+            holds.postpone(ctx, argv, wait_reasons.MIGRATION)
         return NO_REPLY
 
     def _refusal_when_down(self, flags: int, is_channel: bool) -> ErrorReply | None:

@@ -25,7 +25,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import blocking, pauses
+from redoubt.clients import holds, pauses
 from redoubt.cluster.failover.availability import Availability
 from redoubt.cluster.failover.manual_failover import ManualFailover
 from redoubt.cluster.failover.write_fence import WriteFence
@@ -34,6 +34,7 @@ from redoubt.cluster.slots import ALL_SLOTS
 from redoubt.command_table.declare import MAY_REPLICATE, WRITE
 from redoubt.command_table.gates import GATE_CLUSTER
 from redoubt.resp.replies import NO_REPLY, ErrorReply, Reply
+from redoubt.state import wait_reasons
 from redoubt.state.server import ServerState, Waiter
 
 if TYPE_CHECKING:
@@ -54,7 +55,6 @@ class LateWrite(Waiter):
     """A write to a former master. After a delay, the client is disconnected without a reply."""
 
     def timed_out(self, ctx: Session) -> Reply:
-        ctx.closes_after_flush = True
         return NO_REPLY
 
 
@@ -115,17 +115,17 @@ class StandaloneClients:
         if self.fence.engage_if_expired(self.state.now_ms):
             if not self.availability.is_ok:
                 return self._close_soon(ctx)
-            pauses.postpone(ctx, argv)
+            holds.postpone(ctx, argv, wait_reasons.FAILOVER)
             return NO_REPLY
-        if ctx.is_cluster_aware:
+        if ctx.cluster_mode.is_cluster_aware:
             return None
         if self.is_candidate:
-            pauses.postpone(ctx, argv)
+            holds.postpone(ctx, argv, wait_reasons.FAILOVER)
             return NO_REPLY
         return self._close_soon(ctx) if self.succeeded_ms else None
 
     def _close_soon(self, ctx: Session) -> Reply:
-        blocking.block(ctx, LateWrite(self.state.now_ms + LATE_WRITE_MS))
+        holds.block(ctx, LateWrite(self.state.now_ms + LATE_WRITE_MS), wait_reasons.FORMER_MASTER)
         return NO_REPLY
 
     def close_clients(self) -> None:
@@ -135,5 +135,5 @@ class StandaloneClients:
         self.was_master = False
         self.succeeded_ms = self.state.now_ms
         for ctx in list(self.state.sessions.values()):
-            if not (ctx.is_replica or ctx.is_cluster_aware or ctx is self.state.current):
-                blocking.disconnect(ctx)
+            if not (ctx.is_replica or ctx.cluster_mode.is_cluster_aware or ctx is self.state.current):
+                holds.close_after_replies(ctx, "this server has become a replica")

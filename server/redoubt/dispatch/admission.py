@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import audit, pauses, permissions, redirects
+from redoubt.clients import audit, holds, pauses, permissions, redirects
 from redoubt.clients.transaction import end_transaction, reject_command
 from redoubt.command_table.declare import (
     ADMIN,
@@ -54,6 +54,7 @@ from redoubt.command_table.gates import (
 from redoubt.dispatch.request_memory import unit_bytes
 from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.resp.replies import NO_REPLY, QUEUED, CommandError, ErrorReply, Reply
+from redoubt.state import wait_reasons
 from redoubt.state.clients import Transaction
 
 if TYPE_CHECKING:
@@ -78,9 +79,7 @@ DISK: Final = ErrorReply(
     b"errors during writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please check "
     b"the Redis logs for details about the RDB error."
 )
-HUNG_UP: Final = ErrorReply(
-    b"UNBLOCKED the client closed its connection while a rate limit delayed the command"
-)
+HUNG_UP: Final = ErrorReply(b"UNBLOCKED the client closed its connection while the command was delayed")
 
 
 LOG_ERROR: Final = b"MISCONF Errors writing to the AOF file: %s"
@@ -148,7 +147,7 @@ def admit_as(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: int) 
     if gates & GATE_NO_QUORUM and not gates & GATE_LOADING and not ctx.is_atomic:
         refusal = quorum_refusal(ctx, row, argv, flags)
         if refusal is NO_REPLY:
-            pauses.postpone(ctx, argv)
+            holds.postpone(ctx, argv, wait_reasons.QUORUM)
         if refusal is not None:
             return refusal
     refusal = write_refusal(ctx, gates, flags)
@@ -165,13 +164,13 @@ def admit_as(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: int) 
     if gates & GATE_HUNG_UP and may_block(ctx, row, argv):
         return HUNG_UP  # The command would take an element that nobody receives.
     if gates & GATE_PAUSED and is_paused(ctx, row, argv, flags):
-        pauses.postpone(ctx, argv)
+        pauses.postpone_for_pause(ctx, argv)
         return NO_REPLY
     if gates & GATE_HELD and touches_held_keys(ctx, row, argv):
-        pauses.postpone(ctx, argv)
+        holds.postpone(ctx, argv, wait_reasons.MIGRATION)
         return NO_REPLY
     if gates & GATE_MEMORY and ctx.state.memory.holds_writes and flags & DENYOOM and not ctx.is_atomic:
-        pauses.postpone(ctx, argv)
+        holds.postpone(ctx, argv, wait_reasons.MEMORY)
         return NO_REPLY
     return None
 
@@ -193,7 +192,7 @@ def admit_exec(ctx: Session, row: Row, argv: list[bytes], transaction: Transacti
     left = gates & ~(GATE_MULTI | GATE_CLUSTER | GATE_HELD)
     reply = admit_as(ctx, row, argv, left, flags)
     if reply is None and gates & GATE_HELD and transaction_touches_held_keys(ctx, transaction):
-        pauses.postpone(ctx, argv)
+        holds.postpone(ctx, argv, wait_reasons.MIGRATION)
         return NO_REPLY
     if reply is None and gates & GATE_MEMORY and flags & DENYOOM:
         reply = transaction_size_refusal(ctx, transaction)
@@ -224,9 +223,7 @@ def enqueue(ctx: Session, row: Row, argv: list[bytes], transaction: Transaction)
     """Queue a command, or only pretend to if EXEC is already certain to fail."""
     if not transaction.is_broken and (ctx.watched is None or not ctx.watched.is_changed):
         transaction.queue(row, argv, flags_of(ctx, row, argv))
-        if transaction.size_bytes > ctx.state.config.client_query_buffer_limit:
-            ctx.state.statistics.query_limit_disconnections += 1
-            ctx.state.close(ctx)
+        if holds.exceeds_query_limit(ctx, transaction.size_bytes):
             return NO_REPLY
     return QUEUED
 
@@ -237,16 +234,18 @@ def admit_asking(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
     The flag therefore also covers the calls of a script, and a blocked command when it is served.
     """
     ctx.set_own_gate(GATE_ASKING, False)
-    ctx.is_asking = not ctx.is_asking
+    ctx.cluster_mode.is_asking = not ctx.cluster_mode.is_asking
     reply = admit(ctx, row, argv) if row.gates & ctx.gates else None
-    if ctx.is_asking:
+    if ctx.cluster_mode.is_asking:
         ctx.set_own_gate(GATE_ASKING, True)
         if ctx.transaction is None:
             is_unfinished = reply is None and row.name == "multi"
         else:
             is_unfinished = row.name not in ("exec", "discard")
-        if is_unfinished or ctx.postponed is not None:
-            ctx.is_asking = False  # the rest of the transaction, or the retry, counts as the first command
+        if is_unfinished or ctx.wait.postponed is not None:
+            ctx.cluster_mode.is_asking = (
+                False  # the rest of the transaction, or the retry, counts as the first command
+            )
     return reply
 
 

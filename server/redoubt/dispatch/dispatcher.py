@@ -324,7 +324,7 @@ class CommandDispatcher(Dispatcher):
         if self.is_monitored and row.flags & SKIP_MONITOR:
             monitors.feed(ctx, row, argv)  # a script appears before its commands
         reply = self.run(ctx, row, argv)
-        if self.is_monitored and row.gates & MONITORED and ctx.postponed is None:
+        if self.is_monitored and row.gates & MONITORED and ctx.wait.postponed is None:
             monitors.feed(ctx, row, argv)
         end_us = self.clock_us()
         duration_us = end_us - start_us
@@ -335,12 +335,20 @@ class CommandDispatcher(Dispatcher):
         if self.meter is not None:
             self.meter.note(ctx, row, argv, reply, duration_us, self.state.replication.offset - offset)
         if duration_us >= self.slow_threshold_us:
-            self.slow_commands.record(ctx, row, argv, duration_us)
+            self.record_slow(ctx, row, argv, duration_us)
         self.untimed_start_us = end_us
         self.untimed_start_at = self.until_sample
         if end_us >= self.time.refresh_at_us:
             self.refresh_session_time(ctx, end_us)
         return reply
+
+    def record_slow(self, ctx: Session, row: Row, argv: list[bytes], duration_us: int) -> None:
+        """Record a slow command if it has completed. The duration excludes any wait."""
+        waiter = ctx.wait.waiter
+        if waiter is not None:
+            waiter.slow_argv, waiter.slow_us = argv, duration_us
+        elif not ctx.is_blocked:
+            self.slow_commands.record(ctx, row, argv, duration_us)
 
     def check_untimed(self, ctx: Session, argv: list[bytes], now_us: int) -> None:
         """Report the current run of untimed commands if it was slow. `argv` is the last or next command."""

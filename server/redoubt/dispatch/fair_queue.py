@@ -17,8 +17,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients import holds
 from redoubt.clients.user_limits import is_rate_limited
 from redoubt.interfaces import LANE_CLIENT
+from redoubt.state.wait_reasons import FAIR_SHARE, RATE_LIMIT
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState, Session
@@ -60,7 +62,7 @@ class FairQueue:
             must_wait = account.wait_ms(self.state.now_ms) > 0 or account.is_scheduled or must_wait
         if not must_wait or is_in_transaction(ctx) or not ctx.parser.pending_bytes():
             return False
-        ctx.is_queued = ctx.is_interrupted = ctx.is_paused = True
+        holds.hold(ctx, RATE_LIMIT if account.has_rate_limit else FAIR_SHARE)
         account.queue.append(ctx.session_id)
         if not account.is_scheduled:
             account.is_scheduled = True
@@ -108,9 +110,9 @@ class FairQueue:
                 self.ready.append(account)
             else:
                 account.is_scheduled = False
-            if ctx is not None:
-                ctx.is_queued = False
-                ctx.active_ms = state.now_ms
+            if ctx is not None and holds.take_back(
+                ctx, RATE_LIMIT if ctx.holds & RATE_LIMIT.bit else FAIR_SHARE
+            ):
                 self.chosen = ctx
                 return ctx
         return None

@@ -12,10 +12,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from redoubt.clients import pauses
+from redoubt.clients import holds
 from redoubt.command_table.declare import DENYOOM, WRITE
 from redoubt.hooks.memory import GUARDED, REFUSED, UNGUARDED, NoRoom
 from redoubt.resp.replies import CommandError, Reply
+from redoubt.state import wait_reasons
 
 if TYPE_CHECKING:
     from redoubt.command_table.declare import Row
@@ -54,5 +55,5 @@ def waits_for_room(ctx: Session, row: Row, argv: list[bytes], error: CommandErro
     if not ctx.state.memory.hold_refused_write():
         return False
     row.calls -= 1
-    pauses.postpone(ctx, argv)
+    holds.postpone(ctx, argv, wait_reasons.MEMORY)
     return True

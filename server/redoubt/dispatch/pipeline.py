@@ -4,7 +4,7 @@
 session's output. The runtime writes that output once, at the end of the event-loop iteration.
 
 Every buffer is bounded. The parser limits requests, this module limits the work and the output per
-iteration and stops reading from a client that does not read, and `redoubt.clients.limits` enforces
+iteration, `redoubt.clients.holds` limits the input of a waiting client, and `redoubt.clients.limits` enforces
 client-output-buffer-limit. `redoubt.dispatch.fair_queue` decides when an expensive client may continue.
 Source: Redis's networking.c.
 """
@@ -15,8 +15,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import (
     authentication,
-    blocking,
-    held_input,
+    holds,
     meters,
     monitors,
     pubsub,
@@ -24,13 +23,14 @@ from redoubt.clients import (
     user_limits,
     watches,
 )
+from redoubt.clients.holds import BOUNDED_INPUT_BYTES, TIGHT_OUTPUT_BYTES_MAX
 from redoubt.clients.memory import set_share
 from redoubt.clients.replies import append_reply, count_error, passes_reply_mode, send_reply
 from redoubt.clients.transaction import reject_command
 from redoubt.data.keyspace.pipeline_prefetch import prefetch_pipeline
 from redoubt.dispatch.fair_queue import HEAVY_US, WRITTEN_BYTES_PER_US, FairQueue, is_in_transaction
 from redoubt.dispatch.request_memory import limit_request
-from redoubt.interfaces import Link, LinkOwner
+from redoubt.interfaces import Link
 from redoubt.resp.bulks import take_joined
 from redoubt.resp.replies import (
     BULK_HEADERS,
@@ -46,15 +46,14 @@ from redoubt.resp.replies import (
     is_integer,
 )
 from redoubt.resp.requests import DroppedRequest, RequestParser
-from redoubt.state.server import REPLIES_ON, ServerState, Session
+from redoubt.state.server import REPLIES_ON, ServerState, Session, SessionOwner
+from redoubt.state.wait_reasons import INDEXING, RESUMING, STOPPING, TURN, UNREAD_OUTPUT
 
 if TYPE_CHECKING:
     from redoubt.dispatch.dispatcher import CommandDispatcher
 
 # A pipeline is interrupted when its replies in one iteration exceed this. The rest runs after the flush.
 TURN_OUTPUT_BYTES_MAX: Final = 4 * 1024 * 1024
-# While the memory budget is used up, this replaces both the limit above and UNSENT_BYTES_PAUSE.
-TIGHT_OUTPUT_BYTES_MAX: Final = 128 * 1024
 # A pipeline is also interrupted after this many commands, or this many bytes of inline commands and empty
 # requests, so that no client keeps the others waiting for more than a few milliseconds.
 TURN_COMMANDS_MAX: Final = 4096
@@ -70,18 +69,14 @@ JOINED_BYTES_MAX: Final = 64 * 1024
 JOINED_PIECE_BYTES_MAX: Final = 2048
 # A single bulk string is not joined either, because the runtime copies short output anyway.
 BULK_PIECES: Final = 3
-# Reading from a client with this much unsent output stops until all of it is written. The limit is generous,
-# because a client may send a whole pipeline before it reads the first reply. `resume` caps the limit at half
-# of maxmemory-clients, which would otherwise evict the client.
-UNSENT_BYTES_PAUSE: Final = 64 * 1024 * 1024
-# `redoubt.clients.held_input` handles a client with more input than this.
-BLOCKED_INPUT_BYTES_MAX: Final = 1024 * 1024
+# The holds that `resume` ends.
+DUE: Final = RESUMING.bit | TURN.bit | INDEXING.bit
 HEAVY_BYTES: Final = HEAVY_US * WRITTEN_BYTES_PER_US
 NO_CALL: Final[list[bytes]] = []
 _take_joined: Final = take_joined  # Bound once, to avoid a global lookup per call.
 
 
-class ClientConnections(LinkOwner):
+class ClientConnections(SessionOwner):
     """The owner of all client links of one server."""
 
     def __init__(self, state: ServerState, dispatcher: CommandDispatcher) -> None:
@@ -107,28 +102,27 @@ class ClientConnections(LinkOwner):
         statistics.net_input_bytes += len(data)
         link.net_input_bytes += len(data)
         statistics.reads_processed += 1
-        if link.held_input is not None:
-            link.held_input.extend(data)
-            held_input.limit(link)
-            return
-        parser = link.parser
-        parser.feed(data)
-        # A postponed command that may now run still waits for `resume`, and must not be overtaken.
-        if not link.is_blocked and not link.is_paused and link.postponed is None:
-            self.drain(link)
-        if link.postponed is not None and self.state.memory.is_tight:
-            link.is_paused = True  # Further input would wait in this process instead of in the socket.
-        if parser.gathered_bytes > BLOCKED_INPUT_BYTES_MAX:
-            held_input.limit(link)
-            limit_request(link)
+        if link.holds & STOPPING:
+            holds.keep_input(link, data)
+        else:
+            self.run_input(link, data)
+
+    def run_input(self, ctx: Session, data: bytes) -> None:
+        """Run the commands in the parser and in `data`, which may be empty."""
+        parser = ctx.parser
+        if data:
+            parser.feed(data)
+        self.drain(ctx)
+        if parser.gathered_bytes > BOUNDED_INPUT_BYTES and not holds.exceeds_query_limit(
+            ctx, ctx.input_bytes()
+        ):
+            limit_request(ctx)
 
     def drained(self, link: Link, now_ms: int) -> None:
         """Resume a client that has read its replies."""
         assert isinstance(link, Session)
-        is_waiting = link.is_paused or link.held_input is not None
-        if is_waiting and not link.is_blocked and not link.awaits_indexing and not link.is_queued:
-            link.is_paused = False
-            self.state.resumable.append(link)
+        link.sent_ms = now_ms
+        holds.release(link, UNREAD_OUTPUT)
 
     def closed(self, link: Link, now_ms: int) -> None:
         assert isinstance(link, Session)
@@ -137,7 +131,7 @@ class ClientConnections(LinkOwner):
         state.replica_sessions.pop(link.session_id, None)
         set_share(link, 0, 0)
         user_limits.leave(link)
-        blocking.remove_session(link)
+        holds.closed(link)
         watches.unwatch_all(link)
         pubsub.unsubscribe_all(state.pubsub, link)
         tracking.disable(link)
@@ -204,8 +198,8 @@ class ClientConnections(LinkOwner):
                     prefetch_pipeline(ctx.db, parser.ahead, parser.ahead_count)
                 argv = parser.next()
                 if argv is None:
-                    if parser.inline_bytes_left <= 0 or ctx.is_interrupted:
-                        interrupt(ctx)
+                    if parser.inline_bytes_left <= 0:
+                        holds.yield_turn(ctx)
                     break
                 latest = argv
                 reply = dispatcher.execute(ctx, argv)
@@ -225,19 +219,19 @@ class ClientConnections(LinkOwner):
                 out_bytes += size
                 if size > unnoted_bytes_max:
                     note_large(ctx, argv, reply, size)
-                if ctx.is_blocked or ctx.closes_after_flush or ctx.is_closed:
+                if (ctx.holds and ctx.holds & STOPPING) or ctx.closes_after_flush or ctx.is_closed:
                     break
-                if out_bytes > out_bytes_max or ctx.is_interrupted:
-                    interrupt(ctx)
+                if out_bytes > out_bytes_max:
+                    holds.yield_turn(ctx)
                     break
                 if (count >= count_max or dispatcher.untimed_start_us >= until_us) and may_yield(ctx, count):
-                    interrupt(ctx)
+                    holds.yield_turn(ctx)
                     break
         except ProtocolError as error:
             self.close_with_error(ctx, error.text)
         except DroppedRequest:
             send_reply(ctx, reject_command(ctx, None, ErrorReply(state.memory.refusal("the request").text)))
-            interrupt(ctx)
+            holds.yield_turn(ctx)
         dispatcher.end_batch(ctx, latest)
         return out_bytes
 
@@ -261,73 +255,60 @@ class ClientConnections(LinkOwner):
         if dispatcher.ready_keys:
             dispatcher.serve_ready()  # a slot migration or a full sync changes keys without a command
         queue = self.queue
-        if not state.resumable and not queue.ready:
+        if not self.has_due_sessions():
             queue.used_us = 0
             return False
         dispatcher.refresh_time()
         queue.begin_round()
-        ready = state.resumable
-        state.resumable = []
-        limit = state.config.clients_limit_bytes()
-        pause_bytes = min(UNSENT_BYTES_PAUSE, limit // 2) if limit else UNSENT_BYTES_PAUSE
-        if state.memory.is_tight:
-            pause_bytes = TIGHT_OUTPUT_BYTES_MAX
+        released, yielded = state.holds.sessions(RESUMING), state.holds.sessions(TURN)
         if state.search.is_congested:
             state.search.relieve()
-        waiting: list[Session] = []
-        for ctx in ready:
-            if ctx.awaits_indexing and state.search.is_congested and not ctx.is_closed:
-                waiting.append(ctx)
-                continue
-            ctx.awaits_indexing = False
-            if ctx.is_closed or ctx.is_blocked or ctx.is_queued:
-                continue
-            if ctx.is_interrupted and ctx.out:
-                state.resumable.append(ctx)  # the output is not written yet
-                continue
-            self.resume_session(ctx, pause_bytes)
-        if waiting:
-            state.resumable = waiting + state.resumable  # ahead of the clients that have just had a turn
+        for ctx in state.holds.sessions(INDEXING):
+            if not state.search.is_congested and holds.take_back(ctx, INDEXING):
+                self.resume_session(ctx)
+        for ctx in released:
+            if holds.take_back(ctx, RESUMING):
+                self.resume_session(ctx)
+        for ctx in yielded:
+            if (holds.is_turn_due(ctx) or ctx.is_closed) and holds.take_back(ctx, TURN):
+                self.resume_session(ctx)
         while (chosen := queue.next_session()) is not None:
-            if not chosen.is_closed:
-                self.resume_session(chosen, pause_bytes)
+            self.resume_session(chosen)
         queue.end_round()
         return True
 
-    def resume_session(self, ctx: Session, pause_bytes: int) -> None:
-        """Run a session's waiting input, unless more than `pause_bytes` of its output are unsent."""
-        ctx.is_interrupted = False
-        if ctx.unsent_bytes > pause_bytes:
-            held_input.wait_for_reader(ctx)  # `drained` resumes the session
+    def has_due_sessions(self) -> bool:
+        return self.state.holds.active & DUE != 0 or len(self.queue.ready) > 0
+
+    def resume_session(self, ctx: Session) -> None:
+        """Give a released session one turn. An internal error closes only this session."""
+        if holds.must_read_first(ctx):
+            holds.hold(ctx, UNREAD_OUTPUT)
             return
-        ctx.is_paused = False
-        if ctx.postponed is not None:
-            self.run_postponed(ctx, ctx.postponed)
-        if not ctx.is_blocked and not ctx.closes_after_flush:
-            if ctx.owner is self:
-                self.drain(ctx)
-            else:
-                ctx.owner.drained(ctx, self.state.now_ms)  # a client of the Sentinel port
-        if ctx.held_input is not None:
-            held_input.release(ctx, ctx.held_input)
+        owner, commands = ctx.owner, ctx.commands_processed
+        assert isinstance(owner, SessionOwner)
+        try:
+            argv = holds.take_postponed(ctx)
+            if argv is not None:
+                self.run_postponed(ctx, argv)
+            if ctx.may_run():
+                owner.run_input(ctx, b"")
+            if ctx.may_run() and ctx.wait.backlog is not None:
+                owner.run_input(ctx, holds.take_input(ctx))
+        except Exception:
+            self.state.current = None
+            self.state.faults.report(f"processing input from {ctx.peer} (connection closed)")
+            self.state.close(ctx)
+        holds.end_turn(ctx, has_progressed=ctx.commands_processed != commands)
 
     def run_postponed(self, ctx: Session, argv: list[bytes]) -> None:
         state = self.state
-        ctx.postponed = None
         ctx.now_ms = 0 if ctx.is_import_source else state.now_ms
         state.current = ctx
         send_reply(ctx, self.dispatcher.execute(ctx, argv))
-        state.statistics.commands_processed += 1
         state.current = None
         if ctx.pushes:
             ctx.release_pushes()
-
-
-def interrupt(ctx: Session) -> None:
-    """Stop reading from a client, and run the rest of its input after this iteration's flush."""
-    ctx.is_interrupted = True
-    ctx.is_paused = True
-    ctx.state.resumable.append(ctx)
 
 
 def may_yield(ctx: Session, count: int) -> bool:

@@ -16,7 +16,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import blocking
+from redoubt.clients import blocking, holds
 from redoubt.data.types.stream import Stream
 from redoubt.data.types.value import Value
 from redoubt.persist.value_types.module_type import ModuleType
@@ -27,6 +27,7 @@ from redoubt.replication.full_sync import FullSync
 from redoubt.replication.peer import ONLINE, SENDING, WAITING, Peer, idle_ms
 from redoubt.replication.version_probe import VersionProbe
 from redoubt.resp.replies import Reply
+from redoubt.state import wait_reasons
 from redoubt.state.server import Session, Waiter
 
 if TYPE_CHECKING:
@@ -255,7 +256,7 @@ class Master:
     def wait_for(self, waiter: WaitForReplicas) -> None:
         """Block the waiter's client, and request acknowledgements."""
         self.waiters.append(waiter)
-        blocking.block(waiter.ctx, waiter)
+        holds.block(waiter.ctx, waiter, wait_reasons.REPLICAS)
         self.stream.request_acks()
 
     def unblock_all(self) -> None:

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import pauses
 from redoubt.replication.peer import ONLINE, Peer
+from redoubt.state.wait_reasons import REPLICA_LAG
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
@@ -97,7 +98,7 @@ class WriteThrottle:
             return
         self.is_paused = self._is_pause_new = True
         self._changed_ms = self.state.now_ms
-        pauses.pause(self.state, REASON, holds_reads=False, until_ms=0)
+        pauses.pause(self.state, REASON, holds_reads=False, until_ms=0, waits_for=REPLICA_LAG)
         if not self.is_active and self._peers:
             self.is_active = True
             self._paused_ms_before = self.paused_ms

@@ -8,18 +8,12 @@ node. `redoubt.runtime.net.poller` then calls `end_iteration`, which `redoubt.ru
 from __future__ import annotations
 
 import asyncio
-import logging
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from redoubt.runtime.clock import Clock
 
 if TYPE_CHECKING:
     from redoubt.node import Node
-
-log = logging.getLogger("redoubt")
-
-# A fault that repeats at every tick must not fill the disk with tracebacks.
-FAULTS_LOGGED_MAX: Final = 100
 
 
 class Reactor:
@@ -36,7 +30,7 @@ class Reactor:
         self.is_in_iteration = False
         self.iteration_began_ns = self.clock.read_ns
         self.clients_began_us = 0  # the start of the iteration, or the end of the latest `serve_priority`
-        self.faults = 0
+        node.state.faults.are_survived = True
         self.tasks: set[asyncio.Task[None]] = set()
 
     def begin_iteration(self) -> int:
@@ -71,6 +65,4 @@ class Reactor:
 
     def fault(self, where: str) -> None:
         """Log an internal error that a callback caught. The server continues."""
-        self.faults += 1
-        if self.faults <= FAULTS_LOGGED_MAX:
-            log.exception("Internal error #%d while %s. Please report this bug.", self.faults, where)
+        self.node.state.faults.report(where)

@@ -22,7 +22,7 @@ from collections.abc import Callable
 from typing import Final
 
 from redoubt.access.check import denial
-from redoubt.clients import pauses, permissions, tracking
+from redoubt.clients import holds, permissions, tracking
 from redoubt.clients.permissions import IN_SCRIPT
 from redoubt.command_table.declare import (
     DENYOOM,
@@ -62,6 +62,7 @@ from redoubt.scripting.run import (
     ScriptRun,
 )
 from redoubt.scripting.values import Failure
+from redoubt.state import wait_reasons
 from redoubt.state.server import ServerState, Session
 
 log = logging.getLogger("redoubt")
@@ -145,7 +146,9 @@ class ScriptEngine:
         if state.memory.holds_writes and is_writer and not caller.is_atomic:
             assert caller.row is not None
             caller.row.calls -= 1
-            pauses.postpone(caller, run.argv)  # Once it has begun, a script cannot wait like other writers.
+            holds.postpone(
+                caller, run.argv, wait_reasons.MEMORY
+            )  # Once it has begun, a script cannot wait like other writers.
             return NO_REPLY
         if key_count and self.is_cluster_mode and not flags & FLAG_COMPATIBLE:
             run.slot = caller.db.slot_of(run.argv[3])
@@ -158,8 +161,8 @@ class ScriptEngine:
         session.semantics_version = caller.semantics_version
         session.resp = 2
         session.gates = 0
-        session.is_readonly = caller.is_readonly
-        session.is_asking = caller.is_asking
+        session.cluster_mode.is_readonly = caller.cluster_mode.is_readonly
+        session.cluster_mode.is_asking = caller.cluster_mode.is_asking
         session.user = caller.user
         session.account = caller.account
         session.is_authenticated = True
@@ -301,11 +304,7 @@ class ScriptEngine:
         """Return an error if this cluster node cannot serve the command's keys."""
         cluster = self.state.cluster
         assert cluster is not None
-        # A script cannot wait. Marking the session as blocked makes the cluster reject migrating keys
-        # instead.
-        session.is_blocked = True
         refusal = cluster.refusal(session, row, argv)
-        session.is_blocked = False
         if refusal is None:
             return self.slot_refusal(run, session, row, argv)
         if isinstance(refusal, ErrorReply):

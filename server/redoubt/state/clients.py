@@ -1,16 +1,20 @@
-"""Per-client records that a session creates on first use: MULTI, WATCH, subscriptions and tracking.
+"""The parts of a session, by concern. Those for MULTI, WATCH, Pub/Sub and tracking are created on first use.
 
 These classes are data. The modules of `redoubt.clients` implement the features.
 """
 
 from __future__ import annotations
 
+from collections import deque
 from typing import Final
 
 from redoubt.command_table.declare import Row, gates_of_flags
+from redoubt.state.wait_reasons import Reason
 
 # The memory overhead of one queued argument.
 ARGUMENT_OVERHEAD_BYTES: Final = 40
+# Short reads of a waiting client are joined up to this size, because each piece costs memory and a turn.
+JOINED_INPUT_BYTES_MAX: Final = 16 * 1024
 
 # Subscription kinds, used as indexes into `Subscriptions.names`.
 CHANNEL: Final = 0
@@ -96,6 +100,56 @@ class TrackingMode:
 class Pause:
     """A client pause, which postpones writes or all commands."""
 
-    def __init__(self, holds_reads: bool, until_ms: int) -> None:
+    def __init__(self, holds_reads: bool, until_ms: int, waits_for: Reason) -> None:
+        self.waits_for = waits_for
         self.holds_reads = holds_reads
         self.until_ms = until_ms  # 0 means no deadline
+
+
+class InputBacklog:
+    """The input that has arrived while a session could not run."""
+
+    def __init__(self) -> None:
+        self.pieces: deque[bytes] = deque()
+        self.size_bytes = 0
+
+    def add(self, data: bytes) -> None:
+        self.size_bytes += len(data)
+        if self.pieces and len(self.pieces[-1]) + len(data) <= JOINED_INPUT_BYTES_MAX:
+            data = self.pieces.pop() + data
+        self.pieces.append(data)
+
+    def take(self) -> bytes:
+        data = self.pieces.popleft()
+        self.size_bytes -= len(data)
+        return data
+
+
+class Introduction:
+    """What a client has said about itself."""
+
+    def __init__(self) -> None:
+        self.library_name = self.library_version = b""  # CLIENT SETINFO
+        self.waits_at_login = True  # False after REDOUBT NOWAIT (see redoubt.clients.early_logins)
+        self.claims_reserve = False  # has sent REDOUBT RESERVE (see redoubt.clients.reserve)
+
+
+class ClusterMode:
+    """How a client uses a cluster."""
+
+    def __init__(self) -> None:
+        self.is_readonly = False  # READONLY: a cluster replica serves reads
+        self.is_asking = False  # ASKING: the latest command may use an importing slot
+        self.is_cluster_aware = False  # has used CLUSTER or REDOUBT commands, so it can find a new master
+        self.knows_databases = False  # has shown that it expects several databases in cluster mode
+        self.has_failed_select = False  # the latest SELECT in cluster mode failed
+
+
+class BufferUse:
+    """A client's standing with the memory limits (see `redoubt.clients.memory` and `limits`)."""
+
+    def __init__(self) -> None:
+        self.counted_bytes = 0
+        self.limited_bytes = 0  # the part that maxmemory-clients applies to
+        self.over_soft_limit_since_ms = 0  # 0 while the output buffer is within its soft limit
+        self.is_eviction_exempt = False  # CLIENT NO-EVICT

@@ -28,11 +28,14 @@ from redoubt.hooks.sites import SitesHook
 from redoubt.hooks.synchronous import AWAITS_WRITES
 from redoubt.interfaces import LANE_CLIENT, LANES, Close, Effect, Link, LinkOwner
 from redoubt.resp.replies import NO_REPLY, NULL_ARRAY, Reply
+from redoubt.state.clients import BufferUse, ClusterMode, InputBacklog, Introduction
 from redoubt.state.key_readers import KeyReaders
-from redoubt.state.waits import Deadlines, KeyWaits
+from redoubt.state.wait_reasons import PAUSE, STOPPING, UNANSWERED
+from redoubt.state.waits import Deadlines, HoldTable, KeyWaits
 from redoubt.statistics.accounts import Account, Accounts
 from redoubt.statistics.buffer_peaks import BufferPeaks
 from redoubt.statistics.counters import Statistics
+from redoubt.statistics.faults import Faults
 from redoubt.statistics.large_commands import LargeCommands
 from redoubt.statistics.rates import Rates
 from redoubt.version import REDIS_VERSION_NUMBER
@@ -84,6 +87,7 @@ class ServerState:
         self.now_ms = start_ms
         self.run_id = f"{random.getrandbits(160):040x}"
         self.statistics = Statistics()
+        self.faults = Faults()
         self.rates = Rates(self.statistics)
         self.keyspaces: list[Keyspace] = []
         self.effects: list[Effect] = []
@@ -99,8 +103,7 @@ class ServerState:
         self.session_id_next = 1
         self.current: Session | None = None  # the client whose input is being executed
         self.busy_caller: Link | None = None  # the client whose long script is serving other clients
-        # Sessions whose postponed command and buffered input run at the end of this iteration.
-        self.resumable: list[Session] = []
+        self.holds: HoldTable[Session] = HoldTable()
         self.client_bytes = 0  # the last measured memory of all clients except replication links
         self.limited_client_bytes = 0  # the part that maxmemory-clients applies to
         self.tls_bytes = 0  # see redoubt.clients.connection_memory
@@ -213,31 +216,26 @@ class Session(Link):
         # Change these two through redoubt.clients.authentication, which keeps the gates in step.
         self.user: User = state.users.default
         self.is_authenticated = False
-        self.waits_at_login = True  # False after REDOUBT NOWAIT (see redoubt.clients.early_logins)
-        self.claims_reserve = False  # has sent REDOUBT RESERVE (see redoubt.clients.reserve)
         self.own_gates = 0
         self.gates = 0 if is_master_link else state.gates
         self.is_master_link = is_master_link  # commands are applied without checks or replies
         self.semantics_version = 0 if is_master_link else REDIS_VERSION_NUMBER  # see persist.replay.origin
-        self.is_blocked = False  # no further command of this client runs
         self.is_atomic = is_master_link  # must not block: inside EXEC, a script or the replication stream
         self.is_script_session = False  # the one session in which scripts run their commands
         self.is_unpropagated = False  # a script has disabled propagation with redis.set_repl
-        # This iteration's output or work limit is reached. The rest of the pipeline runs after the flush.
-        self.is_interrupted = False
-        self.awaits_indexing = False  # stays interrupted while `SearchHook.is_congested`
+        self.holds = 0  # the bits of the reasons for which the session waits (see redoubt.clients.holds)
+        self.wait = Wait()
+        self.introduction = Introduction()
+        self.cluster_mode = ClusterMode()
+        self.buffers = BufferUse()
         self.account: Account = state.accounts.internal  # see redoubt.clients.user_limits
         self.search_account: Account | None = None  # pays for the query that another node has forwarded
-        self.waiter: Waiter | None = None
-        self.postponed: list[bytes] | None = None  # see redoubt.clients.pauses
-        self.held_input: bytearray | None = None  # see redoubt.clients.held_input
         self.client_class = CLASS_NORMAL
         self.is_replica = self.is_monitor = False
         self.transaction: Transaction | None = None
         self.queued_database = 0  # after the transaction's queued SELECT, for the ACL check
         self.watched: Watched | None = None
         self.replies = REPLIES_OFF if is_master_link else REPLIES_ON
-        self.over_soft_limit_since_ms = 0  # 0 while the output buffer is within its soft limit
         self.commands_processed = 0
         self.row: Row | None = None  # the latest command, for CLIENT LIST
         # Caches the last command lookup. The parser reuses the name object, so identity is enough.
@@ -246,37 +244,46 @@ class Session(Link):
         self.rewritten: list[list[bytes]] | None = None  # propagated instead of the running command
         self.elements = 1  # the running command's number of changes, for save points; a handler may set it
         self.name = b""
-        self.library_name = self.library_version = b""  # CLIENT SETINFO
-        self.is_eviction_exempt = False  # CLIENT NO-EVICT
-        self.counted_bytes = self.limited_bytes = 0  # see redoubt.clients.memory.set_share
         self.subscriptions: Subscriptions | None = None
         self.pushes: list[bytes] = []  # push messages that wait for the running command's reply
         self.tracking: TrackingMode | None = None
-        self.is_readonly = False  # READONLY: a cluster replica serves reads
-        self.is_asking = False  # ASKING: the latest command may use an importing slot
-        self.is_cluster_aware = False  # has used CLUSTER or REDOUBT commands, so it can find a new master
-        self.knows_databases = False  # has shown that it expects several databases in cluster mode
-        self.has_failed_select = False  # the latest SELECT in cluster mode failed
         self.is_import_source = False  # CLIENT IMPORT-SOURCE: keys never expire for this client
         self.is_slot_import = False  # carries a slot migration (CLUSTER SYNCSLOTS)
         self.awaits = 0  # see redoubt.clients.held_replies
         self.read_keys: list[bytes] | None = None
         self.created_ms = self.active_ms = state.now_ms
 
+    @property
+    def is_blocked(self) -> bool:
+        """Return whether the latest command is postponed or blocked."""
+        return self.holds & UNANSWERED != 0
+
+    def may_run(self) -> bool:
+        """Return whether the next command may run now."""
+        return not (self.holds & STOPPING or self.closes_after_flush or self.is_closed)
+
+    def may_postpone(self) -> bool:
+        """Return whether admission may postpone a command. A script cannot wait, and BLPOP already does."""
+        return not self.is_script_session and not self.is_blocked
+
     def occupied_bytes(self) -> int:
         """Return the memory of the session, its input, its queued commands and its unsent output."""
         size = SESSION_BYTES + self.input_bytes() + self.unsent_bytes
         for piece in self.out:
             size += len(piece)
-        if self.postponed is not None:
-            size += sum(map(len, self.postponed))
+        if self.wait.postponed is not None:
+            size += sum(map(len, self.wait.postponed))
         if self.transaction is not None:
             size += self.transaction.size_bytes
         return size
 
     def input_bytes(self) -> int:
         """Return the size of the input that is received but not executed."""
-        return self.parser.pending_bytes() + (0 if self.held_input is None else len(self.held_input))
+        return self.parser.pending_bytes() + self.wait.backlog_bytes()
+
+    def idle_ms(self) -> int:
+        """Return the time since the last input, the end of the last wait, or progress with long output."""
+        return self.state.now_ms - max(self.active_ms, self.sent_ms)
 
     def refresh_gates(self) -> None:
         self.gates = 0 if self.is_master_link else self.own_gates | self.state.gates
@@ -355,6 +362,22 @@ class Session(Link):
         self.state.mark_dirty(self)
 
 
+class Wait:
+    """The commands of a waiting session. Only `redoubt.clients.holds` changes these attributes."""
+
+    def __init__(self) -> None:
+        self.postponed: list[bytes] | None = None
+        self.waiter: Waiter | None = None
+        self.reason = PAUSE  # of the postponed or blocked command, if there is one
+        self.backlog: InputBacklog | None = None  # follows the input in the parser
+        self.ended_ms = 0  # when the input ended, or when a command last ran after that; 0 until then
+        self.output_bytes_at_yield = 0
+        self.is_dropped = False
+
+    def backlog_bytes(self) -> int:
+        return 0 if self.backlog is None else self.backlog.size_bytes
+
+
 # Tables of sessions. Each `dict[int, Session]` maps session IDs to sessions in order of arrival. The node
 # installs each `listener`, and the feature attaches it to a database only while the feature is in use.
 
@@ -371,7 +394,7 @@ class BlockingState:
         self.deferred_keys: dict[tuple[int, bytes], None] = {}
         self.claiming: dict[int, Session] = {}  # the `waiting` sessions in XREADGROUP CLAIM
         self.listener: KeyListener
-        self.exec_replies: ExecReplies | None = None  # set while EXEC runs
+        self.exec_replies: Waiter | None = None  # the `ExecReplies` of a running EXEC
         self.postponed: dict[int, Session] = {}
         self.pauses: dict[str, Pause] = {}  # by reason
         self.held_keys: dict[int, set[bytes]] = {}  # keys that may not be written now, by database
@@ -426,13 +449,23 @@ class WatchState:
 # Callbacks that take a session. Higher layers implement them.
 
 
+class SessionOwner(LinkOwner):
+    """An owner of sessions that can wait."""
+
+    def run_input(self, ctx: Session, data: bytes) -> None:
+        """Run the commands in the parser and in `data`, which may be empty, until the session must wait."""
+        raise AssertionError
+
+
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Waiter:
     """The continuation of a blocked command."""
 
     def __init__(self, deadline_ms: int) -> None:
         self.deadline_ms = deadline_ms  # 0 means no timeout. Must not change while the client is blocked.
-        self.ignores_client_unblock = False  # the reply is certain to arrive
+        # The slow log receives a slow command when the command completes.
+        self.slow_argv: list[bytes] | None = None
+        self.slow_us = 0
         # The rest applies to commands that block on keys.
         self.argv: list[bytes] = []
         self.database = 0
@@ -450,32 +483,11 @@ class Waiter:
         """Clean up after the wait has ended for any reason."""
 
     def timed_out(self, ctx: Session) -> Reply:
+        """Return the reply at the deadline. NO_REPLY closes the connection."""
         return NULL_ARRAY
 
     def abandoned(self, ctx: Session) -> None:
         """Handle a client that disconnected while blocked."""
-
-
-class ExecReplies(Waiter):
-    """The reply array of EXEC, which can have gaps for deferred replies."""
-
-    def __init__(self) -> None:
-        super().__init__(0)
-        self.ignores_client_unblock = True
-        self.replies: list[Reply] = []
-        self.missing = 0
-
-    def reserve(self) -> int:
-        """Append a gap and return its index."""
-        self.replies.append(None)
-        self.missing += 1
-        return len(self.replies) - 1
-
-    def fill(self, index: int, reply: Reply) -> bool:
-        """Fill a gap and return whether the array is complete."""
-        self.replies[index] = reply
-        self.missing -= 1
-        return not self.missing
 
 
 class Dispatcher:
@@ -501,6 +513,9 @@ class Dispatcher:
         raise AssertionError
 
     def serve_waiter(self, ctx: Session, waiter: Waiter, key: bytes) -> Reply:
+        raise AssertionError
+
+    def record_slow(self, ctx: Session, row: Row, argv: list[bytes], duration_us: int) -> None:
         raise AssertionError
 
     def begin_unit(self) -> None:

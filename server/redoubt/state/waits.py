@@ -1,16 +1,44 @@
-"""The indexes of blocked clients: by key and by deadline.
+"""The indexes of waiting clients: by reason, by key and by deadline.
 
-Adding or removing a client takes constant time, however many clients are blocked. The indexes hold session
-IDs. `redoubt.clients.blocking` and `redoubt.clients.key_waits` maintain them.
+Adding or removing a client takes constant time, however many clients are blocked.
+`redoubt.clients.holds` and `redoubt.clients.key_waits` maintain them.
 """
 
 from __future__ import annotations
 
 from heapq import heappop, heappush
-from typing import Final
+from typing import Final, Generic, TypeVar
+
+from redoubt.state.wait_reasons import REASONS, Reason
+from redoubt.statistics.wait_times import WaitTime
+
+S = TypeVar("S")  # `Session`, which this module cannot import
 
 # The heap of deadlines is rebuilt when its canceled entries exceed its live entries by this many.
 CANCELED_DEADLINES_MAX: Final = 64
+
+
+class HoldTable(Generic[S]):
+    """The waiting sessions by reason (see `redoubt.clients.holds`)."""
+
+    def __init__(self) -> None:
+        self.active = 0  # the bits of the reasons for which any session waits
+        self.times = [WaitTime() for _ in REASONS]
+        self._sessions: list[dict[int, S]] = [{} for _ in REASONS]
+
+    def add(self, reason: Reason, session_id: int, ctx: S, now_ms: int) -> None:
+        self.times[reason.index].count(1, now_ms)
+        self._sessions[reason.index][session_id] = ctx
+        self.active |= reason.bit
+
+    def remove(self, reason: Reason, session_id: int, now_ms: int) -> None:
+        self.times[reason.index].count(-1, now_ms)
+        del self._sessions[reason.index][session_id]
+        if not self.times[reason.index].clients:
+            self.active &= ~reason.bit
+
+    def sessions(self, reason: Reason) -> list[S]:
+        return list(self._sessions[reason.index].values()) if self.active & reason.bit else []
 
 
 class Place:

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from redoubt.clients import blocking, pauses
+from redoubt.clients import blocking, holds, pauses
 from redoubt.resp.replies import NULL_ARRAY, OK, PONG, encoded
 from redoubt.state.server import Waiter
+from redoubt.state.wait_reasons import OPERATION
 from tests.redoubt.harness import START_MS, Harness
 
 
 def test_a_wait_ends_at_its_deadline_with_its_own_answer() -> None:
     harness = Harness()
     client = harness.connect()
-    blocking.block(client.session, Waiter(START_MS + 50))
+    holds.block(client.session, Waiter(START_MS + 50), OPERATION)
     harness.advance(49)
     assert client.replies() == []
     harness.advance(2)
@@ -25,7 +26,7 @@ def test_a_deadline_brings_the_next_tick_forward() -> None:
     harness = Harness()
     harness.advance(200)
     client = harness.connect()
-    blocking.block(client.session, Waiter(harness.now_ms + 7))
+    holds.block(client.session, Waiter(harness.now_ms + 7), OPERATION)
     assert harness.node.next_tick_ms() == harness.now_ms + 7
 
 
@@ -33,8 +34,8 @@ def test_a_deadline_that_was_given_up_is_not_waited_for_after_the_next_tick() ->
     harness = Harness()
     harness.advance(200)
     client, other = harness.connect(), harness.connect()
-    blocking.block(client.session, Waiter(harness.now_ms + 7))
-    blocking.block(other.session, Waiter(harness.now_ms + 30))
+    holds.block(client.session, Waiter(harness.now_ms + 7), OPERATION)
+    holds.block(other.session, Waiter(harness.now_ms + 30), OPERATION)
     pauses.pause(harness.node.state, "test", False, harness.now_ms + 20)
     blocking.unblock(client.session, OK)
     harness.advance(7)
@@ -99,5 +100,5 @@ def test_a_client_that_leaves_while_its_command_is_held_back_leaves_nothing() ->
 def test_a_timeout_rounds_up_to_milliseconds(seconds: str, duration_ms: int) -> None:
     client = Harness().connect()
     client.pipeline(f"BLPOP list {seconds}")
-    assert client.session.waiter is not None
-    assert client.session.waiter.deadline_ms == START_MS + duration_ms
+    assert client.session.wait.waiter is not None
+    assert client.session.wait.waiter.deadline_ms == START_MS + duration_ms

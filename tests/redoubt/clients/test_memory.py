@@ -132,7 +132,7 @@ def test_the_sum_follows_clients_that_come_read_and_go() -> None:
     assert harness.node.state.client_bytes == MemoryReport(harness.node.state).client_bytes
     client.close()
     assert harness.node.state.client_bytes == sum(
-        session.counted_bytes for session in harness.node.state.sessions.values()
+        session.buffers.counted_bytes for session in harness.node.state.sessions.values()
     )
 
 

@@ -100,7 +100,7 @@ def test_nobody_who_writes_data_can_publish_another_master() -> None:
 
 def test_a_change_of_role_leaves_the_listeners_alone() -> None:
     client = asking("--cluster-protocol", "no")
-    assert client.session.is_cluster_aware
+    assert client.session.cluster_mode.is_cluster_aware
 
 
 def test_a_larger_cluster_says_that_it_has_no_single_master() -> None:

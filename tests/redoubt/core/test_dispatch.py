@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from redoubt.clients import blocking
+from redoubt.clients import blocking, holds
 from redoubt.command_table.declare import TABLE
 from redoubt.command_table.gates import GATE_LOADING, GATE_MIN_REPLICAS, GATE_REPLICA, GATE_STALE
 from redoubt.dispatch import dispatcher, pipeline
 from redoubt.resp.replies import OK, PONG, ErrorReply, SimpleString, encode_command
 from redoubt.state.server import REPLIES_OFF, Waiter
+from redoubt.state.wait_reasons import OPERATION
 from tests.redoubt.commands.recorded import Recorded
 from tests.redoubt.harness import Harness
 
@@ -179,7 +180,7 @@ def test_a_client_that_does_not_read_is_not_read_from() -> None:
     client.reads = False
     client.send(b"GET k\r\n" * 40)
     assert client.link.is_paused
-    assert client.link.unsent_bytes < 2 * pipeline.UNSENT_BYTES_PAUSE
+    assert client.link.unsent_bytes < 2 * holds.UNSENT_BYTES_MAX
     client.read_again()
     assert not client.link.is_paused
     client.replies()
@@ -200,7 +201,7 @@ def test_a_command_that_outgrows_the_query_buffer_ends_the_connection() -> None:
 def test_what_a_blocked_client_sends_is_kept_up_to_a_limit_and_then_run() -> None:
     harness = Harness()
     client = harness.connect()
-    blocking.block(client.session, Waiter(0))
+    holds.block(client.session, Waiter(0), OPERATION)
     payload = encode_command([b"ECHO", b"x" * 60_000])
     for _ in range(40):
         assert client.send(payload) == b""
@@ -214,7 +215,7 @@ def test_what_a_blocked_client_sends_is_kept_up_to_a_limit_and_then_run() -> Non
 def test_a_closed_client_is_forgotten() -> None:
     harness = Harness()
     client = harness.connect()
-    blocking.block(client.session, Waiter(0))
+    holds.block(client.session, Waiter(0), OPERATION)
     client.close()
     assert harness.node.state.sessions == {}
     assert harness.node.state.blocking.waiting == {}

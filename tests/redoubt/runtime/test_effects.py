@@ -46,7 +46,7 @@ def test_the_effects_after_a_failed_one_are_performed(runtime: Runtime, tmp_path
         Exit(3),
     ]
     getattr(runtime, method)()
-    assert (job.errors, runtime.exit_code, runtime.faults) == (["", ""], 3, 1)
+    assert (job.errors, runtime.exit_code, runtime.node.state.faults.count) == (["", ""], 3, 1)
     assert Path(log).read_bytes() == b"a write"
 
 

@@ -10,7 +10,8 @@ from random import Random
 import pytest
 
 from redoubt.clients import blocking
-from redoubt.dispatch.pipeline import BLOCKED_INPUT_BYTES_MAX, TURN_COMMANDS_MAX
+from redoubt.clients.holds import BOUNDED_INPUT_BYTES
+from redoubt.dispatch.pipeline import TURN_COMMANDS_MAX
 from redoubt.resp.replies import encode_command
 from redoubt.runtime.net.stream import ITERATION_INPUT_BYTES_MAX, Stream
 from redoubt.state.server import Session
@@ -47,9 +48,9 @@ def test_the_end_of_input_waits_for_the_commands_behind_a_served_blpop(
     assert isinstance(link, Session)
     stream.data_received(b"BLPOP jobs 0\r\n")
     if is_held:
-        stream.data_received(encode_command([b"SET", b"large", bytes(BLOCKED_INPUT_BYTES_MAX)]))
+        stream.data_received(encode_command([b"SET", b"large", bytes(BOUNDED_INPUT_BYTES)]))
     stream.data_received(PIPELINE)
-    assert (link.held_input is not None) == is_held
+    assert (link.input_bytes() > BOUNDED_INPUT_BYTES) == is_held
     process.turn_until(lambda: stream.is_reading and not process.runtime.is_in_iteration)
     process.runtime.begin_iteration()
     blocking.unblock(link, None)

@@ -335,7 +335,7 @@ def test_a_fault_of_ours_ends_one_connection_and_not_the_server(
     peer.sendall(b"x")
     process.until_readable(peer)
     assert peer.recv(1) == b""
-    assert process.runtime.faults == 1
+    assert process.runtime.node.state.faults.count == 1
     with socket.create_connection(("127.0.0.1", process.port), timeout=PROCESS_TIMEOUT_S) as client:
         client.sendall(b"PING\r\n")
         process.until_readable(client)
@@ -353,7 +353,7 @@ def test_a_fault_in_a_tick_does_not_stop_the_ticks(process: Process) -> None:
 
     process.node.state.persistence = Broken()
     process.turn_until(lambda: len(ticks) >= 3)
-    assert process.runtime.faults == len(ticks)
+    assert process.runtime.node.state.faults.count == len(ticks)
 
 
 @pytest.mark.parametrize("is_changed", [False, True])

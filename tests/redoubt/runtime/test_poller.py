@@ -133,7 +133,7 @@ def test_input_is_read_before_a_failed_write_ends_the_connection(pair: Pair) -> 
 def test_a_fault_in_a_receiver_closes_its_socket(pair: Pair) -> None:
     pair.recorder.on_data = lambda data: 1 // 0
     pair.peer.send(b"x")
-    assert (pair.until_lost(), pair.runtime.faults) == ([("lost", type(None))], 1)
+    assert (pair.until_lost(), pair.runtime.node.state.faults.count) == ([("lost", type(None))], 1)
     assert pair.peer.recv(1) == b""
 
 

@@ -105,7 +105,7 @@ def test_ticks_go_on_when_the_wall_clock_jumps(process: Process, jump_ms: int) -
     # The clock follows a jump forward. After a jump back it keeps running, slightly slower.
     assert 2 * TICK_MS < ticked_ms - before_ms - max(jump_ms, 0) <= 3 * TICK_MS
     assert process.runtime.tick_due_ms == ticked_ms + TICK_MS
-    assert process.runtime.faults == 0
+    assert process.runtime.node.state.faults.count == 0
 
 
 def test_the_clock_is_the_wall_clock_as_long_as_that_goes_forward() -> None:

@@ -37,7 +37,7 @@ def cluster_of(ctx: Session) -> Cluster:
     cluster = ctx.state.cluster
     if not isinstance(cluster, Cluster):
         raise CommandError(DISABLED)
-    ctx.is_cluster_aware = True
+    ctx.cluster_mode.is_cluster_aware = True
     return cluster
 
 
@@ -64,7 +64,7 @@ def refuse_single_database_tool(ctx: Session, slot: int) -> None:
     redis-cli migrates only database 0. The source would delete the other keys after losing the slot.
     """
     topology = cluster_of(ctx).topology
-    if ctx.knows_databases or not (slot in topology.migrating or slot in topology.importing):
+    if ctx.cluster_mode.knows_databases or not (slot in topology.migrating or slot in topology.importing):
         return
     if count_in_databases(ctx.state.keyspaces, slot) > count_in_slot(ctx.db, slot):
         raise CommandError(
@@ -291,7 +291,7 @@ def getkeysinslot(ctx: Session, argv: list[bytes]) -> Reply:
 def readonly(ctx: Session, argv: list[bytes]) -> Reply:
     if not ctx.own_gates & GATE_REDIRECT:
         require_cluster(ctx)
-    ctx.is_readonly = True
+    ctx.cluster_mode.is_readonly = True
     return OK
 
 
@@ -307,7 +307,7 @@ def readonly(ctx: Session, argv: list[bytes]) -> Reply:
 def readwrite(ctx: Session, argv: list[bytes]) -> Reply:
     if not ctx.own_gates & GATE_REDIRECT:
         require_cluster(ctx)
-    ctx.is_readonly = False
+    ctx.cluster_mode.is_readonly = False
     return OK
 
 
@@ -323,6 +323,6 @@ def readwrite(ctx: Session, argv: list[bytes]) -> Reply:
 def asking(ctx: Session, argv: list[bytes]) -> Reply:
     require_cluster(ctx)
     if not ctx.is_atomic:
-        ctx.is_asking = False  # admission sets the flag for the next command
+        ctx.cluster_mode.is_asking = False  # admission sets the flag for the next command
         ctx.set_own_gate(GATE_ASKING, True)
     return OK

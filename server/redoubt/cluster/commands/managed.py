@@ -143,7 +143,7 @@ def _value(value: str | int) -> Reply:
     summary="Disable the startup delay of rejected logins for this connection.",
 )
 def nowait(ctx: Session, argv: list[bytes]) -> Reply:
-    ctx.waits_at_login = False
+    ctx.introduction.waits_at_login = False
     return OK
 
 
@@ -157,7 +157,7 @@ def nowait(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Ask for a reserved connection if the server is at maxclients. Must be the first command.",
 )
 def reserve(ctx: Session, argv: list[bytes]) -> Reply:
-    ctx.claims_reserve = True
+    ctx.introduction.claims_reserve = True
     user_limits.follow_login(ctx)
     return OK
 

@@ -24,13 +24,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import blocking
+from redoubt.clients import blocking, holds
 from redoubt.cluster.bus.peer_query import PeerQuery, QueryListener
 from redoubt.cluster.failover.manual_failover import ManualFailover
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.ports import replication_port
 from redoubt.cluster.model.topology import Topology
 from redoubt.resp.replies import OK, ErrorReply, Reply
+from redoubt.state import wait_reasons
 from redoubt.state.server import ServerState, Waiter
 
 if TYPE_CHECKING:
@@ -170,7 +171,7 @@ class SwitchoverWaiter(Waiter):
         self.ctx = ctx
         self.switchover = switchover
         self.is_abandoned = False
-        blocking.block(ctx, self)
+        holds.block(ctx, self, wait_reasons.OPERATION)
 
     def abandoned(self, ctx: Session) -> None:
         """Continue the switchover without the client."""
@@ -180,7 +181,7 @@ class SwitchoverWaiter(Waiter):
         """Advance the switchover. At its end, reply to the client and return False."""
         if self.switchover.tick(now_ms) and not self.switchover.is_switched:
             return True
-        if not self.is_abandoned and self.ctx.waiter is self:
+        if not self.is_abandoned and self.ctx.wait.waiter is self:
             blocking.unblock(self.ctx, outcome(self.switchover))
         return False
 

@@ -16,6 +16,7 @@ from __future__ import annotations
 import logging
 from typing import Final
 
+from redoubt.clients import holds
 from redoubt.cluster.migration import job as job_state
 from redoubt.cluster.migration.context import Coordinator, MigrationContext
 from redoubt.cluster.migration.job import MigrationJob, range_words
@@ -97,7 +98,8 @@ class Import:
         self._busy_us += batch_us
         if self._busy_us >= BUSY_US_MAX:
             self._busy_us = 0
-            session.is_interrupted = session.parser.pending_bytes() > 0
+            if session is session.state.current and session.parser.pending_bytes():
+                holds.yield_turn(session)
 
     def take_parts(self) -> None:
         """Accept batches that end inside a value, and advertise that to the source."""

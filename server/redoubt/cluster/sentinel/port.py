@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from redoubt.clients import pubsub
+from redoubt.clients import holds, pubsub
 from redoubt.clients.replies import send_reply
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.topology import Topology
@@ -25,8 +25,8 @@ from redoubt.command_table.declare import WRONG_ARITY, unknown_command
 from redoubt.command_table.gates import GATE_AUTH, GATE_SUBSCRIBER
 from redoubt.commands.connections.pubsub import subscribe_to, unsubscribe_from
 from redoubt.dispatch.admission import NOAUTH, subscriber_refusal
-from redoubt.dispatch.pipeline import TURN_COMMANDS_MAX, TURN_INLINE_BYTES_MAX, interrupt
-from redoubt.interfaces import Link, LinkOwner
+from redoubt.dispatch.pipeline import TURN_COMMANDS_MAX, TURN_INLINE_BYTES_MAX
+from redoubt.interfaces import Link
 from redoubt.reports import info
 from redoubt.resp.replies import (
     NULL_ARRAY,
@@ -40,7 +40,8 @@ from redoubt.resp.replies import (
     Verbatim,
 )
 from redoubt.state.clients import CHANNEL, PATTERN
-from redoubt.state.server import PubSubTable, ServerState, Session
+from redoubt.state.server import PubSubTable, ServerState, Session, SessionOwner
+from redoubt.state.wait_reasons import UNREAD_OUTPUT
 
 # The dispatcher runs these commands, as on the data port.
 SHARED: Final = (b"auth", b"hello", b"client", b"quit")
@@ -73,7 +74,7 @@ SECTIONS: Final = ("server", "clients", "cpu", "stats")
 UNSENT_BYTES_PAUSE: Final = 1024 * 1024
 
 
-class SentinelPort(LinkOwner):
+class SentinelPort(SessionOwner):
     """Serves the clients of the Sentinel port and publishes its events."""
 
     def __init__(self, state: ServerState, topology: Topology) -> None:
@@ -91,43 +92,45 @@ class SentinelPort(LinkOwner):
     def serve(self, ctx: Session) -> None:
         """Take over a session that connected to the Sentinel port."""
         ctx.owner = self
-        ctx.is_cluster_aware = True
+        ctx.cluster_mode.is_cluster_aware = True
 
     def received(self, link: Link, data: bytes, now_ms: int) -> None:
         assert isinstance(link, Session)
         link.active_ms = now_ms
         self.state.statistics.net_input_bytes += len(data)
         link.net_input_bytes += len(data)
-        link.parser.feed(data)
-        self._answer_all(link)
+        if link.may_run():
+            self.run_input(link, data)
+        else:
+            holds.keep_input(link, data)
 
     def drained(self, link: Link, now_ms: int) -> None:
-        """Resume a paused client whose output has drained."""
-        assert isinstance(link, Session)
-        link.is_paused = False
-        self._answer_all(link)
+        self.state.client_owner.drained(link, now_ms)
 
     def closed(self, link: Link, now_ms: int) -> None:
         assert isinstance(link, Session)
         pubsub.unsubscribe_all(self.subscribers[int(link.is_encrypted)], link)
         self.state.client_owner.closed(link, now_ms)
 
-    def _answer_all(self, ctx: Session) -> None:
+    def run_input(self, ctx: Session, data: bytes) -> None:
+        if data:
+            ctx.parser.feed(data)
         ctx.now_ms = self.state.now_ms
         ctx.parser.inline_bytes_left = TURN_INLINE_BYTES_MAX
         count = 0
         try:
-            while not (ctx.is_paused or ctx.is_closed or ctx.closes_after_flush):
+            while ctx.may_run():
                 argv = ctx.parser.next() if count < TURN_COMMANDS_MAX else None
                 if argv is None:
                     if count == TURN_COMMANDS_MAX or ctx.parser.inline_bytes_left <= 0:
-                        interrupt(ctx)
+                        holds.yield_turn(ctx)
                     break
                 count += 1
                 self.state.statistics.commands_processed += 1
                 send_reply(ctx, self.answer(ctx, argv))
                 ctx.commands_processed += 1
-                ctx.is_paused = ctx.unsent_bytes > UNSENT_BYTES_PAUSE
+                if holds.must_read_first(ctx):
+                    holds.hold(ctx, UNREAD_OUTPUT)
         except ProtocolError as error:
             send_reply(ctx, ErrorReply(b"ERR Protocol error: " + error.text))
             ctx.closes_after_flush = True

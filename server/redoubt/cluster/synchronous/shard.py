@@ -14,7 +14,7 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-from redoubt.clients import pauses
+from redoubt.clients import holds, pauses
 from redoubt.cluster.bus.failure_detector import FailureDetector
 from redoubt.cluster.failover.manual_failover import ManualFailover
 from redoubt.cluster.failover.write_fence import WriteFence
@@ -26,6 +26,7 @@ from redoubt.cluster.synchronous.takeover import Takeover
 from redoubt.command_table.gates import GATE_AWAITING, GATE_BUSY, GATE_LOADING
 from redoubt.hooks.synchronous import NO_OFFSET, NOT_BLOCKED, PROVING, REPLICAS, QuorumHook, Settings
 from redoubt.resp.replies import NO_REPLY, CommandError, ErrorReply, Reply, SimpleString
+from redoubt.state import wait_reasons
 from redoubt.state.server import Session
 
 log = logging.getLogger("redoubt")
@@ -113,7 +114,7 @@ class SynchronousShard(QuorumHook):
         if ctx.is_atomic or self.state.now_ms >= deadline_ms:
             return ErrorReply(b"UNPROVEN " + objection.encode())
         self._deadlines_ms[ctx.session_id] = deadline_ms
-        pauses.postpone(ctx, argv)
+        holds.postpone(ctx, argv, wait_reasons.QUORUM)
         return NO_REPLY
 
     def accept_data_loss(self) -> None:

@@ -51,7 +51,7 @@ container("CONFIG", group=SERVER, since="2.0.0", summary="Read and change the co
 def config_get(ctx: Session, argv: list[bytes]) -> Reply:
     """Return each matching directive once, in table order."""
     if b"cluster-databases" in argv:
-        ctx.knows_databases = True  # valkey-cli asks before it migrates a slot
+        ctx.cluster_mode.knows_databases = True  # valkey-cli asks before it migrates a slot
     patterns = [Glob(word, ignores_case=True) for word in argv[2:]]
     names = [name for name in DIRECTIVES if any(pattern.matches(name.encode()) for pattern in patterns)]
     return MapReply([(name.encode(), _encoded(ctx.state.config.show(name))) for name in names])

@@ -32,6 +32,7 @@ from redoubt.commands.connections.connection import checked_name
 from redoubt.commands.timeouts import deadline_of_ms
 from redoubt.resp.replies import OK, ErrorReply, Reply, Verbatim
 from redoubt.state.server import REPLIES_OFF, REPLIES_ON, REPLIES_SKIP_NEXT
+from redoubt.state.wait_reasons import PAUSE, UNBLOCKABLE
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
@@ -99,9 +100,9 @@ def client_setname(ctx: Session, argv: list[bytes]) -> Reply:
 def client_setinfo(ctx: Session, argv: list[bytes]) -> Reply:
     attribute = argv[2].lower()
     if attribute == b"lib-name":
-        ctx.library_name = checked_name(argv[3], attribute)
+        ctx.introduction.library_name = checked_name(argv[3], attribute)
     elif attribute == b"lib-ver":
-        ctx.library_version = checked_name(argv[3], attribute)
+        ctx.introduction.library_version = checked_name(argv[3], attribute)
     else:
         return ErrorReply(b"ERR Unrecognized option '%s'" % argv[2][:128])
     return OK
@@ -199,7 +200,7 @@ def client_no_evict(ctx: Session, argv: list[bytes]) -> Reply:
     word = argv[2].upper()
     if word not in (b"ON", b"OFF"):
         return ErrorReply(SYNTAX_ERROR)
-    ctx.is_eviction_exempt = word == b"ON"
+    ctx.buffers.is_eviction_exempt = word == b"ON"
     return OK
 
 
@@ -285,7 +286,9 @@ def client_pause(ctx: Session, argv: list[bytes]) -> Reply:
         return ErrorReply(b"ERR CLIENT PAUSE mode must be WRITE or ALL")
     before = ctx.state.blocking.pauses.get("client")
     until_ms = max(end_ms, before.until_ms if before else 0)
-    pauses.pause(ctx.state, "client", mode == b"ALL" or (before is not None and before.holds_reads), until_ms)
+    pauses.pause(
+        ctx.state, "client", mode == b"ALL" or (before is not None and before.holds_reads), until_ms, PAUSE
+    )
     return OK
 
 
@@ -320,11 +323,10 @@ def client_unblock(ctx: Session, argv: list[bytes]) -> Reply:
     if reason not in (b"TIMEOUT", b"ERROR"):
         return ErrorReply(b"ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
     session = ctx.state.blocking.waiting.get(integer(argv[2]))
-    if session is None or session.waiter is None or session.waiter.ignores_client_unblock:
+    if session is None or session.wait.waiter is None or not session.holds & UNBLOCKABLE:
         return 0
     if reason == b"ERROR":
-        reply: Reply = ErrorReply(b"UNBLOCKED client unblocked via CLIENT UNBLOCK")
+        blocking.unblock(session, ErrorReply(b"UNBLOCKED client unblocked via CLIENT UNBLOCK"))
     else:
-        reply = session.waiter.timed_out(session)
-    blocking.unblock(session, reply)
+        blocking.expire(session, session.wait.waiter)
     return 1

@@ -61,7 +61,7 @@ class Filter:
             session is not self.skipped
             and session.session_id not in self.excluded_ids
             and now_ms - session.created_ms >= self.age_ms_min
-            and now_ms - session.active_ms >= self.idle_ms_min
+            and session.idle_ms() >= self.idle_ms_min
             and all(_has(session, name, value) for name, value in self.required.items())
             and not any(_has(session, name, value) for name, value in self.excluded.items())
         )
@@ -156,9 +156,9 @@ def _property(session: Session, name: bytes) -> bytes:
     if name == b"NAME":
         return session.name
     if name == b"LIB-NAME":
-        return session.library_name
+        return session.introduction.library_name
     if name == b"LIB-VER":
-        return session.library_version
+        return session.introduction.library_version
     if name == b"DB":
         return b"%d" % session.database
     address = (session.local if name == b"LADDR" else session.peer).encode("latin-1", "replace")

@@ -118,12 +118,12 @@ def reset(ctx: Session, argv: list[bytes]) -> Reply:
     pubsub.unsubscribe_all(ctx.state.pubsub, ctx)
     ctx.set_own_gate(GATE_NO_TOUCH, False)
     ctx.name = b""
-    ctx.is_eviction_exempt = False
-    ctx.is_readonly = False
-    ctx.is_asking = False
+    ctx.buffers.is_eviction_exempt = False
+    ctx.cluster_mode.is_readonly = False
+    ctx.cluster_mode.is_asking = False
     ctx.set_own_gate(GATE_ASKING, False)
-    ctx.is_cluster_aware = False
-    ctx.waits_at_login = True
+    ctx.cluster_mode.is_cluster_aware = False
+    ctx.introduction.waits_at_login = True
     select_database(ctx, 0)
     authentication.reset_login(ctx)
     return RESET_DONE
@@ -142,13 +142,15 @@ def select(ctx: Session, argv: list[bytes]) -> Reply:
     index = integer(argv[1])
     if ctx.state.config.is_cluster_mode:
         count = len(ctx.state.keyspaces)
-        ctx.has_failed_select = not 0 <= index < count
-        if ctx.has_failed_select and count == 1:
+        ctx.cluster_mode.has_failed_select = not 0 <= index < count
+        if ctx.cluster_mode.has_failed_select and count == 1:
             return ErrorReply(b"ERR SELECT is not allowed in cluster mode")
-        if ctx.is_script_session and ctx.is_asking and index != ctx.database:
+        if ctx.is_script_session and ctx.cluster_mode.is_asking and index != ctx.database:
             # The keys of the other database may still be on the source of the slot.
             return ErrorReply(b"TRYAGAIN A script cannot change the database during rehashing of slot")
-        ctx.knows_databases = ctx.knows_databases or not ctx.has_failed_select
+        ctx.cluster_mode.knows_databases = (
+            ctx.cluster_mode.knows_databases or not ctx.cluster_mode.has_failed_select
+        )
     database_of(ctx, index)
     select_database(ctx, index)
     return OK

@@ -15,7 +15,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.access.check import DENIED_CHANNEL, DENIED_COMMAND, DENIED_DATABASE, DENIED_KEY
-from redoubt.clients import blocking, permissions, tracking, watches
+from redoubt.clients import holds, permissions, tracking, watches
+from redoubt.clients.deferred_replies import ExecReplies
 from redoubt.clients.permissions import IN_MULTI
 from redoubt.clients.replies import count_error
 from redoubt.clients.transaction import aborted, end_transaction
@@ -40,8 +41,8 @@ from redoubt.dispatch.admission import READ_ONLY
 from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.resp.encoder import encode_items
 from redoubt.resp.replies import NO_REPLY, NULL_ARRAY, OK, CommandError, ErrorReply, Pieces, Reply
+from redoubt.state import wait_reasons
 from redoubt.state.clients import Transaction
-from redoubt.state.server import ExecReplies
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
@@ -115,7 +116,7 @@ def execute(ctx: Session, argv: list[bytes]) -> Reply:
     dispatcher.last_queued = last_call
     ctx.state.statistics.commands_processed += len(transaction.rows)
     if exec_replies.missing:
-        blocking.block(ctx, exec_replies)
+        holds.block(ctx, exec_replies, wait_reasons.RESULT)
         return NO_REPLY
     return exec_replies.replies
 

@@ -215,7 +215,7 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Run RESTORE in a slot that this node is importing. Used by MIGRATE.",
 )
 def restore_asking(ctx: Session, argv: list[bytes]) -> Reply:
-    if ctx.has_failed_select:
+    if ctx.cluster_mode.has_failed_select:
         # MIGRATE pipelines SELECT and RESTORE-ASKING, so the key belongs in a database that this node lacks.
         raise CommandError(b"ERR The previous SELECT failed. Raise cluster-databases on this node")
     return restore_(ctx, argv)

@@ -20,7 +20,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import blocking, outbound, pauses
+from redoubt.clients import blocking, holds, outbound, pauses
 from redoubt.clients.blocking import ROLE_CHANGED
 from redoubt.clients.keyspace_events import EVENT_GENERIC
 from redoubt.clients.outbound import Route
@@ -35,6 +35,7 @@ from redoubt.persist.rdb.payload import dump, dump_in_pieces, is_large
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.large_arguments import command_around
 from redoubt.resp.replies import OK, CommandError, ErrorReply, ProtocolError, Reply, encode_command
+from redoubt.state import wait_reasons
 from redoubt.state.server import Session, Waiter
 
 if TYPE_CHECKING:
@@ -144,7 +145,7 @@ class Transfers(TransfersHook):
         """Block the client and send the keys."""
         self.active.append(transfer)
         pauses.hold_keys(self.state, transfer.database, transfer.keys)
-        blocking.block(ctx, transfer)
+        holds.block(ctx, transfer, wait_reasons.OPERATION)
         self._connect(transfer)
 
     def run_synchronously(self, ctx: Session, transfer: Transfer) -> Reply:
@@ -381,7 +382,7 @@ class Transfers(TransfersHook):
         self.active.remove(transfer)
         ctx = transfer.ctx
         transfer.ctx = None
-        if ctx is not None and ctx.waiter is transfer:
+        if ctx is not None and ctx.wait.waiter is transfer:
             blocking.unblock(ctx, outcome)
 
     def _is_changing_owner(self, keys: list[bytes]) -> bool:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import pauses
+from redoubt.clients import holds
 from redoubt.command_table.declare import (
     ACCESS,
     DELETE,
@@ -27,6 +27,7 @@ from redoubt.commands.arguments import Arguments, integer
 from redoubt.commands.keys.key_transfer import NOT_WRITTEN, MigrateTarget, Transfer, Transfers
 from redoubt.commands.lookup import read
 from redoubt.resp.replies import NO_REPLY, CommandError, Reply, SimpleString
+from redoubt.state import wait_reasons
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
@@ -118,7 +119,7 @@ def migrate(ctx: Session, argv: list[bytes]) -> Reply:
     if ctx.is_atomic:
         return transfers.run_synchronously(ctx, transfer)
     if transfers.holds:
-        pauses.postpone(ctx, argv)
+        holds.postpone(ctx, argv, wait_reasons.MIGRATION)
     else:
         transfers.begin(ctx, transfer)
     return NO_REPLY

@@ -356,7 +356,7 @@ class StreamWaiter(KeyWaiter):
 def wake_claiming(state: ServerState) -> None:
     """Retry the clients that are blocked in XREADGROUP CLAIM, if pending entries have become idle."""
     for ctx in state.blocking.claiming.values():
-        waiter = ctx.waiter
+        waiter = ctx.wait.waiter
         assert isinstance(waiter, StreamWaiter)
         delivered_ms = state.now_ms - waiter.request.claim_idle_ms
         for key in waiter.keys:

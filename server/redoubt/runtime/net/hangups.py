@@ -1,6 +1,6 @@
 """Notices that a client has closed its connection while the server does not read from the connection.
 
-A rate limit can pause a stream for a minute, and the event loop does not watch a paused socket.
+A wait can pause a stream for a minute, and the event loop does not watch a paused socket.
 `redoubt.runtime.net.stream` registers such sockets here. The kernel reports the end of the input even behind
 unread bytes, but only after the receive buffer has had room for all of those bytes.
 """
@@ -20,10 +20,9 @@ class Hangups:
         self._epoll = select.epoll()
         loop.add_reader(self._epoll.fileno(), self._report)
 
-    def is_watched(self, descriptor: int) -> bool:
-        return descriptor in self._callbacks
-
     def watch(self, descriptor: int, on_hangup: Callable[[], None]) -> None:
+        if descriptor in self._callbacks:
+            return
         try:
             self._epoll.register(descriptor, select.EPOLLRDHUP)
         except OSError:

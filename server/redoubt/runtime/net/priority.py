@@ -16,6 +16,7 @@ from typing import Final
 
 from redoubt.interfaces import Link
 from redoubt.state.server import Session
+from redoubt.state.wait_reasons import TURN
 
 # As much as the event loop reads at once.
 READ_BYTES: Final = 256 * 1024
@@ -58,6 +59,6 @@ class PriorityLinks:
     def has_unfinished_work(self) -> bool:
         """Return whether a slot import waits for its next time slice or has a reply to send."""
         for link in self.links.values():
-            if isinstance(link, Session) and link.is_slot_import and (link.is_interrupted or link.is_dirty):
+            if isinstance(link, Session) and link.is_slot_import and (link.holds & TURN.bit or link.is_dirty):
                 return True
         return False

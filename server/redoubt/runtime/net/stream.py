@@ -15,7 +15,6 @@ from termios import FIONREAD
 from typing import Final
 
 from redoubt.clients.reserve import TOO_MANY
-from redoubt.clients.user_limits import is_rate_limited
 from redoubt.command_table.gates import GATE_HUNG_UP
 from redoubt.interfaces import LANE_CLIENT, LANE_REPLICA, Link
 from redoubt.resp.bulks import take_joined
@@ -31,6 +30,7 @@ from redoubt.runtime.tls.credentials import Credentials
 from redoubt.runtime.tls.handshakes import Handshakes
 from redoubt.runtime.tls.session import TlsBuffers
 from redoubt.state.server import Session
+from redoubt.state.wait_reasons import WATCHING
 
 # The Linux ioctl for bytes in the send queue that were never sent. Sent but unacknowledged bytes do not
 # count: they arrive without this process, and delayed ACKs would make them look unsent for 40 ms.
@@ -65,16 +65,14 @@ class Network:
         self.tls_buffers = TlsBuffers()
 
     def resume_reading(self) -> None:
-        """Resume the streams whose links are no longer paused, and watch those that a rate limit delays."""
+        """Resume the streams whose links are no longer paused, and watch those that may wait long."""
         for descriptor, stream in list(self.paused.items()):
             link = stream.link
             if link is not None and not link.is_paused:
                 del self.paused[descriptor]
                 stream.resume_reading()
-            elif isinstance(link, Session) and link.is_queued and not self.hangups.is_watched(descriptor):
-                is_reported = link.own_gates & GATE_HUNG_UP
-                if is_rate_limited(link) and not is_reported:
-                    self.hangups.watch(descriptor, stream.on_hangup)
+            elif isinstance(link, Session) and link.holds & WATCHING and not link.own_gates & GATE_HUNG_UP:
+                self.hangups.watch(descriptor, stream.on_hangup)
 
     def sample_backlogs(self) -> None:
         """Update the unsent bytes of the replication links, and of the streams with buffered output."""
@@ -120,8 +118,6 @@ class Stream(Receiver):
         self.is_write_failed = False
         # Closed by this side. Later output is dropped.
         self.is_ended = False
-        # The peer has finished, but part of its input has yet to run.
-        self.is_eof_deferred = False
         # The input of the iteration that began at `input_iteration_ns`.
         self.input_bytes = 0
         self.input_iteration_ns = 0
@@ -216,26 +212,17 @@ class Stream(Receiver):
         return data
 
     def eof_received(self) -> bool:
-        """Flush and then close, so that a half-closed client still gets its replies."""
+        """Keep the connection open, so that a half-closed client still gets its replies."""
         link = self.link
-        self.is_eof_deferred = self.is_waiting_for_turn()  # TLS can report the end along with the last input
-        if isinstance(link, Session) and link.held_input is not None and not link.is_blocked:
-            link.is_paused = True  # until the held input has run
-        if isinstance(link, Session) and link.lane == LANE_CLIENT and link.is_paused and not link.is_blocked:
-            self.pause_reading()  # the input that arrived while the client was blocked is still running
-            self.is_eof_deferred = True
-        if self.is_eof_deferred:
-            self.on_hangup()
-        elif link is not None and not link.is_closed:
-            self.reactor.begin_iteration()
-            link.closes_after_flush = True
-            self.reactor.node.state.mark_dirty(link)
+        if link is not None and not link.is_closed:
+            self.reactor.node.input_ended(link, self.reactor.begin_iteration())
         return True
 
     def on_hangup(self) -> None:
         """Report the end of a paused client's input. A stream that is reading finds the end by itself."""
         link = self.link
         if link is not None and link.is_paused:
+            self.reactor.begin_iteration()
             self.reactor.node.hung_up(link)
 
     def connection_lost(self, error: Exception | None) -> None:
@@ -277,8 +264,8 @@ class Stream(Receiver):
                 return
             try:
                 self.write(link)
-            except MemoryError:
-                self.reactor.fault(f"sending replies to {link.peer} (out of memory)")
+            except Exception:
+                self.reactor.fault(f"sending replies to {link.peer} (connection closed)")
                 out.clear()
                 self.abort()
                 return
@@ -360,19 +347,14 @@ class Stream(Receiver):
         """Drop further output because the peer is gone, but keep reading until EOF.
 
         A replica that sends an ACK to a killed master gets a write error while acknowledged writes are still
-        in its receive buffer. A stream that has stopped reading indefinitely is aborted.
+        in its receive buffer. A client's commands still run too. Any other stream that is not reading is
+        aborted, because it would never notice the end.
         """
-        if self.is_reading or self.is_waiting_for_turn():
+        link = self.link
+        if self.is_reading or (isinstance(link, Session) and (link.holds or not link.is_paused)):
             self.is_write_failed = True
         else:
             self.abort()
-
-    def is_waiting_for_turn(self) -> bool:
-        """Return whether reading is paused only to let other clients run."""
-        link = self.link
-        return (
-            not self.is_reading and isinstance(link, Session) and (link.is_interrupted or not link.is_paused)
-        )
 
     def sample(self) -> None:
         """Update `link.unsent_bytes` from the buffered output and the socket's send queue."""
@@ -413,8 +395,6 @@ class Stream(Receiver):
         self.is_reading = True
         if not self.transport.is_closing():
             self.transport.resume_reading()
-        if self.is_eof_deferred:
-            self.eof_received()
 
     def abort(self) -> None:
         """Close immediately and drop unsent output, including a client's charged output in the kernel."""

@@ -115,12 +115,13 @@ class Transport(Watched):
         return self.closes_when_sent or self.is_ended
 
     def close(self) -> None:
-        """Stop reading, and close after the kernel has accepted all output."""
+        """Close after the kernel has accepted all output. Discard input, because the peer may send first."""
         self.closes_when_sent = True
         if self.unsent is None:
             self.abort()
         else:
-            self.pause_reading()
+            self.is_reading = True
+            self._follow()
 
     def abort(self) -> None:
         """Close, and drop the buffered output."""
@@ -169,10 +170,11 @@ class Transport(Watched):
                 return
             if len(data) == 0:
                 self.pause_reading()
-                if not self.receiver.eof_received():
+                if not self.closes_when_sent and not self.receiver.eof_received():
                     self.close()
                 return
-            self.receiver.data_received(data)
+            if not self.closes_when_sent:
+                self.receiver.data_received(data)
             if len(data) < READ_BYTES:
                 return
 

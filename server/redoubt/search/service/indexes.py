@@ -16,6 +16,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from redoubt.build import install_advice
+from redoubt.clients import holds
 from redoubt.command_table.declare import READONLY
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.data.keyspace.listener import KeyListener
@@ -31,6 +32,7 @@ from redoubt.search.service.catalog import INDEX, SYNONYMS, Catalog, Record
 from redoubt.search.service.index_failure import Failure
 from redoubt.search.service.prefixes import PrefixTable
 from redoubt.search.service.stored_indexes import StoredIndexes
+from redoubt.state.wait_reasons import INDEXING
 
 if TYPE_CHECKING:
     from redoubt.data.keyspace.database import Keyspace
@@ -240,7 +242,8 @@ class Indexes(KeyListener):
         ctx = self.state.current
         if ctx is not None and ctx.row is not None and not ctx.row.flags & READONLY:
             self._congested[live] = None
-            self.state.search.is_congested = ctx.is_interrupted = ctx.awaits_indexing = True
+            self.state.search.is_congested = True
+            holds.hold(ctx, INDEXING)
 
     def key_evicted(self, database: int, key: bytes) -> None:
         """Remove the document at once, so that eviction sees the freed memory and stops in time."""

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Final, TypeVar
 
-from redoubt.clients import blocking
+from redoubt.clients import blocking, holds
 from redoubt.command_table.declare import DURATION_BITS_MAX
 from redoubt.command_table.gates import GATES_FROZEN
 from redoubt.data.work import Work
@@ -31,7 +31,8 @@ from redoubt.search.service.indexes import Indexes, occupied_slots
 from redoubt.search.service.jobs import TIMED_OUT, Job, JobWaiter, Scheduler, guarded
 from redoubt.search.service.permissions import require_access
 from redoubt.search.service.stored_indexes import pieces_of
-from redoubt.state.server import ServerState, Session, Waiter
+from redoubt.state import wait_reasons
+from redoubt.state.server import ServerState, Session
 
 if TYPE_CHECKING:
     from redoubt.data.keyspace.database import Keyspace
@@ -202,7 +203,7 @@ class SearchService(SearchHook):
         except CommandError:
             job.cancel()
             raise
-        blocking.block(ctx, JobWaiter(job.cancel))
+        holds.block(ctx, JobWaiter(job.cancel), wait_reasons.SEARCH)
         return NO_REPLY
 
     def _sendable(self, work: Work[T]) -> Work[T]:
@@ -403,15 +404,13 @@ def _require_usable(live: LiveIndex) -> None:
 
 def _resume(ctx: Session, handler: Callable[[], Reply]) -> None:
     """Continue the command of a blocked client with a handler, which may block the client again."""
-    blocking.remove_session(ctx)
-    ctx.is_blocked = False
+    holds.end_block(ctx)
     try:
         reply = handler()
     except CommandError as error:
         reply = ErrorReply(error.text)
     if reply is not NO_REPLY:
-        blocking.block(ctx, Waiter(0))
-        blocking.unblock(ctx, reply)
+        blocking.answer(ctx, reply)
 
 
 def _decode_into(apply: Callable[[list[Record]], object], encoded: bytes) -> str:

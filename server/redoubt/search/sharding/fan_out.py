@@ -21,7 +21,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from redoubt.clients import blocking
+from redoubt.clients import holds
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.resp.replies import CommandError, ErrorReply, Reply
 from redoubt.search.operation import Operation, Partial
@@ -36,6 +36,7 @@ from redoubt.search.sharding.member import UNAVAILABLE_MS_MAX, Member, Task
 from redoubt.search.sharding.peers import UNREACHABLE
 from redoubt.search.sharding.shard_run import NOT_SERVING, ShardRun
 from redoubt.search.sharding.wire import Done, Outcome, Unavailable
+from redoubt.state import wait_reasons
 from redoubt.state.server import Session
 
 # The partial results of all queries that one node coordinates. The Pod's limit is a quarter above maxmemory,
@@ -74,7 +75,7 @@ class FanOut(Task):
             self._local_step = Lookup(self._member, self._anti_entropy, index, self._looked_up)
         else:
             self._begin()
-        blocking.block(self._ctx, JobWaiter(self._cancel))
+        holds.block(self._ctx, JobWaiter(self._cancel), wait_reasons.SEARCH)
 
     def wake(self) -> None:
         """Give up, or ask for the missing slots again. A new definition voids all results so far."""

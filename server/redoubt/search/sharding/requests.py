@@ -9,7 +9,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any, Final
 
-from redoubt.clients import blocking, permissions
+from redoubt.clients import blocking, holds, permissions
 from redoubt.command_table.declare import ORIGINALS
 from redoubt.command_table.gates import GATE_BUSY, GATE_LOADING, GATE_SYNCHRONOUS
 from redoubt.config.config import Config
@@ -25,6 +25,7 @@ from redoubt.search.sharding.flushes import Flushes
 from redoubt.search.sharding.member import Member
 from redoubt.search.sharding.shard_run import ShardRun
 from redoubt.search.sharding.wire import Done, Outcome, Query, Unavailable
+from redoubt.state import wait_reasons
 from redoubt.state.server import Session
 
 IN_TRANSACTION: Final = b"ERR REPLCONF SEARCH is not allowed in a transaction"
@@ -79,7 +80,7 @@ class Requests:
         config = self._config_with(query.settings)
         on_done, account = partial(_unblock, ctx, query), ctx.search_account or ctx.account
         run = ShardRun(self._member, index, operation, config, share, on_done, account)
-        blocking.block(ctx, JobWaiter(run.cancel))
+        holds.block(ctx, JobWaiter(run.cancel), wait_reasons.SEARCH)
         return None
 
     def _config_with(self, settings: list[int]) -> Config:

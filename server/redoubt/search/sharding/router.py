@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
-from redoubt.clients import blocking
+from redoubt.clients import holds
 from redoubt.clients.deferred_replies import DeferredReply
 from redoubt.cluster.slots import ALL_SLOTS
 from redoubt.resp.replies import NO_REPLY, OK, CommandError, ErrorReply, Reply
@@ -26,6 +26,7 @@ from redoubt.search.sharding.lookup import CatchUp
 from redoubt.search.sharding.member import Member
 from redoubt.search.sharding.peers import UNREACHABLE
 from redoubt.search.sharding.requests import Requests
+from redoubt.state import wait_reasons
 
 if TYPE_CHECKING:
     from redoubt.search.operation import Operation
@@ -58,7 +59,7 @@ class ClusterRouter(Router):
         if ctx.is_atomic:
             return True
         can_migrate = any(one.is_master and not (one.slots or one.is_failed) for one in topology.node_list())
-        return not can_migrate and (topology.myself.is_master or ctx.is_readonly)
+        return not can_migrate and (topology.myself.is_master or ctx.cluster_mode.is_readonly)
 
     def knows_a_shard(self) -> bool:
         return bool(self.member.topology.masters())
@@ -76,7 +77,9 @@ class ClusterRouter(Router):
             return False
         if not self._anti_entropy.unheard_shards():
             return False
-        blocking.block(ctx, JobWaiter(CatchUp(self.member, self._anti_entropy, on_done).cancel))
+        holds.block(
+            ctx, JobWaiter(CatchUp(self.member, self._anti_entropy, on_done).cancel), wait_reasons.SEARCH
+        )
         return True
 
     def check_change(self, ctx: Session) -> None:

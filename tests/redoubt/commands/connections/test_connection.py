@@ -46,7 +46,12 @@ def test_reset_forgets_what_the_client_has_set_up() -> None:
         client.ask(*words)
     assert client.ask("RESET") == SimpleString(b"RESET")
     session = client.session
-    assert (session.database, session.name, session.resp, session.is_eviction_exempt) == (0, b"", 2, False)
+    assert (session.database, session.name, session.resp, session.buffers.is_eviction_exempt) == (
+        0,
+        b"",
+        2,
+        False,
+    )
 
 
 def test_quit_answers_and_closes() -> None:
