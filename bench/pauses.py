@@ -119,7 +119,7 @@ def eviction(node: Node, link: Link) -> Pauses:
     limit = b"%d" % (used_memory(node.state.keyspaces) // 2)
     words = [b"CONFIG", b"SET", b"maxmemory-policy", b"allkeys-lru", b"maxmemory", limit]
     take(node, link, encode_command(words), now_ms)
-    while node.maintenance.is_behind():
+    while node.state.scheduler.due_ms:
         now_ms += 1
         keys = [b"new:%d:%d" % (now_ms, number) for number in range(BATCH)]
         batch = b"".join([encode_command([b"SET", key, b"value"]) for key in keys])

@@ -184,9 +184,8 @@ class SaveFile(Effect):
 class WriteFile(Effect):
     """Append `chunks` to the temporary file for `path`. The first effect for a path creates the file.
 
-    With `is_last`, a thread then syncs and renames the file, which can take seconds, and `job.done` follows.
-    An error calls `job.done` immediately, and the next effect for that path starts a new file. `syncs_early`
-    also syncs every few MiB in a thread.
+    A thread does the work. With `is_last`, it syncs and renames the file, and `job.done` follows. An error
+    also calls `job.done`, and the job's further effects are dropped. `syncs_early` also syncs every few MiB.
     """
 
     def __init__(

@@ -5,12 +5,13 @@ fake ones. Both call only the methods under "Driver interface".
 
 After any call, the driver must end the event-loop iteration: call `take_effects` until it returns nothing and
 perform each effect in order, then write `state.dirty_lanes` in order (replicas, bus, clients). `now_ms` is
-wall-clock time in milliseconds that never goes backward.
+monotonic time in milliseconds. It equals Unix time until the driver calls `clock_stepped`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Final
 
@@ -70,6 +71,7 @@ from redoubt.reports import (  # noqa: F401 - register fields
     server_info,
     server_metrics,
     user_metrics,
+    waits,
 )
 from redoubt.scripting.service import Scripting
 from redoubt.search import metrics  # noqa: F401 - registers metrics
@@ -86,6 +88,7 @@ from redoubt.shutdown import ABORTED, Shutdown
 from redoubt.sites import commands as site_commands  # noqa: F401
 from redoubt.sites import report as site_report  # noqa: F401
 from redoubt.sites.loader import start_sites
+from redoubt.state.scheduler import Backlog
 from redoubt.state.server import ServerState, Session
 from redoubt.statistics.latency import LatencyMonitor
 from redoubt.statistics.slowlog import SlowLog
@@ -94,8 +97,6 @@ if TYPE_CHECKING:
     from redoubt.config.config import Config
 
 TICK_MS: Final = 100
-# The interval between time slices while expiry, eviction or lazy freeing is behind.
-CATCH_UP_MS: Final = 1
 
 
 def no_clock() -> int:
@@ -150,8 +151,22 @@ class Node(LifecycleHook):
         audit.follow_config(state)
         self.clients = ClientLimits(state)
         self.ticked_ms = now_ms
-        self.caught_up_ms = now_ms
-        self.was_behind = False  # whether maintenance was behind after the last full tick
+        self._tracking_job = state.scheduler.register("tracking", partial(tracking.trim, state))
+        self._graph_job = state.scheduler.register("vector_graphs", self._build_graphs)
+        self._periodic: list[tuple[str, Callable[[int], None]]] = [
+            ("timeouts", self._tick_waits),
+            ("the cluster", self._tick_cluster),
+            ("sites", self._tick_sites),
+            ("replication", state.replication.tick),
+            ("clients", self.clients.tick),
+            ("the memory limit", self._tick_governor),
+            ("the dataset", self.maintenance.tick),
+            ("search", self._tick_search),
+            ("saves", self.dump.tick),
+            ("the AOF", self.log.tick),
+            ("statistics", self._tick_rates),
+            ("the shutdown", self._tick_shutdown),
+        ]
         self.shutdown: Shutdown | None = None
 
     def start(self, nodes_conf: bytes, now_ms: int) -> None:
@@ -263,41 +278,58 @@ class Node(LifecycleHook):
         link.owner.closed(link, now_ms)
 
     def tick(self, now_ms: int) -> None:
-        """Run periodic work: timeouts, gossip, elections, replication, expiry and saves."""
+        """Run the periodic work if it is due, and then a round of background work."""
         state = self.state
         state.now_ms = now_ms
-        self.caught_up_ms = now_ms
-        self.governor.run_slice()
         is_between_ticks = self.is_between_ticks(now_ms)
         if self.connections.queue.due_ms:
             self.connections.queue.wake(now_ms)
         if is_between_ticks:
             blocking.time_out(state, now_ms)
-            if self.maintenance.is_behind():
-                self.maintenance.catch_up(now_ms)
-            if state.search.is_behind:
-                state.search.run_slice()
-            return
-        self.ticked_ms = now_ms
+        else:
+            self.ticked_ms = now_ms
+            for name, task in self._periodic:
+                try:
+                    task(now_ms)
+                except Exception:
+                    state.faults.report(f"running the periodic work of {name}")
+        if 0 < state.scheduler.due_ms <= state.now_ms:
+            state.scheduler.run(now_ms, self.dispatcher.clock_us)
+
+    def _tick_waits(self, now_ms: int) -> None:
+        state = self.state
         pauses.tick(state, now_ms)
         blocking.time_out(state, now_ms)
         stream_reading.wake_claiming(state)
         state.transfers.tick(now_ms)
-        tracking.tick(state)
-        if state.cluster is not None:
-            state.cluster.tick(now_ms)
-        if state.sites.is_active:
-            state.sites.tick(now_ms)
-        state.replication.tick(now_ms)
-        self.clients.tick(now_ms)
+        if state.tracking.readers.reader_count:
+            state.wake(self._tracking_job)
+
+    def _tick_cluster(self, now_ms: int) -> None:
+        if self.state.cluster is not None:
+            self.state.cluster.tick(now_ms)
+
+    def _tick_sites(self, now_ms: int) -> None:
+        if self.state.sites.is_active:
+            self.state.sites.tick(now_ms)
+
+    def _tick_governor(self, now_ms: int) -> None:
         self.governor.tick()
-        self.maintenance.tick(now_ms)
-        self.was_behind = self.is_behind()
+
+    def _tick_search(self, now_ms: int) -> None:
+        state, builder = self.state, self.state.graph_builder
         if state.search.is_active:
             state.search.tick(now_ms)
-        state.persistence.tick(now_ms)
-        self.log.tick(now_ms)
-        state.graph_builder.tick(now_ms)
+        if builder.queue or builder.compactions or builder.resume_ms:
+            state.wake(self._graph_job)
+
+    def _build_graphs(self) -> Backlog:
+        builder, now_ms = self.state.graph_builder, self.state.now_ms
+        builder.tick(now_ms)
+        return Backlog.SMALL if builder.compactions and builder.resume_ms == now_ms + 1 else Backlog.NONE
+
+    def _tick_rates(self, now_ms: int) -> None:
+        state = self.state
         statistics = state.statistics
         state.rates.tick(
             now_ms,
@@ -306,6 +338,8 @@ class Node(LifecycleHook):
             statistics.net_output_bytes,
             used_memory(state.keyspaces),
         )
+
+    def _tick_shutdown(self, now_ms: int) -> None:
         if self.shutdown is not None:
             self.shutdown.tick(now_ms)
             if self.shutdown.has_failed:
@@ -313,27 +347,16 @@ class Node(LifecycleHook):
 
     def next_tick_ms(self) -> int:
         """Return the time of the next tick: in 100 ms, or sooner if a component needs that."""
-        if self.state.search.is_behind or (self.governor.holds_writes and self.governor.reclaim is not None):
-            return self.caught_up_ms
-        if self.is_behind():
-            return self.caught_up_ms + CATCH_UP_MS
         wanted_ms = sooner(self._due_ms(), self.state.blocking.deadlines.earliest_ms)
-        return sooner(wanted_ms, self.connections.queue.due_ms)
+        return sooner(sooner(wanted_ms, self.connections.queue.due_ms), self.state.scheduler.due_ms)
 
     def is_between_ticks(self, now_ms: int) -> bool:
-        """Return whether only timeouts or maintenance need this tick. Frequent full ticks cost too much."""
+        """Return whether only timeouts or background jobs need this tick. Full ticks cost more."""
         if 0 < self.state.blocking.deadlines.earliest_ms <= now_ms < self._due_ms():
             return True
         # A busy component always asks for the next millisecond, so it counts as due once in each millisecond.
-        is_frequent = self.state.search.is_behind or self.connections.queue.due_ms != 0
-        if is_frequent and (now_ms == self.ticked_ms or now_ms + 1 < self._due_ms()):
-            return True
-        is_catching_up = self.was_behind and self.is_behind()
-        return is_catching_up and now_ms < self._due_ms() == self.ticked_ms + TICK_MS
-
-    def is_behind(self) -> bool:
-        """Return whether background work on the dataset or the heap needs another time slice."""
-        return self.governor.reclaim is not None or self.maintenance.is_behind()
+        is_frequent = self.state.scheduler.due_ms != 0 or self.connections.queue.due_ms != 0
+        return is_frequent and (now_ms == self.ticked_ms or now_ms + 1 < self._due_ms())
 
     def _due_ms(self) -> int:
         state = self.state
@@ -344,8 +367,6 @@ class Node(LifecycleHook):
         wanted_ms = sooner(wanted_ms, state.replication.next_tick_ms())
         if state.sites.is_active:
             wanted_ms = sooner(wanted_ms, state.sites.next_tick_ms())
-        wanted_ms = sooner(wanted_ms, state.persistence.next_tick_ms())
-        wanted_ms = sooner(wanted_ms, self.log.next_tick_ms())
         wanted_ms = sooner(wanted_ms, state.graph_builder.resume_ms)
         if state.search.is_active:
             wanted_ms = sooner(wanted_ms, state.search.next_tick_ms())

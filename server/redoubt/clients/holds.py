@@ -48,6 +48,7 @@ TIGHT_OUTPUT_BYTES_MAX: Final = 128 * 1024
 NOT_READING_MS: Final = 150
 # For `End.GRACE`: how long one command may wait. This covers a switchover and a stalled replica.
 GRACE_MS: Final = 15_000
+KILLED: Final = "its connection was killed or reset"
 
 
 # Holds.
@@ -72,6 +73,9 @@ def release(ctx: Session, reason: Reason) -> None:
 def take_back(ctx: Session, reason: Reason) -> bool:
     """End a hold, and return whether the session may run. The caller must then run it at once."""
     if ctx.holds & reason.bit:
+        if ctx.is_closed and not ctx.wait.is_dropped:
+            _log_lost_commands(ctx, KILLED)
+            drop_input(ctx)
         ctx.holds &= ~reason.bit
         ctx.state.holds.remove(reason, ctx.session_id, ctx.state.now_ms)
         ctx.active_ms = ctx.state.now_ms  # `timeout` counts from the end of a wait.
@@ -271,7 +275,7 @@ def disconnect(ctx: Session, cause: str) -> None:
 
 def closed(ctx: Session) -> None:
     """Free a session whose connection has ended."""
-    _log_lost_commands(ctx, "its connection was killed or reset")
+    _log_lost_commands(ctx, KILLED)
     _end_holds(ctx)
 
 
@@ -286,6 +290,7 @@ def drop_input(ctx: Session) -> None:
 
 
 def _end_holds(ctx: Session) -> None:
+    ctx.wait.is_dropped = True
     if ctx.wait.waiter is not None:
         end_block(ctx).abandoned(ctx)
     drop_input(ctx)

@@ -18,6 +18,7 @@ from redoubt.data.keyspace.listener import KeyListener
 from redoubt.hooks.memory import UNCHECKED_BYTES, MemoryHolder
 from redoubt.resp.replies import Push, Reply, encoded
 from redoubt.state.clients import TrackingMode
+from redoubt.state.scheduler import Backlog
 from redoubt.state.server import ServerState, Session, TrackedPrefix
 
 CHANNEL: Final = b"__redis__:invalidate"
@@ -149,12 +150,13 @@ def flush(state: ServerState) -> None:
                 _send_invalidation(ctx, keys)
 
 
-def tick(state: ServerState) -> None:
+def trim(state: ServerState) -> Backlog:
     """Evict some old keys if the table exceeds tracking-table-max-keys."""
     readers = state.tracking.readers
     target = readers.reader_count - INVALIDATIONS_PER_TICK
     while _is_oversized(state) and readers.reader_count > target:
         _invalidate(state, readers.old_key())
+    return Backlog.GROWING if _is_oversized(state) else Backlog.NONE
 
 
 def next_tick_ms(state: ServerState) -> int:

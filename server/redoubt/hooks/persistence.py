@@ -52,11 +52,7 @@ class PersistenceHook:
         return False
 
     def tick(self, now_ms: int) -> None:
-        """Start due saves and advance running saves by one time slice."""
-
-    def next_tick_ms(self) -> int:
-        """Return the time of the next early tick, or 0 if none is needed."""
-        return 0
+        """Start a save that is due."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)

@@ -48,6 +48,10 @@ class ProcessHook:
         """Return the space for new files in the data directory, which is 0 if it is not writable."""
         return 0
 
+    def unwritten_file_bytes(self) -> int:
+        """Return the size of the `WriteFile` effects that wait for the disk."""
+        return 0
+
     def container_limit_bytes(self) -> int:
         """Return the current memory limit of the process's cgroup, or 0 if there is none."""
         return 0

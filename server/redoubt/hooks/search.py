@@ -31,10 +31,7 @@ class SearchHook:
         self.is_congested = False
 
     def tick(self, now_ms: int) -> None:
-        """Run the periodic work and one time slice."""
-
-    def run_slice(self) -> None:
-        """Continue indexing and queries for one time slice."""
+        """Run the periodic work."""
 
     def relieve(self) -> None:
         """Index for one time slice on behalf of the waiting clients, and update `is_congested`."""

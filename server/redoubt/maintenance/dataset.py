@@ -1,6 +1,6 @@
 """Schedules the background work on the dataset: expiry, eviction, lazy freeing and size measurement.
 
-Each tick does a bounded amount of each task. While maxmemory is set, the memory gate is set too, and
+Each tick wakes the jobs that may have work. While maxmemory is set, the memory gate is set too, and
 admission calls `has_room` before each command that can grow the dataset. Deletions are counted and propagated
 as DEL.
 
@@ -25,6 +25,7 @@ from redoubt.maintenance.cache_estimate import CacheEstimate
 from redoubt.maintenance.field_expiry import FIELDS_PER_ACCESS, FieldExpiry
 from redoubt.maintenance.idle_memory import IdleMemory
 from redoubt.maintenance.local_writes import LocalWrites
+from redoubt.state.scheduler import Backlog
 from redoubt.statistics.latency import EVICTION_CYCLE, EXPIRE_CYCLE
 
 if TYPE_CHECKING:
@@ -49,6 +50,8 @@ _DIRECTIVES: Final = (
 # governor watches real memory anyway. Within this fraction (1/N) of the allowance, every write is checked.
 DATABASES_PER_WRITE: Final = 32
 NEAR_SHARE: Final = 32
+# Writers have outrun expiry if the keys with a TTL grow by this fraction (1/N) while expiry is behind.
+OUTRUN_SHARE: Final = 8
 
 
 class Maintenance(MaintenanceHook):
@@ -60,9 +63,10 @@ class Maintenance(MaintenanceHook):
         self.clock_us = clock_us
         # Since when the dataset has exceeded maxmemory despite eviction, or 0.
         self.exceeded_since_ms = 0
-        # Whether the last time slice left work undone.
-        self.is_freeing = False
-        self.is_absorbing = False
+        self._absorbing = state.scheduler.register("imported_slots", self.absorb)
+        self._freeing = state.scheduler.register("freeing", self.free)
+        self._expiring = state.scheduler.register("expiry", self.expire)
+        self._evicting = state.scheduler.register("eviction", self.evict)
         self.idle_memory = IdleMemory(state)
         self.expiry = ActiveExpiry(state.keyspaces)
         self.fields = FieldExpiry(state)
@@ -73,6 +77,7 @@ class Maintenance(MaintenanceHook):
         self.estimate = CacheEstimate(state, self.evictor, self.hit_ratio_curve)
         # Client memory at the last call of `make_room`.
         self.client_bytes = 0
+        self._expiring_count_min = 0  # since expiry fell behind
         self._skips_checks = False
         self._unchecked_writes = 0
         for keyspace in state.keyspaces:
@@ -90,7 +95,9 @@ class Maintenance(MaintenanceHook):
         )
         self.evictor.set_effort(config.maxmemory_eviction_tenacity, config.maxmemory_samples)
         self.apply_limit()
-        self.evictor.is_behind = self.evictor.limit_bytes > 0  # forces an early tick to check the limit
+        self.evictor.is_behind = self.evictor.limit_bytes > 0
+        if self.evictor.is_behind:
+            self.state.wake(self._evicting)
         return ""
 
     def apply_limit(self) -> None:
@@ -150,6 +157,8 @@ class Maintenance(MaintenanceHook):
         has_room = self.evictor.make_room(is_for_command)
         self.state.latency.end(EVICTION_CYCLE, begun_us, self.state.now_ms)
         self.record_excess(not has_room or self.evictor.is_behind, now_ms)
+        if self.evictor.is_behind and is_for_command:
+            self.state.wake(self._evicting)
         return has_room
 
     def record_excess(self, is_exceeded: bool, now_ms: int) -> None:
@@ -171,55 +180,67 @@ class Maintenance(MaintenanceHook):
                 clear_stamps(keyspace)
         self.evictor.victims.trim()
         self.estimate.tick(now_ms)
-        self.catch_up(now_ms)
+        for job in (self._absorbing, self._freeing, self._expiring, self._evicting):
+            self.state.wake(job)
 
-    def catch_up(self, now_ms: int) -> None:
-        """Run one time slice each of settling imported slots, lazy freeing, expiry and eviction."""
-        self.is_absorbing = False
+    def absorb(self) -> Backlog:
+        """Settle the keys of imported slots."""
         for keyspace in self.state.keyspaces:
             if not keyspace.is_cluster:
                 break
             if continue_absorb(keyspace):
-                self.is_absorbing = True
-                break
-        self.is_freeing = release_slice(self.state.keyspaces, self.clock_us)
-        if not self.is_freeing:  # memory can be released only after it is freed
-            self.idle_memory.tick(now_ms, self.is_behind())
-            self.is_freeing = self.idle_memory.is_releasing
-        self.expiry.is_behind = self.fields.is_behind = False
-        if not self.state.may_expire():
-            self.evictor.is_behind = False
-            if self.is_expiring and not self.is_importing and not self.state.gates & GATES_FROZEN:
-                self.expiry.is_behind = self.local_writes.run(now_ms)
-            return
-        self.local_writes.clear()
-        if self.is_expiring:
-            self.expire(now_ms)
-        self.evict(now_ms)
+                return Backlog.SMALL
+        return Backlog.NONE
 
-    def expire(self, now_ms: int) -> None:
+    def free(self) -> Backlog:
+        """Free deleted data, and then return the memory to the system if that is worthwhile."""
+        if release_slice(self.state.keyspaces, self.clock_us):
+            return Backlog.GROWING
+        self.idle_memory.tick(self.state.now_ms, self._is_deleting())
+        return Backlog.SMALL if self.idle_memory.is_releasing else Backlog.NONE
+
+    def expire(self) -> Backlog:
         """Delete expired keys and hash fields."""
-        statistics = self.state.statistics
-        begun_us = self.state.latency.begin()
-        started_us = self.clock_us()
-        expired_before = statistics.expired_keys
-        self.expiry.run(now_ms)
-        statistics.expired_keys_active += statistics.expired_keys - expired_before
-        statistics.expired_fields_active += self.fields.run(now_ms)
-        statistics.expiry_us += self.clock_us() - started_us
-        statistics.expiry_limits_reached += self.expiry.is_behind
-        self.state.latency.end(EXPIRE_CYCLE, begun_us, self.state.now_ms)
+        state, statistics = self.state, self.state.statistics
+        now_ms = state.unix_ms()
+        self.expiry.is_behind = self.fields.is_behind = False
+        if state.may_expire():
+            self.local_writes.clear()
+            if self.is_expiring:
+                started_us, expired_before = self.clock_us(), statistics.expired_keys
+                begun_us = state.latency.begin()
+                self.expiry.run(now_ms)
+                statistics.expired_keys_active += statistics.expired_keys - expired_before
+                statistics.expired_fields_active += self.fields.run(now_ms)
+                statistics.expiry_us += self.clock_us() - started_us
+                statistics.expiry_limits_reached += self.expiry.is_behind
+                state.latency.end(EXPIRE_CYCLE, begun_us, now_ms)
+        elif self.is_expiring and not self.is_importing and not state.gates & GATES_FROZEN:
+            self.expiry.is_behind = self.local_writes.run(now_ms)
+        return self._expiry_backlog()
 
-    def evict(self, now_ms: int) -> None:
+    def _expiry_backlog(self) -> Backlog:
+        """Return CRITICAL while clients add TTLs faster than the cycle removes them."""
+        if not self.expiry.is_behind and not self.fields.is_behind:
+            self._expiring_count_min = 0
+            return Backlog.NONE
+        count = sum([one.expiring_count + len(one.field_deadlines) for one in self.state.keyspaces])
+        self._expiring_count_min = min(self._expiring_count_min or count, count)
+        is_outrun = count > self._expiring_count_min + self._expiring_count_min // OUTRUN_SHARE
+        return Backlog.CRITICAL if is_outrun else Backlog.GROWING
+
+    def evict(self) -> Backlog:
         """Continue an eviction, or start one without a write, as after a lowered limit or grown buffers."""
-        self.evictor.is_behind = self.evictor.limit_bytes > 0
-        if self.evictor.is_behind:
-            self.make_room(now_ms, is_for_command=False)
+        self.evictor.is_behind = False
+        if self.evictor.limit_bytes and self.state.may_expire():
+            self.make_room(self.state.now_ms, is_for_command=False)
+        return Backlog.SMALL if self._is_evicting() else Backlog.NONE  # Writers evict for themselves.
 
-    def is_behind(self) -> bool:
-        """Return whether work is left that needs an early tick."""
-        is_deleting = self.expiry.is_behind or self.fields.is_behind or self.evictor.is_behind
-        return is_deleting or self.is_freeing or self.is_absorbing
+    def _is_evicting(self) -> bool:
+        return self.evictor.is_behind
+
+    def _is_deleting(self) -> bool:
+        return self.expiry.is_behind or self.fields.is_behind or self._is_evicting()
 
     def expire_fields(
         self, keyspace: Keyspace, key: bytes, found: Hash, now_ms: int, named: list[bytes]

@@ -34,6 +34,7 @@ from redoubt.replication.replica_capacity import lowest_capacity
 from redoubt.replication.stream import NO_REPLID, ReplicationStream
 from redoubt.replication.synchronous import Synchronous
 from redoubt.resp.replies import encode_command
+from redoubt.state.scheduler import Backlog
 from redoubt.state.server import ServerState, Session
 
 log = logging.getLogger("redoubt")
@@ -55,6 +56,7 @@ class Replication(ReplicationHook):
         self.synchronous = self.synchronous_master
         self.stream.on_full = self._pass_on
         self.link: MasterLink | None = None
+        self._resync_job = state.scheduler.register("resync", self._resync_slice)
         # Replies of this and earlier iterations are waiting for the replicas' links.
         self._is_holding = False
         self._is_popularity_due = False
@@ -345,11 +347,10 @@ class Replication(ReplicationHook):
             self.master.alone_since_ms = now_ms
 
     def tick(self, now_ms: int) -> None:
-        self.replica.discard.tick(self.state.latency.clock_us)
         if self.link is not None:
             self.link.tick(now_ms)
-        if self.replica.diverged_save is not None:
-            self.replica.diverged_save.tick()
+        if self._is_resyncing():
+            self.state.wake(self._resync_job)
         self.master.tick(now_ms)
         self.failover.tick(now_ms)
         if self.synchronous.is_on:
@@ -363,15 +364,24 @@ class Replication(ReplicationHook):
                 self._erase_site_fields()
         refresh_gates(self.master)
 
+    def _is_resyncing(self) -> bool:
+        is_loading = self.link is not None and self.link.is_loading()
+        return is_loading or not self.replica.discard.is_empty() or self.replica.diverged_save is not None
+
+    def _resync_slice(self) -> Backlog:
+        """For a replica's full sync, save a diverged dataset, load the new one and free the old one."""
+        replica = self.replica
+        replica.discard.tick(self.state.latency.clock_us)
+        if replica.diverged_save is not None:
+            replica.diverged_save.tick()
+        backlog = Backlog.NONE if self.link is None else self.link.load_slice()
+        if not replica.discard.is_empty():
+            return Backlog.GROWING
+        return Backlog.STALLED if backlog is Backlog.NONE and self._is_resyncing() else backlog
+
     def next_tick_ms(self) -> int:
-        """Request an early tick while any work proceeds in time slices."""
-        is_busy = (
-            self.master.is_busy()
-            or not self.replica.discard.is_empty()
-            or self.replica.diverged_save is not None
-        )
-        if self.link is not None and self.link.wants_tick():
-            is_busy = True
+        """Request an early tick while the replicas' buffers need watching, or to wake the job."""
+        is_busy = self.master.is_busy() or (not self._resync_job.is_awake and self._is_resyncing())
         # Held replies depend on the replicas' send queues, which are sampled at each tick.
         is_busy = is_busy or (not self.synchronous.is_on and self.holds_replies())
         return self.state.now_ms + 1 if is_busy else 0

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.interfaces import FileJob, RemoveFile, WriteFile
 from redoubt.persist.snapshot.forkless import begin_snapshot
+from redoubt.persist.snapshot.sliced_file import is_disk_behind
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
@@ -65,7 +66,7 @@ class DivergedSave(FileJob):
     def tick(self) -> None:
         """Write the next slice."""
         snapshot = self.snapshot
-        if self.is_over or snapshot.is_done:
+        if self.is_over or snapshot.is_done or is_disk_behind(self.state):
             return
         snapshot.write_slice(self.state.latency.clock_us)
         self.written_bytes += snapshot.pending_bytes

@@ -19,6 +19,7 @@ import logging
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.replica_guard import NEEDS_MODULES
+from redoubt.data.time_slice import TimeSlice
 from redoubt.persist.codec.formats import NEEDS_LONG_BACK_LENGTHS, PROBE
 from redoubt.persist.snapshot.forkless import (
     CATCH_UP_US,
@@ -70,16 +71,20 @@ class FullSync(SyncProgress):
             if self.is_marked:
                 peer.send(b"$EOF:" + self.mark + b"\r\n")
 
-    def tick(self, now_ms: int) -> None:
-        """Send the next slice if every link has room."""
+    def advance(self, now_ms: int) -> bool:
+        """Send the next slice if every link has room. Return whether it had."""
         if self.is_over:
-            return
+            return False
         if self.snapshot.held_bytes:
             self._catch_up()
         unsent = max((peer.unsent_bytes() for peer in self.peers), default=0)
         if unsent > UNSENT_BYTES_MAX:
-            return
+            return False
         self.progressed_ms = now_ms
+        self._send_slice()
+        return True
+
+    def _send_slice(self) -> None:
         self.snapshot.write_slice(self.state.latency.clock_us)
         if self.unreadable_key() is not None:
             return
@@ -119,8 +124,10 @@ class FullSync(SyncProgress):
         if not 0 < share < snapshot.own_bytes:
             return
         pending_max = min(share, deferred_bytes_max(self.state) or share)
-        until_us = clock_us() + CATCH_UP_US
-        while share < snapshot.own_bytes and snapshot.pending_bytes < pending_max and clock_us() < until_us:
+        time_slice = TimeSlice(clock_us, CATCH_UP_US)
+        while (
+            share < snapshot.own_bytes and snapshot.pending_bytes < pending_max and not time_slice.is_over()
+        ):
             snapshot.write_queued()
 
     def pending_bytes(self) -> int:

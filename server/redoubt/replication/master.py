@@ -28,6 +28,7 @@ from redoubt.replication.peer import ONLINE, SENDING, WAITING, Peer, idle_ms
 from redoubt.replication.version_probe import VersionProbe
 from redoubt.resp.replies import Reply
 from redoubt.state import wait_reasons
+from redoubt.state.scheduler import Backlog
 from redoubt.state.server import Session, Waiter
 
 if TYPE_CHECKING:
@@ -96,6 +97,7 @@ class Master:
         self.peers: list[Peer] = []
         self.peers_by_session: dict[int, Peer] = {}
         self.syncs: list[FullSync] = []
+        self._sync_job = self.state.scheduler.register("full_sync", self._feed_syncs)
         self.waiters: list[WaitForReplicas] = []
         self.budget = BufferBudget(stream, self.peers)
         self.failed_syncs = FailedSyncs()
@@ -271,7 +273,8 @@ class Master:
         self._begin_due_syncs(now_ms)
         self._begin_observer_syncs()
         self.is_lagging = False
-        self._feed_syncs(now_ms)
+        if self.syncs:
+            self.state.wake(self._sync_job)
         for peer in self.peers:
             if peer.state == ONLINE and peer.is_fed():
                 self._send_queued(peer, CATCH_UP_BYTES)
@@ -355,19 +358,22 @@ class Master:
         sync = FullSync(self.state, peers, replication.replid, replication.replid2, replication.offset)
         self.syncs.append(sync)
         sync.snapshot.on_alarm = self.budget.throttle.pause
-        self._feed_syncs(self.state.now_ms)
+        self._feed_syncs()
         self.budget.tick(self.state.now_ms)
 
-    def _feed_syncs(self, now_ms: int) -> None:
+    def _feed_syncs(self) -> Backlog:
         """Advance each running full sync by one slice."""
+        backlog = Backlog.STALLED
         for sync in self.syncs:
-            sync.tick(now_ms)
+            if sync.advance(self.state.now_ms):
+                backlog = Backlog.GROWING
             if sync.unreadable_key() is not None:
                 self._abort_unreadable(sync)
             if sync.is_over and not sync.is_marked:
                 for peer in sync.peers:
                     self._put_online(peer)
         self.syncs = [sync for sync in self.syncs if not sync.is_over]
+        return backlog if self.syncs else Backlog.NONE
 
     def _abort_unreadable(self, sync: FullSync) -> None:
         """Disconnect replicas before they can load a value. The two methods below refuse their retries."""

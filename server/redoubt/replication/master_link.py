@@ -34,6 +34,7 @@ from redoubt.replication.replica_capacity import capacity_words
 from redoubt.replication.sync_receiver import DoesNotFit, SyncReceiver
 from redoubt.resp.replies import encode_command
 from redoubt.resp.requests import RequestParser
+from redoubt.state.scheduler import Backlog
 from redoubt.state.server import Session
 
 if TYPE_CHECKING:
@@ -98,16 +99,14 @@ class MasterLink(LinkOwner):
     # Ticks.
 
     def tick(self, now_ms: int) -> None:
-        """Reconnect, load, acknowledge or time out, depending on the stage."""
+        """Reconnect, acknowledge or time out, depending on the stage."""
         if self.stage == IDLE:
             if now_ms >= self._retry_ms:
                 self._dial()
             return
         if self.stage in (CONNECTING, PRESERVING):
             return
-        if self.stage == RECEIVING:
-            self._load(now_ms)
-        elif self.applier is not None:
+        if self.stage != RECEIVING and self.applier is not None:
             self._run_held()
             self._pace_reading()
         if now_ms - self.received_ms > self.state.config.repl_timeout * 1000:
@@ -130,8 +129,16 @@ class MasterLink(LinkOwner):
             return False
         return session.is_encrypted != config.tls_replication
 
-    def wants_tick(self) -> bool:
-        """Return whether frequent ticks are needed. Loading pauses reading until the next tick."""
+    def load_slice(self) -> Backlog:
+        """Load buffered input of a full sync. Reading pauses until that is done."""
+        receiver, session = self.receiver, self.session
+        if self.stage != RECEIVING or receiver is None or session is None:
+            return Backlog.NONE
+        offset = receiver.reader.offset()
+        self._load(self.state.now_ms)
+        return Backlog.GROWING if session.is_paused and receiver.reader.offset() > offset else Backlog.STALLED
+
+    def is_loading(self) -> bool:
         return self.stage == RECEIVING
 
     def stop(self) -> None:

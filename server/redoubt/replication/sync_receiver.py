@@ -14,11 +14,13 @@ Source: Redis `src/replication.c` (readSyncBulkPayload).
 from __future__ import annotations
 
 import logging
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.memory import used_memory
+from redoubt.data.time_slice import TimeSlice
 from redoubt.maintenance.memory.levels import Levels
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.rdb.loader import DatasetLoader
@@ -128,14 +130,9 @@ class SyncReceiver:
         """Load for one time slice, and return whether more input is buffered."""
         clock_us = self.state.latency.clock_us
         commands = self.state.statistics.commands_processed
-        until_us = clock_us() + (STEP_US if commands == self._commands else BUSY_STEP_US)
+        time_slice = TimeSlice(clock_us, STEP_US if commands == self._commands else BUSY_STEP_US)
         self._commands = commands
-        for _ in range(PORTIONS_MAX):
-            if not self.reader.advance(PORTION_BYTES):
-                return False
-            if clock_us() >= until_us:
-                break
-        return True
+        return time_slice.repeat(partial(self.reader.advance, PORTION_BYTES), PORTIONS_MAX)
 
     def rest(self) -> bytes:
         """Remove and return the stream bytes that followed the snapshot."""

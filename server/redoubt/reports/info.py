@@ -25,7 +25,7 @@ DEFAULT: Final = (
 )  # fmt: skip
 ORDER: Final = (
     *DEFAULT[:7], "hotkeys", "modules", "commandstats", "errorstats", "latencystats", *DEFAULT[9:],
-    "keysizes", "cache", "search",
+    "keysizes", "cache", "search", "waits",
 )  # fmt: skip
 _HEADERS: Final = {
     name: f"# {'CPU' if name == 'cpu' else name.capitalize()}\r\n" for name in (*ORDER, "sentinel")

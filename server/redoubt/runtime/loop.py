@@ -73,6 +73,8 @@ GC_THRESHOLDS: Final = (700, 1_000_000, 1_000_000)
 # the output has reached this fraction (1/N) of the available memory, or the minimum.
 UNMEASURED_OUTPUT_SHARE: Final = 4
 UNMEASURED_OUTPUT_BYTES_MIN: Final = 1024 * 1024
+# How long an exit waits for the removal of cancelled snapshots. The next start removes what is left.
+FILE_CLEANUP_S: Final = 1.0
 
 
 # Bound once, because each iteration makes one call.
@@ -137,6 +139,7 @@ class Runtime(Reactor):
             self.service.stop()
         self.children.kill_all()
         self.thread_jobs.stop_all()
+        self.files.thread.wait(FILE_CLEANUP_S)
         self.own_files.remove()
 
     def attach_service(self, service: Service, is_daemon: bool) -> None:
@@ -350,6 +353,7 @@ class Runtime(Reactor):
         """Replace a file, and return the error text. Only nodes.conf may use the reserved disk space."""
         if self.config.cluster_enabled and effect.path == self.config.cluster_config_file:
             return save_with_reserve(effect.path, list(effect.chunks), effect.is_synced)
+        self.files.release_path(effect.path)
         return disk.save(effect.path, effect.chunks, effect.is_synced, effect.syncs_early)
 
     def close(self, link: Link) -> None:

@@ -46,6 +46,9 @@ class RunningProcess(ProcessHook):
         self._start_resident, self._start_file_backed = self._memory.resident_set()
         self._free_pages = FreePages()
 
+    def unwritten_file_bytes(self) -> int:
+        return 0 if self.busy is None else self.busy.runtime.files.thread.unwritten_bytes()
+
     def startup_bytes(self) -> int:
         return self._start_resident
 

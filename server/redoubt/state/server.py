@@ -30,6 +30,7 @@ from redoubt.interfaces import LANE_CLIENT, LANES, Close, Effect, Link, LinkOwne
 from redoubt.resp.replies import NO_REPLY, NULL_ARRAY, Reply
 from redoubt.state.clients import BufferUse, ClusterMode, InputBacklog, Introduction
 from redoubt.state.key_readers import KeyReaders
+from redoubt.state.scheduler import BackgroundJob, Scheduler
 from redoubt.state.wait_reasons import PAUSE, STOPPING, UNANSWERED
 from redoubt.state.waits import Deadlines, HoldTable, KeyWaits
 from redoubt.statistics.accounts import Account, Accounts
@@ -84,10 +85,12 @@ class ServerState:
         self.random = random
         self.limits = Limits()
         self.start_ms = start_ms
-        self.now_ms = start_ms
+        self.now_ms = start_ms  # monotonic, for timeouts and leases (see redoubt.runtime.clock)
+        self.clock_offset_ms = 0  # the sum of the system clock's steps
         self.run_id = f"{random.getrandbits(160):040x}"
         self.statistics = Statistics()
         self.faults = Faults()
+        self.scheduler = Scheduler(self.statistics, self.faults)
         self.rates = Rates(self.statistics)
         self.keyspaces: list[Keyspace] = []
         self.effects: list[Effect] = []
@@ -140,6 +143,14 @@ class ServerState:
         self.sites = SitesHook()
         self.cluster: ClusterRouter | None = None  # None unless cluster mode is enabled
 
+    def unix_ms(self) -> int:
+        """Return the system clock's time, for expiry and for any time that leaves this process."""
+        return self.now_ms + self.clock_offset_ms
+
+    def unix_of(self, moment_ms: int) -> int:
+        """Convert an earlier `now_ms` to Unix time. 0 stays 0."""
+        return moment_ms + self.clock_offset_ms if moment_ms else 0
+
     def may_expire(self) -> bool:
         """Return whether this server may expire or evict keys and hash fields now.
 
@@ -153,6 +164,10 @@ class ServerState:
     def request(self, effect: Effect) -> None:
         """Queue an effect for the end of this event-loop iteration."""
         self.effects.append(effect)
+
+    def wake(self, job: BackgroundJob) -> None:
+        """Give a background job time slices until it has no backlog."""
+        self.scheduler.wake(job, self.now_ms)
 
     def mark_dirty(self, link: Link) -> None:
         """Schedule `link.out` to be written at the end of this event-loop iteration."""

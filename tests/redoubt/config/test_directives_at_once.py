@@ -26,7 +26,7 @@ def test_a_lower_maxmemory_evicts_in_slices_though_nobody_writes() -> None:
     harness, client, used = filled("allkeys-lru")
     assert client.ask("CONFIG", "SET", "maxmemory", used // 4) == OK
     left = [KEYS]
-    while harness.node.maintenance.is_behind():
+    while harness.node.state.scheduler.due_ms:
         harness.advance(1)
         size = client.ask("DBSIZE")
         assert isinstance(size, int)

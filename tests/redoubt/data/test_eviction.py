@@ -258,7 +258,7 @@ def test_while_the_ticks_catch_up_a_pipeline_only_keeps_pace() -> None:
     client.pipeline(*[f"SET new:{number} value" for number in range(100)])
     assert harness.node.state.statistics.evicted_keys == VICTIMS_MAX + 100 * VICTIMS_KEEPING_PACE
     harness.advance(100)
-    assert not harness.node.maintenance.is_behind()
+    assert not harness.node.state.scheduler.due_ms
     assert used_memory(harness.node.state.keyspaces) <= harness.node.state.config.maxmemory
 
 

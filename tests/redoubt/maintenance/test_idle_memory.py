@@ -149,4 +149,4 @@ def test_slices_keep_no_other_part_from_the_ticks_that_it_asks_for(
     discard.add([garbage])
     assert not discard.is_empty()
     harness.advance(2)
-    assert discard.is_empty() and harness.node.maintenance.is_behind()
+    assert discard.is_empty() and harness.node.state.scheduler.due_ms

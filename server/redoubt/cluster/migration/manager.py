@@ -37,6 +37,7 @@ from redoubt.cluster.model.nodes import ClusterNode, new_id
 from redoubt.cluster.model.slot_grants import SlotGrant, parse_grants, render_grants
 from redoubt.cluster.routing import HELD_REFUSED
 from redoubt.cluster.slots import slots_of
+from redoubt.state.scheduler import Backlog
 from redoubt.state.server import Session
 
 # A target also serves clients. Further sources are refused and must retry.
@@ -54,6 +55,7 @@ class Migrations(Coordinator):
         self.state = context.state
         self.topology = context.topology
         self.sweeper = context.sweeper
+        self._job = context.state.scheduler.register("migration", self._run_slice)
         self.outcome = Outcome(context, self)
         self.requests = ImportRequests(context.state)
         # Newest first, including finished jobs.
@@ -301,7 +303,7 @@ class Migrations(Coordinator):
         return True
 
     def tick(self, now_ms: int) -> None:
-        """Run one time slice of every migration and of the cleanup."""
+        """Advance the state of every migration."""
         quorum = self.state.replication.quorum
         if self._awaits_term and quorum is not None and quorum.term():
             self._resume_after_restart(now_ms)
@@ -315,18 +317,32 @@ class Migrations(Coordinator):
             arriving.tick(now_ms)
         self._forget_finished()
         self.outcome.tick(now_ms)
+        self.state.wake(self._job)
+        self._repeat_grants()
+        self._forget_takings(now_ms)
+
+    def _run_slice(self) -> Backlog:
+        """Move keys for every migration, and delete those that have moved."""
+        now_ms = self.state.now_ms
+        are_moving = [export.send_slice(now_ms) for export in list(self.exports.values())]
+        are_moving += [arriving.apply_slice(now_ms) for arriving in list(self.imports.values())]
+        self._forget_finished()
         for arriving in self.imports.values():
             if arriving.is_committed:  # The keys are visible, but the slots still name the source.
                 self.sweeper.keep(arriving.job.mask)
         self.sweeper.tick()
         self._release_dropped()
-        self._repeat_grants()
-        self._forget_takings(now_ms)
+        if any(are_moving):
+            return Backlog.GROWING
+        return Backlog.SMALL if self._is_cleaning() else Backlog.NONE
+
+    def _is_cleaning(self) -> bool:
+        return self.sweeper.is_busy() or len(self.context.dropped) > 0
 
     def next_tick_ms(self, now_ms: int) -> int:
         """Return when the next early tick is due, or 0."""
-        if self.sweeper.is_busy() or self.context.dropped:
-            return now_ms + 2
+        if not self._job.is_awake and self._is_cleaning():
+            return now_ms + 1
         if not self.exports and not self.imports:
             return self.outcome.next_tick_ms()
         due_times = [export.next_tick_ms(now_ms) for export in self.exports.values()]

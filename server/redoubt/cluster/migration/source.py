@@ -237,7 +237,7 @@ class Export(LinkOwner):
                 self._send(word, argument)
 
     def tick(self, now_ms: int) -> None:
-        """Check for errors, send the next slice, and advance towards the grant."""
+        """Check for errors, send the latest changes, and advance towards the grant."""
         if self.job.state == job_state.GRANTED and now_ms - self.job.acked_ms >= GRANT_MS_MAX:
             self._drop_link()  # a lost host never closes the link, and `Outcome` asks only without one
         if not self.is_active or self.job.state == job_state.GRANTED:
@@ -248,7 +248,7 @@ class Export(LinkOwner):
             return
         if self.job.state == job_state.PAUSED:
             self._tick_paused(now_ms)
-        if self.stream is not None:
+        if self.stream is not None and (self.stream.is_snapshot_done or not self._has_room()):
             self._pump(self.stream, now_ms)
         if self.job.state == job_state.REPLICATING:
             self._pause_if_near(now_ms)
@@ -256,6 +256,14 @@ class Export(LinkOwner):
             self._throttle_writes(self.stream, now_ms)
         if self.stream is not None and now_ms - self._sent_ms >= KEEPALIVE_MS:
             self._send(b"ACK")
+
+    def send_slice(self, now_ms: int) -> bool:
+        """Send a further slice of the snapshot. Return whether the window had room for one."""
+        stream = self.stream
+        if not self.is_active or stream is None or stream.is_snapshot_done or not self._has_room():
+            return False
+        self._pump(stream, now_ms)
+        return True
 
     def next_tick_ms(self, now_ms: int) -> int:
         """Return when the next early tick is due, or 0."""

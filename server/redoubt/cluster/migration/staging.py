@@ -15,6 +15,7 @@ from redoubt.command_table.declare import TABLE, Row, find
 from redoubt.command_table.renaming import with_original_name
 from redoubt.commands.keys.generic import copy_key, move_key
 from redoubt.data.keyspace.database import Keyspace
+from redoubt.data.time_slice import TimeSlice
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.codec.source import Underrun
 from redoubt.resp.replies import CommandError, ErrorReply, ProtocolError, Reply
@@ -74,14 +75,12 @@ class Staging:
 
     def advance(self) -> None:
         """Apply waiting batches for one time slice."""
-        if not self.is_behind:
-            return
-        clock_us = self.state.latency.clock_us
-        end_us = clock_us() + BUSY_US_MAX
-        for _ in range(STEPS_MAX):
-            self._step()
-            if not self.is_behind or clock_us() >= end_us:
-                return
+        if self.is_behind:
+            TimeSlice(self.state.latency.clock_us, BUSY_US_MAX).repeat(self._has_more_after_step, STEPS_MAX)
+
+    def _has_more_after_step(self) -> bool:
+        self._step()
+        return self.is_behind
 
     def finish(self) -> None:
         """Apply all waiting batches without a pause. They must end with a complete entry."""

@@ -289,13 +289,17 @@ class Import:
 
     # Timers and completion.
 
-    def tick(self, now_ms: int) -> None:
-        """Apply waiting batches, check acknowledgements, send keepalives and enforce the timeout."""
+    def apply_slice(self, now_ms: int) -> bool:
+        """Apply waiting batches for one time slice. Return whether more are waiting."""
         try:
             self.staging.advance()
         except BrokenImport as broken:
             self.fail(str(broken), now_ms)
-            return
+            return False
+        return self.staging.is_behind
+
+    def tick(self, now_ms: int) -> None:
+        """Check acknowledgements, send keepalives and enforce the timeout."""
         for hidden in self.staging.hidden.values():
             hidden.clock_ms = now_ms
             hidden.release(BUCKETS_RELEASED)

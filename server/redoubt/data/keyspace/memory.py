@@ -13,6 +13,7 @@ from typing import Final
 
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.storage.sizes import EXPIRY_BYTES, size_of_key
+from redoubt.data.time_slice import TimeSlice
 from redoubt.data.types.value import Value, size_of
 
 # One time slice frees at most RELEASES batches of BUCKETS_RELEASED buckets, within RELEASE_US_MAX.
@@ -74,11 +75,11 @@ def usage_of(keyspace: Keyspace, key: bytes, value: Value) -> int:
 
 def release_slice(keyspaces: list[Keyspace], clock_us: Callable[[], int]) -> bool:
     """Free discarded data for one time slice. Return whether more remains."""
-    begun_us = clock_us()
+    time_slice = TimeSlice(clock_us, RELEASE_US_MAX)
     releases = 0
     for keyspace in keyspaces:
         while not keyspace.discarded.is_empty():
-            if releases == RELEASES or clock_us() - begun_us > RELEASE_US_MAX:
+            if releases == RELEASES or (releases and time_slice.is_over()):
                 return True
             keyspace.release(BUCKETS_RELEASED)
             releases += 1

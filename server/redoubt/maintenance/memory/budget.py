@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.shedding import shed_clients, sheddable_bytes
 from redoubt.data.keyspace.memory import used_memory
+from redoubt.data.time_slice import TimeSlice
 from redoubt.hooks.memory import (
     SHED_BUFFERS,
     SHED_CACHES,
@@ -232,7 +233,4 @@ class Budget(MemoryBudget):
 
     def release_now(self) -> None:
         """Return free pages to the system. Nothing moves, so this may run in the middle of any command."""
-        until_us = self.clock_us() + RELEASE_US_MAX
-        for _ in release_steps(self.state, self.clock_us):
-            if self.clock_us() > until_us:
-                break
+        TimeSlice(self.clock_us, RELEASE_US_MAX).advance(release_steps(self.state, self.clock_us))

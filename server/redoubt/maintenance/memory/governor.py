@@ -36,6 +36,7 @@ from redoubt.clients import pauses
 from redoubt.clients.shedding import is_waiting_to_write, result_bytes, shed_clients, sheddable_bytes
 from redoubt.command_table.gates import GATE_LOADING, GATE_OVERFULL
 from redoubt.data.keyspace.memory import used_memory
+from redoubt.data.time_slice import TimeSlice
 from redoubt.hooks.memory import (
     LIMITING,
     NO_PRESSURE,
@@ -46,6 +47,7 @@ from redoubt.maintenance.memory.budget import Budget
 from redoubt.maintenance.memory.dataset_limit import DatasetLimit, data_bytes, lower_limit
 from redoubt.maintenance.memory.levels import Levels
 from redoubt.maintenance.memory.reclaim import Reclaim
+from redoubt.state.scheduler import Backlog
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
@@ -80,6 +82,7 @@ class Governor(Budget):
         self.on_limit: Callable[[], object] | None = None
         self.phase = IDLE
         self.reclaim: Reclaim | None = None
+        self._job = state.scheduler.register("compaction", self._run_job)
         # The size of the dataset when the pass began.
         self._pass_data_bytes = 0
         self._dataset = DatasetLimit(state, self.levels)
@@ -149,6 +152,8 @@ class Governor(Budget):
                 self._begin_pass()
         else:
             self.state.scripting.limit_memory(UNLIMITED_BYTES)
+        if self.reclaim is not None:
+            self.state.wake(self._job)
         self.update_guard()
         self.state.process.allow_huge_pages(not self.limit_bytes or self.real_bytes <= self.levels.reclaim)
         self.apply_dataset_limit()
@@ -200,13 +205,13 @@ class Governor(Budget):
         # A client that repeats an oversized command must not block the server each time.
         if self.measure() - data_bytes(self.state) - self._settled_overhead >= self.levels.step:
             self._begin_pass()
-        reclaim, until_us = self.reclaim, self.clock_us() + BLOCKING_US_MAX
+        reclaim, time_slice = self.reclaim, TimeSlice(self.clock_us, BLOCKING_US_MAX)
         if reclaim is None:
             return
         reclaim.is_urgent = True
         while self._continue(reclaim):
             self.state.scripting.send_heartbeat()
-            if self.clock_us() > until_us and not self.unit.has_written:
+            if time_slice.is_over() and not self.unit.has_written:
                 return
         # The command's own memory is temporary, so this pass does not show what fits.
         self._settled_overhead = self.measure() - data_bytes(self.state)
@@ -233,6 +238,12 @@ class Governor(Budget):
     def is_exhausted(self) -> bool:
         return self.phase == WAITING and self.is_critical
 
+    def _run_job(self) -> Backlog:
+        self.run_slice()
+        if self.reclaim is None:
+            return Backlog.NONE
+        return Backlog.CRITICAL if self.holds_writes else Backlog.SMALL
+
     def pressure(self) -> int:
         limit = self.dataset_limit_bytes
         if self.holds_writes or 0 < limit < used_memory(self.state.keyspaces) + self.levels.step:
@@ -258,6 +269,7 @@ class Governor(Budget):
         holds_writes = phase not in (IDLE, BACKGROUND)
         if self.reclaim is not None:
             self.reclaim.is_urgent = holds_writes
+            state.wake(self._job)
         if holds_writes == self.holds_writes:
             return
         self.holds_writes = holds_writes
@@ -374,4 +386,5 @@ class Governor(Budget):
         if taken <= levels.work or used_memory(state.keyspaces) + startup_bytes > levels.work:
             return False
         in_transit = state.replication.retained_bytes() + state.log.unwritten_bytes() + result_bytes(state)
+        in_transit += state.process.unwritten_file_bytes()
         return in_transit > levels.step or any(keyspace.snapshots for keyspace in state.keyspaces)

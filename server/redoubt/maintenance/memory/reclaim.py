@@ -19,11 +19,11 @@ from typing import TYPE_CHECKING, Final
 from redoubt.data.keyspace.compaction import Compaction
 from redoubt.data.keyspace.memory import release_slice
 from redoubt.data.native.memory import heap
+from redoubt.data.time_slice import TimeSlice
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
 
-SLICE_US: Final = 500
 # Ends a slice in a simulation, whose clock stands still.
 STEPS_PER_SLICE_MAX: Final = 4096
 # The work between two reads of the clock. Returning the pages of one slab takes up to 20 us.
@@ -48,14 +48,10 @@ class Reclaim:
 
     def run_slice(self) -> bool:
         """Work for one time slice. Return whether more remains."""
-        begun_us = self.clock_us()
+        time_slice = TimeSlice(self.clock_us)
         moved_before = heap.moved_bytes()
-        has_more = False
-        for count, _ in enumerate(self._steps):
-            if count == STEPS_PER_SLICE_MAX or self.clock_us() - begun_us >= SLICE_US:
-                has_more = True
-                break
-        self.spent_us += self.clock_us() - begun_us
+        has_more = time_slice.advance(self._steps, STEPS_PER_SLICE_MAX)
+        self.spent_us += time_slice.used_us()
         self.state.statistics.compacted_bytes += heap.moved_bytes() - moved_before
         return has_more
 

@@ -27,6 +27,7 @@ from redoubt.persist.aof.manifest import Manifest
 from redoubt.persist.aof.rewrite import BaseFileWrite, Rewrite, Rewriter, begin_base
 from redoubt.persist.aof.writer import AofWriter, Creation
 from redoubt.persist.snapshot.forkless import drained
+from redoubt.state.scheduler import Backlog
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
@@ -41,6 +42,7 @@ class AppendLog(AppendLogHook):
         super().__init__()
         self.state = state
         self.files = AofFiles(state)
+        self._job = state.scheduler.register("aof_rewrite", self._rewrite_slice)
         self.rewriter = Rewriter(self.files, self)
         self.writer = AofWriter(self.rewriter)
         self.loading: AofLoader | None = None
@@ -140,7 +142,7 @@ class AppendLog(AppendLogHook):
         self.writer.sync_if_due(now_ms)
         self.files.peak.measure()
         if self.rewriter.running is not None:
-            self.rewriter.running.file.advance(self.rewriter.running)
+            self.state.wake(self._job)
         else:
             self.start_due_rewrite(now_ms)
 
@@ -154,10 +156,9 @@ class AppendLog(AppendLogHook):
             return True
         return self.files.stage == ON and not self.files.error and self.files.peak.wants_rewrite(now_ms)
 
-    def next_tick_ms(self) -> int:
-        if self.rewriter.running is None or self.rewriter.running.file.snapshot.is_done:
-            return 0
-        return self.rewriter.running.file.due_ms
+    def _rewrite_slice(self) -> Backlog:
+        rewrite = self.rewriter.running
+        return Backlog.NONE if rewrite is None else rewrite.file.advance(rewrite)
 
     # Rewrites.
 
@@ -229,6 +230,7 @@ class AppendLog(AppendLogHook):
         base = self.files.manifest.next_base(self.state.config.aof_use_rdb_preamble)
         log.info("Background append only file rewriting started")
         self.rewriter.running = Rewrite(self.files, base, self.writer.current, self.rewritten, now_ms)
+        self.state.wake(self._job)
         self.is_rewriting = True
 
     def rewritten(self, rewrite: Rewrite, error: str, now_ms: int) -> None:

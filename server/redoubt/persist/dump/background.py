@@ -1,6 +1,6 @@
 """Background saves, either forkless or in a child process, as `snapshot-mode` selects.
 
-A forkless save writes one slice of a snapshot per tick. A forked save costs every page that either process
+A forkless save writes a snapshot in time slices. A forked save costs every page that either process
 touches, and in Python even a read changes a reference count. Both write a temporary file, fsync it and rename
 it, so the result is the same.
 
@@ -19,6 +19,7 @@ from mypy_extensions import mypyc_attr
 from redoubt.interfaces import ForkJob, ForkSave, KillFork
 from redoubt.persist.snapshot.forkless import Snapshot, begin_snapshot, drained
 from redoubt.persist.snapshot.sliced_file import SlicedFile
+from redoubt.state.scheduler import Backlog
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
@@ -42,15 +43,12 @@ class BackgroundSave(ForkJob):
         self.key_count = 0
         self.syncs_early = state.config.rdb_save_incremental_fsync
 
-    def advance(self) -> None:
-        """Write the next slice if it is due. A forked save does nothing."""
+    def advance(self) -> Backlog:
+        """Write the next slice. A forked save does nothing."""
+        return Backlog.NONE
 
     def spill(self) -> None:
         """Write the output that accumulated in this iteration. A forked save does nothing."""
-
-    def next_slice_ms(self) -> int:
-        """Return when the next slice is due, or 0 for a forked save."""
-        return 0
 
     def give_up(self) -> None:
         """Cancel the save, and remove its temporary file."""
@@ -69,7 +67,7 @@ class BackgroundSave(ForkJob):
 
 
 class SlicedSave(BackgroundSave):
-    """A forkless save, which writes one slice per tick."""
+    """A forkless save, which writes in time slices."""
 
     def __init__(
         self, state: ServerState, path: str, on_done: Callable[[BackgroundSave, str, int], None], now_ms: int
@@ -78,8 +76,8 @@ class SlicedSave(BackgroundSave):
         self.file = SlicedFile(state, self.path, begin_snapshot(state), self.syncs_early)
         self.key_count = self.file.snapshot.key_count
 
-    def advance(self) -> None:
-        self.file.advance(self)
+    def advance(self) -> Backlog:
+        return self.file.advance(self)
 
     def spill(self) -> None:
         self.file.spill(self)
@@ -89,9 +87,6 @@ class SlicedSave(BackgroundSave):
 
     def keys_done(self) -> int:
         return self.file.snapshot.keys_written
-
-    def next_slice_ms(self) -> int:
-        return self.file.due_ms
 
     def is_written(self) -> bool:
         return self.file.snapshot.is_done

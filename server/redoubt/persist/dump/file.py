@@ -24,6 +24,7 @@ from redoubt.persist.rdb.pacing import load_chunk
 from redoubt.persist.rdb.reader import RdbReader
 from redoubt.persist.replay.errors import exit_after_load
 from redoubt.persist.snapshot.forkless import begin_snapshot, drained
+from redoubt.state.scheduler import Backlog
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
@@ -48,6 +49,7 @@ class DumpFile(PersistenceHook):
         # The clients that wait for the running DEBUG RELOAD. Empty if no reload is running.
         self.reload_waiters: list[FileJob] = []
         # LASTSAVE. As in Redis, startup counts as a save.
+        self._job = state.scheduler.register("save", self._write_slice)
         self.saved_ms = state.now_ms
         self.changes_saved = 0
         self.saves = 0
@@ -136,6 +138,7 @@ class DumpFile(PersistenceHook):
             )
         else:
             self.background = SlicedSave(self.state, self.path(), self.background_ended, now_ms)
+            self.state.wake(self._job)
         return True
 
     def background_ended(self, save: BackgroundSave, error: str, now_ms: int) -> None:
@@ -218,7 +221,7 @@ class DumpFile(PersistenceHook):
     def tick(self, now_ms: int) -> None:
         """Advance the running save, or start a save that is due."""
         if self.background is not None:
-            self.background.advance()
+            self.state.wake(self._job)
         elif self._must_not_save() or not self.may_try(now_ms):
             return
         elif self.is_due(now_ms):
@@ -234,10 +237,8 @@ class DumpFile(PersistenceHook):
             state.log.is_rewriting or state.gates & GATE_LOADING != 0 or state.replication.is_dataset_dropped
         )
 
-    def next_tick_ms(self) -> int:
-        if self.background is None or self.background.is_written():
-            return 0
-        return self.background.next_slice_ms()
+    def _write_slice(self) -> Backlog:
+        return Backlog.NONE if self.background is None else self.background.advance()
 
     def may_try(self, now_ms: int) -> bool:
         """Return whether the retry delay after a failed save has passed."""

@@ -34,6 +34,7 @@ from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.data.keyspace.snapshot_cursor import Item, SnapshotCursor
 from redoubt.data.storage.hash_table import Bucket
+from redoubt.data.time_slice import TimeSlice
 from redoubt.persist.codec.constants import VERSION_STREAM_PRODUCERS
 from redoubt.persist.codec.formats import FORMATS, NEWEST, RdbFormat
 from redoubt.persist.rdb.writer import RdbWriter
@@ -219,11 +220,11 @@ class Snapshot:
 
     def write_slice(self, clock_us: Callable[[], int]) -> None:
         """Serialize for one time slice."""
-        until_us = clock_us() + SLICE_US
+        time_slice = TimeSlice(clock_us, SLICE_US)
         bytes_max = SLICE_BYTES
         while not self.is_done and self.pending_bytes < bytes_max:
             self.write_next()
-            if clock_us() + max(0, self.pending_bytes // PASSED_BYTES_PER_US - PASSING_US) >= until_us:
+            if time_slice.is_over(max(0, self.pending_bytes // PASSED_BYTES_PER_US - PASSING_US)):
                 break
             if not self._queue.is_empty():
                 bytes_max = LONG_SLICE_BYTES

@@ -1,9 +1,8 @@
 """Writes a snapshot to a file in time slices, for background saves and AOF rewrites.
 
-A slice blocks the event loop for at most a millisecond. On an idle server, slices follow each other
-immediately. Under load, clients get most of the time: otherwise a 60 MB save at 5,000 commands per second
-delayed them by up to 0.7 s. Clients get only half of the time within and between buckets of large values, and
-while writes make the snapshot hold memory.
+The event loop serializes, and a thread writes (`redoubt.runtime.files.writer_thread`). The walk stops while
+the thread's queue is full. A snapshot asks the scheduler for more time within and between buckets of large
+values, and while writes make the snapshot hold memory.
 
 A snapshot that exceeds its share of the free memory keeps writing until it is within that share. A pause is
 better than an OOM kill, and works on a replica too, which cannot slow its writers. The event loop still runs
@@ -14,6 +13,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from redoubt.data.time_slice import TimeSlice
 from redoubt.interfaces import FileJob, RemoveFile, WriteFile
 from redoubt.persist.snapshot.forkless import (
     CATCH_UP_US,
@@ -23,18 +23,26 @@ from redoubt.persist.snapshot.forkless import (
     deferred_bytes_max,
     room_bytes,
 )
+from redoubt.state.scheduler import Backlog
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
 
-IDLE_PAUSE_MS: Final = 1
-# The pause after a full slice. It shrinks in proportion for a slice that hit its time limit. Otherwise a file
-# of short values would take several times as long as another file of the same size.
-BUSY_PAUSE_MS: Final = 6
+# The walk stops at this much unwritten output. That keeps a disk of 1 GB/s busy between two rounds.
+UNWRITTEN_BYTES_MAX: Final = 2 * 1024 * 1024
 # The share of the free memory for the keys that the walk must skip, and the fraction (1/N) of that share from
-# which slices follow each other without the pause.
+# which the snapshot asks for more time.
 SKIPPED_PERCENT: Final = 75
 HURRIED_SHARE: Final = 8
+
+
+def is_disk_behind(state: ServerState) -> bool:
+    """Return whether snapshots must wait for their output to be written."""
+    size_bytes = state.process.unwritten_file_bytes()
+    for effect in state.effects:
+        if isinstance(effect, WriteFile):
+            size_bytes += sum([len(chunk) for chunk in effect.chunks])
+    return size_bytes >= UNWRITTEN_BYTES_MAX
 
 
 class SlicedFile:
@@ -45,37 +53,34 @@ class SlicedFile:
         self.path = path
         self.snapshot = snapshot
         self.size_bytes = 0
-        self.due_ms = state.now_ms
         self._syncs_early = syncs_early
-        self._commands = state.statistics.commands_processed
         self._was_within_bucket = False
         # The limits of the queued values and of the keys to skip. 0 is no limit.
         self._held_bytes_max = 0
         self._skipped_bytes_max = 0
-        # When catching up stops until the next slice, or 0 if the snapshot has kept up since the last slice.
-        self._catch_up_until_us = 0
+        # The time for catching up until the next slice, or None if the snapshot has kept up since the last
+        # slice.
+        self._catching_up: TimeSlice | None = None
         self._measure_room()
 
-    def advance(self, job: FileJob) -> None:
-        """Write the next slice if it is due, and schedule the following slice."""
+    def advance(self, job: FileJob) -> Backlog:
+        """Write the next slice."""
         state, snapshot = self.state, self.snapshot
-        if snapshot.is_done or state.now_ms < self.due_ms:
-            return
+        if snapshot.is_done:
+            return Backlog.NONE
+        if is_disk_behind(state):
+            return Backlog.STALLED
         keys_before = snapshot.keys_written
         snapshot.write_slice(state.latency.clock_us)
         self._measure_room()
-        self._catch_up_until_us = 0
+        self._catching_up = None
         self._catch_up()
-        pause_ms = 0
         is_within_bucket = snapshot.keys_written == keys_before
         is_hurried = snapshot.held_bytes > 0 or is_within_bucket or self._was_within_bucket
         is_hurried = is_hurried or 0 < self._skipped_bytes_max < snapshot.skipped_bytes * HURRIED_SHARE
         self._was_within_bucket = is_within_bucket
-        if state.statistics.commands_processed != self._commands and not is_hurried:
-            self._commands = state.statistics.commands_processed
-            pause_ms = BUSY_PAUSE_MS * min(snapshot.pending_bytes, SLICE_BYTES) // SLICE_BYTES
-        self.due_ms = state.now_ms + max(pause_ms, IDLE_PAUSE_MS)
         self._write_pending(job)
+        return Backlog.GROWING if is_hurried else Backlog.SMALL
 
     def spill(self, job: FileJob) -> None:
         """Write the output that this iteration's commands forced out, without waiting for the next slice.
@@ -86,7 +91,8 @@ class SlicedFile:
         snapshot = self.snapshot
         if snapshot.is_done or self.state.effects:
             return
-        self._catch_up()
+        if not is_disk_behind(self.state):
+            self._catch_up()
         if snapshot.pending_bytes >= SLICE_BYTES or snapshot.is_done:
             self._write_pending(job)
 
@@ -101,10 +107,9 @@ class SlicedFile:
         """Serialize up to a chunk while the snapshot is over a limit. `spill` runs again after a write."""
         snapshot = self.snapshot
         while not snapshot.is_done and snapshot.pending_bytes < CHUNK_BYTES and self._is_behind():
-            now_us = self.state.latency.clock_us()
-            if not self._catch_up_until_us:
-                self._catch_up_until_us = now_us + CATCH_UP_US
-            elif now_us >= self._catch_up_until_us:
+            if self._catching_up is None:
+                self._catching_up = TimeSlice(self.state.latency.clock_us, CATCH_UP_US)
+            elif self._catching_up.is_over():
                 return
             snapshot.write_next()
 

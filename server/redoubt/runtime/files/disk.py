@@ -2,7 +2,7 @@
 
 To replace a file, write a temporary file, fsync it, rename it, and fsync the directory. A power loss then
 leaves either the whole old file or the whole new file. `save` does all steps synchronously, because a vote
-waits for them. `ChunkedWriter` writes a large file over many event-loop iterations and fsyncs in a thread.
+waits for them. `ChunkedWriter` writes a large file in pieces, in a thread.
 
 Errors are returned as the operating system's text. Sources: the POSIX rename rules and fsync(2).
 """
@@ -12,6 +12,7 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from typing import Final
 
 # Read per event-loop iteration. Takes about a millisecond from the page cache.
@@ -88,6 +89,31 @@ def remove(path: str) -> None:
         pass
 
 
+def unlink_lazily(path: str) -> Callable[[], None]:
+    """Remove a file's name now. Return a function that frees its blocks, which can take seconds."""
+    try:
+        file = open(path, "rb", buffering=0)  # noqa: SIM115 - the caller closes the file
+    except OSError:
+        return lambda: None
+    finally:
+        remove(path)
+    return file.close
+
+
+def write_all(descriptor: int, chunks: list[bytes]) -> int:
+    """Write chunks with few system calls, and return their size. Each call costs a thread the GIL."""
+    first = size_bytes = total_bytes = 0
+    for index, chunk in enumerate(chunks, 1):
+        size_bytes += len(chunk)
+        if index == len(chunks) or size_bytes + len(chunks[index]) > JOINED_BYTES_MAX:
+            data = chunk if index == first + 1 else b"".join(chunks[first:index])
+            written = 0
+            while written < size_bytes:
+                written += os.write(descriptor, memoryview(data)[written:] if written else data)
+            first, size_bytes, total_bytes = index, 0, total_bytes + size_bytes
+    return total_bytes
+
+
 def names(directory: str, prefix: str) -> list[bytes]:
     """Return the sorted names in a directory that start with `prefix`."""
     try:
@@ -135,15 +161,7 @@ class AppendedFile:
 
     def append(self, chunks: list[bytes]) -> None:
         """Write all chunks. After an OSError, the caller must reopen the file."""
-        if len(chunks) > 1 and sum([len(chunk) for chunk in chunks]) <= JOINED_BYTES_MAX:
-            chunks = [b"".join(chunks)]
-        size = self.size
-        for data in chunks:
-            written = 0
-            while written < len(data):
-                written += os.write(self.descriptor, memoryview(data)[written:] if written else data)
-            size += written
-        self.size = size
+        self.size += write_all(self.descriptor, chunks)
 
     def sync(self) -> None:
         os.fdatasync(self.descriptor)
@@ -168,19 +186,21 @@ class AppendedFile:
 
 
 class ChunkedWriter:
-    """A file that is written over many event-loop iterations and then renamed."""
+    """A file that is written in pieces and then renamed. Only the counters belong to the event loop."""
 
     def __init__(self, path: str) -> None:
         self.path = path
         self.temporary = temporary_path(path)
-        self.file = open(self.temporary, "wb")  # noqa: SIM115 - open across many loop turns
+        self.descriptor = -1
         self.unsynced_bytes = 0
         self.is_syncing = False
 
     def append(self, chunks: list[bytes]) -> None:
-        for chunk in chunks:
-            self.file.write(chunk)
-            self.unsynced_bytes += len(chunk)
+        if self.descriptor < 0:
+            self.descriptor = os.open(
+                self.temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o666
+            )
+        write_all(self.descriptor, chunks)
 
     def wants_sync(self) -> bool:
         """Return whether an incremental fsync is due and none is running."""
@@ -199,23 +219,20 @@ class ChunkedWriter:
         finally:
             os.close(descriptor)
 
-    def finish(self) -> str:
-        """Fsync and rename. Return the error text, or an empty string. Runs in a thread."""
-        try:
-            self.file.flush()
-            os.fsync(self.file.fileno())
-            self.file.close()
-            os.replace(self.temporary, self.path)
-            sync_directory(self.path)
-        except OSError as error:
-            self.abandon()
-            return error_text(error)
-        return ""
+    def finish(self) -> None:
+        """Fsync and rename, or raise OSError."""
+        os.fsync(self.descriptor)
+        self._close()
+        os.replace(self.temporary, self.path)
+        sync_directory(self.path)
 
     def abandon(self) -> None:
         """Close and remove the temporary file."""
-        try:
-            self.file.close()
-        except OSError:
-            pass
+        with suppress(OSError):
+            self._close()
         remove(self.temporary)
+
+    def _close(self) -> None:
+        descriptor, self.descriptor = self.descriptor, -1
+        if descriptor >= 0:
+            os.close(descriptor)

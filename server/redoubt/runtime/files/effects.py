@@ -1,7 +1,7 @@
 """Performs the file effects that span several event-loop iterations, and keeps their files open.
 
-Writes run on the event loop. Slow fsyncs and renames run in worker threads. Each effect reports its outcome
-to its job, with the operating system's error text or an empty string.
+Snapshots are written in a thread. AOF writes run on the event loop, because replies must follow them. Each
+effect reports its outcome to its job, with the operating system's error text or an empty string.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import asyncio
 import logging
 import os
 from collections.abc import Callable
+from functools import partial
 
 from redoubt.interfaces import (
     NO_SUCH_FILE,
@@ -20,6 +21,7 @@ from redoubt.interfaces import (
     WriteFile,
 )
 from redoubt.runtime.files import disk
+from redoubt.runtime.files.writer_thread import QueuedFile, WriterThread
 from redoubt.runtime.reactor import Reactor
 
 log = logging.getLogger("redoubt")
@@ -30,40 +32,54 @@ class FileEffects:
 
     def __init__(self, reactor: Reactor) -> None:
         self.reactor = reactor
-        self.writers: dict[str, disk.ChunkedWriter] = {}
+        self.thread = WriterThread()
+        self.writers: dict[str, QueuedFile] = {}
+        self.abandoned: list[QueuedFile] = []
         self.appended: dict[str, disk.AppendedFile] = {}  # by path
 
     def write_chunk(self, effect: WriteFile) -> None:
-        """Append to a temporary file. After the last chunk, finish the file in a thread."""
-        try:
-            writer = self.writers.get(effect.path)
-            if writer is None:
-                writer = disk.ChunkedWriter(effect.path)
-                self.writers[effect.path] = writer
-            writer.append(effect.chunks)
-            if effect.syncs_early and writer.wants_sync():
-                self.reactor.spawn(self.sync_chunks(writer))
-        except Exception as error:  # Otherwise a file that lacks these chunks would replace a good one.
-            failed = self.writers.pop(effect.path, None)
-            if failed is not None:
-                failed.abandon()
-            effect.job.done(_write_error(error, effect.path), self.reactor.now_ms)
-            return
+        """Queue chunks for a temporary file."""
+        file = self.writers.get(effect.path)
+        if file is None:
+            file = self.writers[effect.path] = QueuedFile(effect.path, partial(self._hand_over, effect.job))
         if effect.is_last:
             del self.writers[effect.path]
-            self.reactor.spawn(self.finish_file(effect.job, writer))
+        try:
+            self.thread.append(file, effect.chunks, effect.is_last)
+        except (RuntimeError, MemoryError) as error:  # The system cannot start the thread.
+            if not file.is_over:
+                file.is_over = True
+                self._hand_over(effect.job, file, error)
+            return
+        file.writer.unsynced_bytes += sum([len(chunk) for chunk in effect.chunks])
+        if effect.syncs_early and file.writer.wants_sync():
+            file.writer.is_syncing = True
+            self.reactor.spawn(self.sync_chunks(file.writer))
+
+    def _hand_over(self, job: FileJob, file: QueuedFile, error: Exception | None) -> None:
+        """Pass a file's outcome from the thread to the event loop."""
+        text = "" if error is None else _write_error(error, file.writer.path)
+        self.reactor.loop.call_soon_threadsafe(self._report, job, file, text)
+
+    def _report(self, job: FileJob, file: QueuedFile, error: str) -> None:
+        # A job's remaining effects would start a new file that lacks its beginning.
+        effects = self.reactor.node.state.effects
+        effects[:] = [one for one in effects if not (isinstance(one, WriteFile) and one.job is job)]
+        if self.writers.get(file.writer.path) is file:
+            del self.writers[file.writer.path]
+        if not file.is_abandoned:
+            job.done(error, self.reactor.begin_iteration())
+
+    def release_path(self, path: str) -> None:
+        """Wait until the thread has removed a cancelled file, whose temporary name a blocking save reuses."""
+        if any(file.writer.path == path and not file.is_removed for file in self.abandoned):
+            self.thread.wait()
 
     async def sync_chunks(self, writer: disk.ChunkedWriter) -> None:
         """Run an incremental fsync in a thread."""
-        writer.is_syncing = True
         writer.unsynced_bytes = 0
         await self.reactor.loop.run_in_executor(None, writer.sync_early)
         writer.is_syncing = False
-
-    async def finish_file(self, job: FileJob, writer: disk.ChunkedWriter) -> None:
-        """Fsync and rename in a thread, then notify the job."""
-        error = await self.reactor.loop.run_in_executor(None, writer.finish)
-        job.done(error, self.reactor.begin_iteration())
 
     def append_file(self, effect: AppendFile) -> None:
         """Append to a file, and fsync if requested. After an error, the next append reopens the file."""
@@ -114,11 +130,12 @@ class FileEffects:
 
     def remove_file(self, path: str, is_temporary: bool) -> None:
         """Abandon the temporary file for `path`. Unless `is_temporary`, also remove `path` itself."""
-        writer = self.writers.pop(path, None)
-        if writer is not None:
-            writer.abandon()
+        file = self.writers.pop(path, None)
+        if file is not None:
+            self.abandoned = [one for one in self.abandoned if not one.is_removed] + [file]
+            self.thread.abandon(file)
         if not is_temporary:
-            disk.remove(path)
+            self.thread.submit(disk.unlink_lazily(path))
 
     async def read_file(self, job: FileJob, path: str) -> None:
         """Pass a file to its job, one chunk per event-loop iteration."""

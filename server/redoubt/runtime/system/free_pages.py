@@ -14,12 +14,13 @@ from __future__ import annotations
 import ctypes
 import mmap
 import sys
-import time
 from collections.abc import Iterator
 from typing import Final
 
 from redoubt.data.keyspace.lazy_free import LONG_STRING_BYTES
 from redoubt.data.native.memory import heap
+from redoubt.data.time_slice import TimeSlice
+from redoubt.runtime.monotonic import clock_us
 
 M_TRIM_THRESHOLD: Final = -1
 M_MMAP_THRESHOLD: Final = -3
@@ -31,7 +32,7 @@ BLOCK_HEADER_BYTES: Final = 16
 # One huge page, which then need not be split.
 DROPPED_BYTES_MAX: Final = 2 << 20
 SLABS_RELEASED: Final = 8
-SLICE_NS: Final = 200_000
+SLICE_US: Final = 200
 # The index of start_brk in /proc/self/stat, counted after the process name.
 HEAP_START_FIELD: Final = 44
 
@@ -66,10 +67,8 @@ class FreePages:
             self.give_all()
             return False
         steps = self._steps = self._steps or self._borrow_and_drop()
-        until_ns = time.perf_counter_ns() + SLICE_NS
-        for _ in steps:
-            if time.perf_counter_ns() > until_ns:
-                return True
+        if TimeSlice(clock_us, SLICE_US).advance(steps):
+            return True
         self._steps = None
         return False
 

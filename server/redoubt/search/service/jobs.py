@@ -20,10 +20,12 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
+from redoubt.data.time_slice import SLICE_US, TimeSlice
 from redoubt.hooks.memory import UNCHECKED_BYTES, MemoryHolder
 from redoubt.resp.replies import CommandError, ErrorReply
 from redoubt.search.footprint import QUERY, Footprint
 from redoubt.search.service.admission import Admission, Line
+from redoubt.state.scheduler import Backlog
 from redoubt.state.server import ServerState, Session, Waiter
 
 if TYPE_CHECKING:
@@ -33,8 +35,6 @@ if TYPE_CHECKING:
 log = logging.getLogger("redoubt")
 T = TypeVar("T")
 
-# With one more step of 0.2 ms, another client waits for less than a millisecond.
-SLICE_US: Final = 500
 STEPS_PER_SLICE: Final = 256
 # Queries begin inside their commands until they have used this much of one event-loop iteration.
 DIRECT_US_MAX: Final = 2 * SLICE_US
@@ -98,6 +98,7 @@ class Scheduler(MemoryHolder):
     def __init__(self, state: ServerState) -> None:
         self.state = state
         self.clock_us = state.latency.clock_us
+        self._background = state.scheduler.register("search", self.run_slice)
         self.refusal_count = 0
         self.queries: Admission[Job[Any]] = Admission()
         self._jobs: deque[Job[Any]] = deque()  # those that need no admission
@@ -117,7 +118,7 @@ class Scheduler(MemoryHolder):
         """Start a job in a later time slice."""
         job = Job(work, on_done, footprint)
         self._jobs.append(job)
-        self.state.search.is_behind = True
+        self.wake()
         return job
 
     def start(self, job: Job[T], wait_ms_max: int) -> None:
@@ -135,11 +136,12 @@ class Scheduler(MemoryHolder):
             finally:
                 self._direct_us += self._count_slice(job, began_us)
                 # Only a time slice shows that the iteration has ended.
-                self.state.search.is_behind |= self._direct_us >= DIRECT_US_MAX
+                if self._direct_us >= DIRECT_US_MAX:
+                    self.wake()
         if not self.queries.enter(job, self.steady_ms()):
             self.refusal_count += 1
             raise CommandError(OVERLOADED.text)
-        self.state.search.is_behind = True
+        self.wake()
 
     def queue(self, job: Job[T], wait_ms_max: int) -> None:
         """Start a query in a later time slice. A refusal also reaches the callback only then."""
@@ -148,16 +150,22 @@ class Scheduler(MemoryHolder):
             self.refusal_count += 1
             job.work = _refused()
             self._jobs.append(job)
-        self.state.search.is_behind = True
+        self.wake()
 
-    def run_slice(self) -> None:
+    def wake(self) -> None:
+        """Ask the server's scheduler for time slices."""
+        self.state.search.is_behind = True
+        self.state.wake(self._background)
+
+    def run_slice(self) -> Backlog:
         """Give the next jobs one time slice."""
-        until_us = self.clock_us() + SLICE_US
+        time_slice = TimeSlice(self.clock_us)
         self._direct_us = 0
         turns = len(self._jobs) + len(self.queries)
-        while turns and self._next_turn() and self.clock_us() < until_us:
+        while turns and self._next_turn() and not time_slice.is_over():
             turns -= 1
         self.state.search.is_behind = bool(self._jobs or self.queries)
+        return Backlog.AWAITED if self.state.search.is_behind else Backlog.NONE
 
     def refuse_overdue(self) -> None:
         """Answer the queries that have waited for as long as their timeout."""
@@ -166,11 +174,11 @@ class Scheduler(MemoryHolder):
 
     def advance(self, work: Work[object], footprint: Footprint | None = None) -> None:
         """Run a computation for one time slice. Raise StopIteration with its result when it ends."""
-        until_us = self.clock_us() + SLICE_US
+        time_slice = TimeSlice(self.clock_us)
         with footprint or nullcontext():
             for _ in range(STEPS_PER_SLICE):
                 next(work)
-                if self.clock_us() >= until_us:
+                if time_slice.is_over():
                     break
         if footprint is not None:
             footprint.check()

@@ -331,10 +331,7 @@ class SearchService(SearchHook):
         self._inform_new_replicas()
         if self.router is not None:
             self.router.tick(now_ms)
-        self.run_slice()
-
-    def run_slice(self) -> None:
-        self.scheduler.run_slice()
+        self.scheduler.wake()
 
     def relieve(self) -> None:
         self.indexes.relieve()

@@ -52,7 +52,7 @@ class Load:
             began_us = self.now_us
             if self.now_us // SLICE_US % 20 == 0:
                 self.service.scheduler.refuse_overdue()
-            self.service.run_slice()
+            self.service.scheduler.run_slice()
             self.now_us = max(self.now_us, began_us + SLICE_US)
             answered = [link.handle for lane in self.server.node.state.dirty_lanes for link in lane]
             self.server.turn()
