@@ -10,6 +10,7 @@ monotonic time in milliseconds. It equals Unix time until the driver calls `cloc
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 from functools import partial
 from random import Random
@@ -96,7 +97,11 @@ from redoubt.statistics.slowlog import SlowLog
 if TYPE_CHECKING:
     from redoubt.config.config import Config
 
+log = logging.getLogger("redoubt")
+
 TICK_MS: Final = 100
+# Some virtual machines correct their clock by a few milliseconds all the time.
+LOGGED_STEP_MS_MIN: Final = 100
 
 
 def no_clock() -> int:
@@ -241,6 +246,18 @@ class Node(LifecycleHook):
         if isinstance(link, Session):
             self.clients.check_output(link, now_ms)
             self.governor.note(link.unsent_bytes)
+
+    def clock_stepped(self, offset_ms: int) -> None:
+        """Follow a step of the system clock, which is now `offset_ms` ahead of monotonic time."""
+        step_ms = offset_ms - self.state.clock_offset_ms
+        self.state.clock_offset_ms = offset_ms
+        if abs(step_ms) >= LOGGED_STEP_MS_MIN:
+            log.warning(
+                "The system clock was set %s by %d ms. Expiry follows the new time, and timeouts are not "
+                "affected.",
+                "forward" if step_ms > 0 else "back",
+                abs(step_ms),
+            )
 
     def check_memory(self, now_ms: int) -> None:
         """Act on memory that has grown outside the node, such as the kernel's socket queues."""

@@ -24,7 +24,7 @@ def move_every_slot(stage, until):
         if export.state == until:
             return export
         stage.world.run(1)
-    raise AssertionError(export.description())
+    raise AssertionError(export.description(int))
 
 
 def test_a_new_shard_and_its_replica_get_the_libraries_of_the_source():

@@ -136,7 +136,7 @@ def _record(
     sink.records += 1
     fields: dict[str, object] = {
         "audit": event,
-        "time_ms": state.now_ms,
+        "time_ms": state.unix_ms(),
         "seq": sink.records,
         "user": None if user is None else _text(user),
         "address": client.peer,

@@ -47,7 +47,7 @@ def feed(ctx: Session, row: Row, argv: list[bytes]) -> None:
     line_bytes = LINE_GROWTH * request_bytes(argv)
     if line_bytes > UNCHECKED_BYTES and line_bytes > ctx.state.memory.available_bytes():
         argv = [argv[0], b"(%d arguments that do not fit in the memory limit)" % (len(argv) - 1)]
-    line = monitor_line(ctx.state.now_ms, ctx, row.name, argv)
+    line = monitor_line(ctx.state.unix_ms(), ctx, row.name, argv)
     for session in ctx.state.monitors.values():
         session.push(line)
 

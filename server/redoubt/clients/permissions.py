@@ -61,7 +61,7 @@ def log_denial(
         statistics.acl_channels_denied += 1
     attempted, username = username, username or ctx.user.name
     context = context or (IN_MULTI if ctx.own_gates & GATE_MULTI else TOP_LEVEL)
-    state.users.log.add(reason, context, subject, username, state.now_ms, client_line(ctx))
+    state.users.log.add(reason, context, subject, username, state.unix_ms(), client_line(ctx))
     if reason == DENIED_AUTH:
         audit.record_refused_password(ctx, attempted)
     else:

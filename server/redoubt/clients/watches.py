@@ -43,7 +43,7 @@ class WatchListener(KeyListener):
 
     def database_swapped(self, keyspace: KeyTables, other: KeyTables) -> None:
         """Touch each watched key that exists in either database, unless it is expired before and after."""
-        now_ms = self.state.now_ms
+        now_ms = self.state.unix_ms()
         for key, clients in list(self.state.watches.watching[keyspace.database].items()):
             is_here = keyspace.get(key) is not None
             is_there = other.get(key) is not None
@@ -70,7 +70,7 @@ def watch(ctx: Session, key: bytes) -> None:
     watches = ctx.state.watches
     if not watched.keys:
         watches.client_count += 1
-    watched.keys[(ctx.database, key)] = _is_expired(ctx.db, key, ctx.state.now_ms)
+    watched.keys[(ctx.database, key)] = _is_expired(ctx.db, key, ctx.state.unix_ms())
     by_key = watches.watching.get(ctx.database)
     if by_key is None:
         by_key = watches.watching[ctx.database] = {}
@@ -94,7 +94,7 @@ def has_changed(ctx: Session) -> bool:
     if watched is None:
         return False
     for (database, key), was_expired in watched.keys.items():
-        if not was_expired and _is_expired(ctx.state.keyspaces[database], key, ctx.state.now_ms):
+        if not was_expired and _is_expired(ctx.state.keyspaces[database], key, ctx.state.unix_ms()):
             return True
     return watched.is_changed
 

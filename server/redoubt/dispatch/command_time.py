@@ -31,7 +31,7 @@ class CommandTime:
         self.state = state
         self.clock_ms: Callable[[], int] | None = None
         self.reading_us: Callable[[], int] | None = None
-        self.last_unix_us = 0  # the last result of TIME
+        self.last_us = 0  # the monotonic time of the last TIME
         # `state.now_ms` is stale once the duration clock reaches this value.
         self.refresh_at_us = NEVER_US
 
@@ -61,17 +61,18 @@ class CommandTime:
         now_us = now_ms * 1000 if self.reading_us is None else self.reading_us()
         if now_us // 1000 != now_ms:
             # The clock was read again since this script began, so keep the script's earlier time.
-            now_us = self.last_unix_us if self.last_unix_us // 1000 == now_ms else now_ms * 1000
-        self.last_unix_us = now_us
-        return now_us
+            now_us = self.last_us if self.last_us // 1000 == now_ms else now_ms * 1000
+        self.last_us = now_us
+        return now_us + self.state.clock_offset_ms * 1000
 
     def refresh(self, now_us: int) -> int:
-        """Read the clock and return `state.now_ms`. `now_us` is the current value of the duration clock."""
+        """Read the clock and return the Unix time. `now_us` is the current value of the duration clock."""
         state = self.state
         if self.clock_ms is not None:
-            now_ms = state.now_ms = self.clock_ms()
+            state.now_ms = self.clock_ms()
+            now_ms = state.unix_ms()
             self.refresh_at_us = now_us + READING_US_MAX
             if now_ms - state.keyspaces[0].clock_ms >= COARSE_MS:
                 for keyspace in state.keyspaces:
                     keyspace.clock_ms = now_ms
-        return state.now_ms
+        return state.unix_ms()

@@ -268,7 +268,7 @@ class CommandDispatcher(Dispatcher):
 
         The client stays blocked after NO_REPLY (nothing to serve) and after QUEUED (held back for now).
         """
-        ctx.now_ms = self.state.now_ms
+        ctx.now_ms = self.state.unix_ms()
         row = ctx.row
         if row is not None and row.gates & ctx.gates:
             refusal = readmit(ctx, row, waiter.argv)

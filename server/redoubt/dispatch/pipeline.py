@@ -189,7 +189,7 @@ class ClientConnections(SessionOwner):
         state, dispatcher, parser, out = self.state, self.dispatcher, ctx.parser, ctx.out
         count = out_bytes = 0
         latest: list[bytes] = NO_CALL
-        ctx.now_ms = 0 if ctx.is_import_source else state.now_ms
+        ctx.now_ms = 0 if ctx.is_import_source else state.unix_ms()
         parser.inline_bytes_left = TURN_INLINE_BYTES_MAX
         unnoted_bytes_max = state.large_commands.reply_bytes_unnoted(parser.pending_bytes())
         try:
@@ -303,7 +303,7 @@ class ClientConnections(SessionOwner):
 
     def run_postponed(self, ctx: Session, argv: list[bytes]) -> None:
         state = self.state
-        ctx.now_ms = 0 if ctx.is_import_source else state.now_ms
+        ctx.now_ms = 0 if ctx.is_import_source else state.unix_ms()
         state.current = ctx
         send_reply(ctx, self.dispatcher.execute(ctx, argv))
         state.current = None
@@ -320,7 +320,7 @@ def note_large(ctx: Session, argv: list[bytes], reply: Reply, size: int) -> None
     """Offer a command to COMMANDLOG. `size` is exact only for the replies that `append_reply` encodes."""
     if ctx.replies == REPLIES_ON and (not size or isinstance(reply, bytes)):
         size = meters.reply_bytes(ctx, reply)
-    ctx.state.large_commands.note(ctx.state.now_ms, ctx.peer, ctx.name, argv, size)
+    ctx.state.large_commands.note(ctx.state.unix_ms(), ctx.peer, ctx.name, argv, size)
 
 
 def append_bulk(data: bytes, out: list[bytes]) -> int:

@@ -48,13 +48,13 @@ class SlowCommands:
 
     def record(self, ctx: Session, row: Row, argv: list[bytes], duration_us: int) -> None:
         """Record a timed command that reached the threshold."""
-        self.monitor.note(FAST_COMMAND if row.flags & FAST else COMMAND, duration_us, self.state.now_ms)
+        self.monitor.note(FAST_COMMAND if row.flags & FAST else COMMAND, duration_us, self.state.unix_ms())
         if not row.flags & SKIP_SLOWLOG:
             self._log(ctx, argv, duration_us)
 
     def record_untimed(self, ctx: Session, argv: list[bytes], count: int, duration_us: int) -> None:
         """Record a slow run of `count` untimed commands. `argv` is the last or the next command."""
-        self.monitor.note(FAST_COMMAND, duration_us, self.state.now_ms)
+        self.monitor.note(FAST_COMMAND, duration_us, self.state.unix_ms())
         if count == 1:
             self._log(ctx, argv, duration_us)
         else:
@@ -62,5 +62,5 @@ class SlowCommands:
 
     def _log(self, ctx: Session, argv: list[bytes], duration_us: int) -> None:
         if 0 <= self.state.config.slowlog_log_slower_than <= duration_us:
-            self.log.add(self.state.now_ms, ctx.peer, ctx.name, argv, duration_us)
+            self.log.add(self.state.unix_ms(), ctx.peer, ctx.name, argv, duration_us)
             self.state.statistics.count_slow_command(duration_us)

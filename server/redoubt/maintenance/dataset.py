@@ -81,7 +81,7 @@ class Maintenance(MaintenanceHook):
         self._skips_checks = False
         self._unchecked_writes = 0
         for keyspace in state.keyspaces:
-            keyspace.clock_ms = state.now_ms
+            keyspace.clock_ms = state.unix_ms()
         for name in _DIRECTIVES:
             state.config.on_change(name, self.apply_config)
         self.apply_config()
@@ -171,7 +171,7 @@ class Maintenance(MaintenanceHook):
 
     def tick(self, now_ms: int) -> None:
         for keyspace in self.state.keyspaces:
-            keyspace.clock_ms = now_ms
+            keyspace.clock_ms = self.state.unix_ms()
             if keyspace.key_count:
                 before = keyspace.table_bytes()
                 keyspace.measure()

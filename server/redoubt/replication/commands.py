@@ -359,7 +359,7 @@ def _mark(replication: Replication) -> Reply:
         raise CommandError(NOT_CONFIRMED)
     replication.want_timestamps()
     last_write_ms = replication.stream.timestamps.last_write_ms
-    return [replication.replid.encode(), replication.offset, last_write_ms, state.now_ms]
+    return [replication.replid.encode(), replication.offset, state.unix_of(last_write_ms), state.unix_ms()]
 
 
 def _set_option(ctx: Session, replication: Replication, option: bytes, value: bytes) -> None:

@@ -130,7 +130,8 @@ class ReplicationStream:
         """Record the time of the write that follows, and append a timestamp if one is due."""
         now_ms = self.state.now_ms
         if self.timestamps.take_due(now_ms):
-            self.append(time_ping(self.replication.offset, self.timestamps.last_write_ms, now_ms))
+            last_write_ms = self.state.unix_of(self.timestamps.last_write_ms)
+            self.append(time_ping(self.replication.offset, last_write_ms, self.state.unix_ms()))
         self.timestamps.note_write(now_ms)
 
     def _select(self, database: int) -> None:

@@ -49,7 +49,7 @@ class Timestamps:
         return True
 
     def note_write(self, now_ms: int) -> None:
-        """Record a write. A clock that steps back does not move `last_write_ms` back."""
+        """Record a write. The time of a long script can be older than that of an earlier call."""
         if now_ms > self.last_write_ms:
             self.last_write_ms = now_ms
 

@@ -79,12 +79,12 @@ def server(state: ServerState) -> Fields:
         ("process_supervised", "no"),
         ("run_id", state.run_id),
         ("tcp_port", config.port or config.tls_port),
-        ("server_time_usec", state.now_ms * 1000),
+        ("server_time_usec", state.unix_ms() * 1000),
         ("uptime_in_seconds", uptime_s),
         ("uptime_in_days", uptime_s // _DAY_S),
         ("hz", config.hz),
         ("configured_hz", config.hz),
-        ("lru_clock", state.now_ms // 1000 & _LRU_CLOCK_MAX),
+        ("lru_clock", state.unix_ms() // 1000 & _LRU_CLOCK_MAX),
         ("executable", state.process.executable),
         ("config_file", config.file_path),
         ("io_threads_active", 0),
@@ -157,7 +157,7 @@ def memory(state: ServerState) -> Fields:
     compression = state.limits.compression.stats
     return [
         *fields,
-        ("used_memory_peak_time", report.peak_ms // 1000),
+        ("used_memory_peak_time", state.unix_of(report.peak_ms) // 1000),
         ("used_memory_peak_perc", fixed_point(100 * report.used / max(report.peak, 1), 2) + "%"),
         ("used_memory_overhead", report.overhead),
         ("used_memory_startup", report.start_bytes),

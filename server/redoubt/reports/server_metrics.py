@@ -171,7 +171,7 @@ def identity(state: ServerState) -> list[Sample]:
         UP.sample(1),
         INSTANCE.sample(1, about),
         UPTIME.sample((state.now_ms - state.start_ms) // 1000),
-        START.sample(state.start_ms // 1000),
+        START.sample(state.unix_of(state.start_ms) // 1000),
     ]
 
 

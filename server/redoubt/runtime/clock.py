@@ -1,11 +1,13 @@
-"""The server's clock: the wall clock, except that it never goes backwards.
+"""The server's two clocks: monotonic time for timeouts and leases, and the system clock for expiry.
 
-One clock serves both expiry times and timeouts. Expiry times need the wall clock, because they must mean the
-same on other servers and after a restart. Timeouts need a clock that advances: if the wall clock is set back
-an hour, a dead master would be detected an hour late.
+Expiry times need the system clock, because they must mean the same on other servers and after a restart.
+Timeouts need a clock that nobody can set. Otherwise a correction by an hour would detect a dead master an
+hour late, or declare all nodes dead at once.
 
-After a backward step, this clock continues at 90% speed until the wall clock catches up. A forward jump is
-accepted, and looks to the node like a frozen process. Redis uses the plain wall clock for both purposes.
+Monotonic time starts at the system clock's value, and NTP slews both clocks alike. They differ only by the
+sum of the system clock's steps, so the node needs one reading and an offset (`ServerState.unix_ms`).
+
+Monotonic time includes any suspension of the machine, during which the leases of this server have expired.
 """
 
 from __future__ import annotations
@@ -14,31 +16,56 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-# Slow enough for the wall clock to catch up, and fast enough to keep timeouts accurate.
-CATCHING_UP_TENTHS: Final = 9
+# The resolution of expiry times. A smaller difference between the clocks is not a step.
+STEP_NS_MIN: Final = 1_000_000
+# Readings that lie further apart were interrupted, and cannot be compared.
+READING_NS_MAX: Final = 400_000
+
+
+def suspended_ns() -> int:
+    """Return for how long the machine has been suspended since it booted."""
+    return time.clock_gettime_ns(time.CLOCK_BOOTTIME) - time.monotonic_ns()
 
 
 class Clock:
-    """Non-decreasing Unix time in milliseconds."""
+    """Reads monotonic time, and notices the steps of the system clock."""
 
     def __init__(
         self,
         wall_ns: Callable[[], int] = time.time_ns,
         steady_ns: Callable[[], int] = time.perf_counter_ns,
+        asleep_ns: Callable[[], int] = suspended_ns,
     ) -> None:
         self._wall_ns = wall_ns
         self._steady_ns = steady_ns
-        # The monotonic time of the last reading.
+        self._asleep_ns = asleep_ns
+        self._slept_ns = asleep_ns()
+        # The value of `steady_ns` at the last reading.
         self.read_ns = steady_ns()
-        self._now_ns = wall_ns()
+        self._origin_ns = wall_ns() - self.read_ns
+        # The system clock minus monotonic time. `on_step` receives each new value.
+        self.offset_ms = 0
+        self.on_step: Callable[[int], None] | None = None
 
     def now_ms(self) -> int:
-        steady_ns = self._steady_ns()
-        passed_ns = steady_ns - self.read_ns
-        self.read_ns = steady_ns
-        self._now_ns = max(self._wall_ns(), self._now_ns + passed_ns * CATCHING_UP_TENTHS // 10)
-        return self._now_ns // 1_000_000
+        """Return monotonic time."""
+        self.read_ns = self._steady_ns()
+        offset_ns = self._wall_ns() - self.read_ns - self._origin_ns
+        if not -STEP_NS_MIN < offset_ns - self.offset_ms * 1_000_000 < STEP_NS_MIN:
+            self._follow_step(offset_ns)
+        return (self.read_ns + self._origin_ns) // 1_000_000
 
     def reading_us(self) -> int:
         """Return the last reading in microseconds, without reading the clock again."""
-        return self._now_ns // 1000
+        return (self.read_ns + self._origin_ns) // 1000
+
+    def _follow_step(self, offset_ns: int) -> None:
+        sleep_ns = self._asleep_ns() - self._slept_ns
+        if sleep_ns >= STEP_NS_MIN:
+            self._slept_ns += sleep_ns
+            self._origin_ns += sleep_ns
+            offset_ns -= sleep_ns
+        if self._steady_ns() - self.read_ns <= READING_NS_MAX:  # Otherwise the next reading decides.
+            self.offset_ms = (offset_ns + 500_000) // 1_000_000
+            if self.on_step is not None:
+                self.on_step(self.offset_ms)

@@ -25,6 +25,8 @@ class Reactor:
         self.clock = clock
         self.config = node.state.config
         self.statistics = node.state.statistics
+        clock.on_step = node.clock_stepped
+        node.clock_stepped(clock.offset_ms)
         self.now_ms = self.clock.now_ms()
         node.dispatcher.time.set_clock(self.read_clock, clock.reading_us)
         self.is_in_iteration = False

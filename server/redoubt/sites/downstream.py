@@ -129,7 +129,7 @@ class Downstream:
         self.expedite()
         # Only the site that writes the data can promise that no other write exists.
         if site.is_writer and site.cluster.is_confirmed_master():
-            frame = Heartbeat(now_ms, site.replication.offset).frame()
+            frame = Heartbeat(site.state.unix_of(now_ms), site.replication.offset).frame()
             for standby in self.standbys:
                 if standby.peer.is_fed():
                     standby.peer.send_encoded(frame)

@@ -52,7 +52,7 @@ def position_in(site: Site, source: Record) -> Position | None:
     if record is None or record.lineage != source.lineage or site.replication.is_dataset_dropped:
         return None
     if record.seal and origin is not None and origin.seal == record.seal:
-        return Position(origin.replid, origin.offset, origin.database, site.state.now_ms)
+        return Position(origin.replid, origin.offset, origin.database, site.state.unix_ms())
     return stored_position(site)
 
 

@@ -87,8 +87,9 @@ class Upstream(LinkOwner):
 
     def lag_ms(self) -> int:
         """Return the age of the data, or -1 if it is unknown. Silence counts even if the clocks differ."""
-        complete_ms, now_ms = self.complete_ms(), self.state.now_ms
-        return max(0, now_ms - min(complete_ms, self._received_ms or complete_ms)) if complete_ms else -1
+        complete_ms, now_ms = self.complete_ms(), self.state.unix_ms()
+        received_ms = self.state.unix_of(self._received_ms)
+        return max(0, now_ms - min(complete_ms, received_ms or complete_ms)) if complete_ms else -1
 
     def settle(self, now_ms: int) -> None:
         """Follow a change of the source, and continue held commands."""

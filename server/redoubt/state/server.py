@@ -226,7 +226,7 @@ class Session(Link):
         self.parser = parser
         self.db: Keyspace = state.keyspaces[0]
         self.database = 0
-        self.now_ms = state.now_ms
+        self.now_ms = state.unix_ms()  # for expiry only: see `origin_ms`
         self.resp = 2
         # Change these two through redoubt.clients.authentication, which keeps the gates in step.
         self.user: User = state.users.default
@@ -314,7 +314,7 @@ class Session(Link):
         `now_ms` is 0 while the AOF or the replication stream is applied, so that no key expires. Both can
         still contain relative times, because Redis up to 6.2 propagated SETEX and scripts verbatim.
         """
-        return self.now_ms or self.state.now_ms
+        return self.now_ms or self.state.unix_ms()
 
     def execute(self, argv: list[bytes]) -> Reply:
         """Run a command with all checks and return its reply."""

@@ -68,7 +68,7 @@ class GossipSelector:
             receiver, max(wanted, DISCOVERY_ENTRIES_MAX) if self.is_discovering(now_ms) else wanted
         )
         suspected = [node for node in self.topology.suspected if node is not receiver and node.is_known]
-        return entries + [_entry(node) for node in suspected[:SUSPECTED_ENTRIES_MAX]]
+        return entries + [_entry(self.state, node) for node in suspected[:SUSPECTED_ENTRIES_MAX]]
 
     def short_entries(
         self, receiver: ClusterNode | None, ping: Message | None, now_ms: int
@@ -84,7 +84,7 @@ class GossipSelector:
             entries = self._random_entries(receiver, INTRODUCED_MIN if is_behind else 1)
         if ping is None and self.is_discovering(now_ms):
             newest = self.topology.node_list()[-ENTRIES_MIN:]
-            entries += [_entry(node) for node in newest if not node.flags & UNFIT]
+            entries += [_entry(self.state, node) for node in newest if not node.flags & UNFIT]
         if self.watchlist.unhealthy:
             entries += self._unhealthy_entries(now_ms)
         if ping is not None:
@@ -106,7 +106,7 @@ class GossipSelector:
             place = place + 1 if place + 1 < size else 0
             if node is receiver or node.flags & UNFIT or (node.link is None and not node.slots):
                 continue
-            entries.append(_entry(node))
+            entries.append(_entry(self.state, node))
             if len(entries) == wanted:
                 break
         return entries
@@ -119,7 +119,7 @@ class GossipSelector:
             node = unhealthy[(first + step) % len(unhealthy)]
             is_missed = node.is_suspected or self.watchlist.is_overdue(node, now_ms)
             if is_missed and self.topology.find(node.node_id) is node:
-                entry = _entry(node)
+                entry = _entry(self.state, node)
                 entry.flags |= ENTRY_OVERDUE
                 entries.append(entry)
         return entries
@@ -132,7 +132,7 @@ class GossipSelector:
             if node is None or node.flags & UNFIT or node.ping_sent_ms:
                 continue
             if node.ip != entry.ip or node.bus_port != entry.bus_port:
-                entries.append(_entry(node))
+                entries.append(_entry(self.state, node))
         return entries[:INTRODUCED_MAX]
 
 
@@ -140,11 +140,11 @@ def _node_id(node: ClusterNode) -> str:
     return node.node_id
 
 
-def _entry(node: ClusterNode) -> GossipEntry:
+def _entry(state: ServerState, node: ClusterNode) -> GossipEntry:
     entry = GossipEntry(
         node.node_id,
-        node.ping_sent_ms // 1000,
-        node.pong_received_ms,
+        state.unix_of(node.ping_sent_ms) // 1000,
+        state.unix_of(node.pong_received_ms),
         node.ip,
         node.port,
         node.bus_port,

@@ -187,8 +187,9 @@ class Membership:
         """Adopt a newer PONG time from gossip, or a new address for a suspected node."""
         is_well = not entry.flags & MISSED and _has_address(entry)
         is_undisputed = is_well and not node.is_suspected and not node.ping_sent_ms and not node.reports
-        if is_undisputed and node.pong_received_ms < entry.pong_received_ms <= now_ms + CLOCK_SKEW_MS_MAX:
-            node.pong_received_ms = entry.pong_received_ms
+        pong_ms = entry.pong_received_ms - self.state.clock_offset_ms  # The bus carries Unix time.
+        if is_undisputed and node.pong_received_ms < pong_ms <= now_ms + CLOCK_SKEW_MS_MAX:
+            node.pong_received_ms = pong_ms
         if is_well and node.is_suspected and not self._reports_own_address(node, now_ms):
             # A sender older than Redis 7.2 knows only one port.
             ports = (entry.port or node.port, entry.tls_port or node.tls_port)

@@ -84,8 +84,8 @@ def meet(ctx: Session, argv: list[bytes]) -> Reply:
     if not ip or not 0 < port <= PORT_MAX or not 0 < bus_port <= PORT_MAX:
         raise CommandError(b"ERR Invalid node address specified: %s:%s" % (argv[2], argv[3]))
     ports = (0, port) if dials_tls(ctx.state.config) else (port, 0)
-    cluster.membership.meet(ip, ports, bus_port, True, ctx.now_ms)
-    cluster.settle(ctx.now_ms)
+    cluster.membership.meet(ip, ports, bus_port, True, ctx.state.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return OK
 
 
@@ -118,15 +118,15 @@ def forget(ctx: Session, argv: list[bytes]) -> Reply:
     myself = cluster.topology.myself
     node = cluster.topology.find(argv[2].decode(errors="replace"))
     if node is None:
-        if cluster.topology.is_forgotten(argv[2].decode(errors="replace"), ctx.now_ms):
+        if cluster.topology.is_forgotten(argv[2].decode(errors="replace"), ctx.state.now_ms):
             return OK
         raise CommandError(b"ERR Unknown node %s" % argv[2])
     if node is myself:
         raise CommandError(b"ERR I tried hard but I can't forget myself...")
     if node is myself.master:
         raise CommandError(b"ERR Can't forget my master!")
-    cluster.membership.forget(node, ctx.now_ms)
-    cluster.settle(ctx.now_ms)
+    cluster.membership.forget(node, ctx.state.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return OK
 
 
@@ -234,7 +234,7 @@ def assign(ctx: Session, ranges: list[tuple[int, int]], is_given: bool) -> Reply
     for slot in [slot for slot in topology.importing if is_given and mask >> slot & 1]:
         del topology.importing[slot]
     cluster.file.mark()
-    cluster.settle(ctx.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return OK
 
 
@@ -252,7 +252,7 @@ def flushslots(ctx: Session, argv: list[bytes]) -> Reply:
         raise CommandError(b"ERR DB must be empty to perform CLUSTER FLUSHSLOTS.")
     cluster.topology.clear_slots(cluster.topology.myself)
     cluster.file.mark()
-    cluster.settle(ctx.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return OK
 
 
@@ -300,7 +300,7 @@ def setslot(ctx: Session, argv: list[bytes]) -> Reply:
     ctx.state.replication.slots_changed(str(slot), is_complete)
     topology.version += 1
     cluster.file.mark()
-    cluster.settle(ctx.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return OK
 
 
@@ -344,7 +344,7 @@ def _bind(ctx: Session, cluster: Cluster, slot: int, node: ClusterNode) -> None:
     elif node is myself and slot in topology.importing:
         del topology.importing[slot]
         cluster.claims.bump_epoch()
-        cluster.gossip.announce(ctx.now_ms)
+        cluster.gossip.announce(ctx.state.now_ms)
 
 
 # Roles.
@@ -368,7 +368,7 @@ def replicate(ctx: Session, argv: list[bytes]) -> Reply:
             raise wrong_subcommand_arity(argv)
         keyspace_by_slot(ctx)
         if myself.is_replica:
-            cluster.leave_shard(ctx.now_ms)
+            cluster.leave_shard(ctx.state.now_ms)
         return OK
     node = node_named(cluster, argv[2])
     if node is myself:
@@ -378,7 +378,7 @@ def replicate(ctx: Session, argv: list[bytes]) -> Reply:
     if myself.is_master and (myself.slots or has_keys(ctx)):
         raise CommandError(b"ERR To set a master the node must be empty and without assigned slots.")
     cluster.roles.become_replica(node)
-    cluster.settle(ctx.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return OK
 
 
@@ -418,10 +418,10 @@ def failover(ctx: Session, argv: list[bytes]) -> Reply:
             return refusal
         cluster.manual_failover.take_over()
     elif way == b"FORCE":
-        cluster.manual_failover.force(ctx.now_ms)
+        cluster.manual_failover.force(ctx.state.now_ms)
     else:
-        cluster.manual_failover.begin(ctx.now_ms)
-    cluster.settle(ctx.now_ms)
+        cluster.manual_failover.begin(ctx.state.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return OK
 
 
@@ -443,7 +443,7 @@ def reset(ctx: Session, argv: list[bytes]) -> Reply:
         raise CommandError(SYNTAX_ERROR)
     if cluster.topology.myself.is_master and has_keys(ctx):
         raise CommandError(b"ERR CLUSTER RESET can't be called with master nodes containing keys")
-    cluster.reset(way == b"HARD", ctx.now_ms)
+    cluster.reset(way == b"HARD", ctx.state.now_ms)
     return OK
 
 
@@ -472,7 +472,7 @@ def set_config_epoch(ctx: Session, argv: list[bytes]) -> Reply:
     if topology.myself.config_epoch:
         raise CommandError(b"ERR Node config epoch is already non-zero")
     cluster.claims.take_epoch(epoch)
-    cluster.settle(ctx.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return OK
 
 
@@ -488,7 +488,7 @@ def set_config_epoch(ctx: Session, argv: list[bytes]) -> Reply:
 def bumpepoch(ctx: Session, argv: list[bytes]) -> Reply:
     cluster = cluster_of(ctx)
     is_bumped = cluster.claims.bump_epoch()
-    cluster.settle(ctx.now_ms)
+    cluster.settle(ctx.state.now_ms)
     word = b"BUMPED" if is_bumped else b"STILL"
     return SimpleString(b"%s %d" % (word, cluster.topology.myself.config_epoch))
 
@@ -504,5 +504,5 @@ def bumpepoch(ctx: Session, argv: list[bytes]) -> Reply:
 def saveconfig(ctx: Session, argv: list[bytes]) -> Reply:
     cluster = cluster_of(ctx)
     cluster.file.mark(is_urgent=True)
-    cluster.settle(ctx.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return OK

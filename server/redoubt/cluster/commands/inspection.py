@@ -216,7 +216,7 @@ def slaves(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def count_failure_reports(ctx: Session, argv: list[bytes]) -> Reply:
     cluster = cluster_of(ctx)
-    return cluster.failures.report_count(node_named(cluster, argv[2]), ctx.now_ms)
+    return cluster.failures.report_count(node_named(cluster, argv[2]), ctx.state.now_ms)
 
 
 @command(

@@ -62,7 +62,7 @@ container("REDOUBT", group=CLUSTER, since="7.2.0", summary="Manage node roles in
     summary="Return this node's phase, role and replication state.",
 )
 def status(ctx: Session, argv: list[bytes]) -> Reply:
-    pairs = status_pairs(cluster_of(ctx), ctx.now_ms)
+    pairs = status_pairs(cluster_of(ctx), ctx.state.now_ms)
     return MapReply([(name.encode(), _value(value)) for name, value in pairs])
 
 
@@ -181,7 +181,9 @@ def role(ctx: Session, argv: list[bytes]) -> Reply:
         if rest and (len(rest) > 1 or rest[0].upper() != b"FORCE-NEWEST"):
             raise CommandError(SYNTAX_ERROR)
         prove = partial(cluster.synchronous.refusal, ctx, argv)
-        answer = cluster.role.assign_master(epoch_seen, lease_transitions, bool(rest), ctx.now_ms, prove)
+        answer = cluster.role.assign_master(
+            epoch_seen, lease_transitions, bool(rest), ctx.state.now_ms, prove
+        )
         if answer is NO_REPLY:
             return answer  # the next event retries the command
     elif kind == b"REPLICA" and len(rest) == 1:
@@ -189,7 +191,7 @@ def role(ctx: Session, argv: list[bytes]) -> Reply:
         answer = cluster.role.assign_replica(epoch_seen, lease_transitions, node_id)
     else:
         raise CommandError(SYNTAX_ERROR)
-    cluster.settle(ctx.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return answer
 
 
@@ -205,7 +207,7 @@ def role(ctx: Session, argv: list[bytes]) -> Reply:
 def accept_data_loss(ctx: Session, argv: list[bytes]) -> Reply:
     cluster = cluster_of(ctx)
     cluster.synchronous.accept_data_loss()
-    cluster.settle(ctx.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return OK
 
 
@@ -221,7 +223,7 @@ def accept_data_loss(ctx: Session, argv: list[bytes]) -> Reply:
 def lease(ctx: Session, argv: list[bytes]) -> Reply:
     cluster = cluster_of(ctx)
     answer = cluster.role.raise_lease(integer(argv[2]))
-    cluster.settle(ctx.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return answer
 
 
@@ -247,7 +249,7 @@ def voters(ctx: Session, argv: list[bytes]) -> Reply:
             b"ERR %d voters cannot tolerate a failure: list at least three, or none" % len(node_ids)
         )
     answer = cluster.role.set_voters(version, lease_transitions, node_ids)
-    cluster.settle(ctx.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return answer
 
 
@@ -285,13 +287,17 @@ def handover(ctx: Session, argv: list[bytes]) -> Reply:
     is_leaving = len(argv) > 3
     if is_leaving and [word.upper() for word in argv[3:]] != [b"LEAVING"]:
         raise CommandError(SYNTAX_ERROR)
-    cluster.migrations.abort_for_switchover(ctx.now_ms)
+    cluster.migrations.abort_for_switchover(ctx.state.now_ms)
     if is_leaving:
-        cluster.role.resign(ctx.now_ms)
+        cluster.role.resign(ctx.state.now_ms)
     switchover = Switchover(
-        cluster.state, cluster.topology, cluster.manual_failover, ctx.now_ms + SWITCHOVER_TIMEOUT_MS, wanted
+        cluster.state,
+        cluster.topology,
+        cluster.manual_failover,
+        ctx.state.now_ms + SWITCHOVER_TIMEOUT_MS,
+        wanted,
     )
-    if not switchover.tick(ctx.now_ms):
+    if not switchover.tick(ctx.state.now_ms):
         return outcome(switchover)
     cluster.role.switchovers.append(SwitchoverWaiter(ctx, switchover))
     return NO_REPLY

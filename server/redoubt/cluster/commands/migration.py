@@ -72,9 +72,9 @@ def migrateslots(ctx: Session, argv: list[bytes]) -> Reply:
         moves.append((mask, _target(cluster, argv[at + 1])))
         at += 2
     for mask, target_id in moves:
-        cluster.migrations.export_slots(mask, target_id, ctx.now_ms)
-    cluster.migrations.tick(ctx.now_ms)
-    cluster.settle(ctx.now_ms)
+        cluster.migrations.export_slots(mask, target_id, ctx.state.now_ms)
+    cluster.migrations.tick(ctx.state.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return OK
 
 
@@ -175,7 +175,7 @@ def _target(cluster: Cluster, word: bytes) -> str:
     tips=NONDETERMINISTIC,
 )
 def getslotmigrations(ctx: Session, argv: list[bytes]) -> Reply:
-    return [job.description() for job in cluster_of(ctx).migrations.jobs]
+    return [job.description(ctx.state.unix_of) for job in cluster_of(ctx).migrations.jobs]
 
 
 @command(
@@ -188,9 +188,9 @@ def getslotmigrations(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def cancelslotmigrations(ctx: Session, argv: list[bytes]) -> Reply:
     cluster = cluster_of(ctx)
-    if not cluster.migrations.cancel_exports("", ctx.now_ms):
+    if not cluster.migrations.cancel_exports("", ctx.state.now_ms):
         raise CommandError(b"ERR No migrations ongoing")
-    cluster.settle(ctx.now_ms)
+    cluster.settle(ctx.state.now_ms)
     return OK
 
 
@@ -220,14 +220,16 @@ def syncslots(ctx: Session, argv: list[bytes]) -> Reply:
             raise CommandError(NOT_MASTER)
         name, source_id = argv[3].decode("latin-1"), argv[4].decode("latin-1")
         ctx.awaits = AWAITS_ALL  # a synchronous master must not deny a grant that its successor has
-        reply = list(cluster.migrations.outcome_for(name, source_id, mask_of_words(argv[5:]), ctx.now_ms))
+        reply = list(
+            cluster.migrations.outcome_for(name, source_id, mask_of_words(argv[5:]), ctx.state.now_ms)
+        )
     else:
         arriving = cluster.migrations.import_on(ctx)
         if arriving is None:
             raise CommandError(
                 b"ERR CLUSTER SYNCSLOTS %s should only be used by slot migration clients" % word
             )
-        _handle_from_source(cluster, arriving, word, argv, ctx.now_ms)
+        _handle_from_source(cluster, arriving, word, argv, ctx.state.now_ms)
     cluster.settle(ctx.state.now_ms)
     return reply
 
@@ -247,8 +249,8 @@ def _export(ctx: Session, cluster: Cluster, argv: list[bytes]) -> Reply:
         raise CommandError(b"ERR Slots are not served by this node.")
     if migrations.active_exports():
         raise CommandError(b"ERR Another slot migration is in progress on the source")
-    migrations.export_slots(mask, _target(cluster, argv[4]), ctx.now_ms, name)
-    migrations.tick(ctx.now_ms)
+    migrations.export_slots(mask, _target(cluster, argv[4]), ctx.state.now_ms, name)
+    migrations.tick(ctx.state.now_ms)
     return OK
 
 
@@ -278,7 +280,7 @@ def _establish(ctx: Session, cluster: Cluster, argv: list[bytes]) -> Reply:
         raise CommandError(b"ERR Target node does not agree about current slot ownership")
     if len(migrations.imports) >= IMPORTS_MAX:
         raise CommandError(b"ERR Too many slot imports on the target")
-    migrations.import_slots(name, source.node_id, mask, ctx, ctx.now_ms)
+    migrations.import_slots(name, source.node_id, mask, ctx, ctx.state.now_ms)
     _propagate(ctx, argv)
     return OK
 

@@ -45,7 +45,7 @@ def migration(ctx: Session, argv: list[bytes]) -> Reply:
         keyspace_by_slot(ctx)
         return _import(cluster, argv[3:], ctx.state.now_ms)
     if action == b"STATUS":
-        return [_status(job) for job in _named_jobs(cluster, argv[3:])]
+        return [_status(cluster, job) for job in _named_jobs(cluster, argv[3:])]
     if action != b"CANCEL":
         raise CommandError(UNKNOWN_ARGUMENT)
     cancelled = [cluster.migrations.cancel(job, ctx.state.now_ms) for job in _named_jobs(cluster, argv[3:])]
@@ -81,7 +81,7 @@ def _named_jobs(cluster: Cluster, words: list[bytes]) -> list[MigrationJob]:
     return [job for job in cluster.migrations.jobs if way == b"ALL" or job.name.encode() == words[1]]
 
 
-def _status(job: MigrationJob) -> Reply:
+def _status(cluster: Cluster, job: MigrationJob) -> Reply:
     rows: list[tuple[Reply, Reply]] = [
         (b"id", job.name.encode()),
         (b"slots", job.slot_ranges().encode()),
@@ -91,9 +91,9 @@ def _status(job: MigrationJob) -> Reply:
         (b"state", STATE_NAMES.get(job.state, job.state).encode()),
         (b"last_error", job.message.encode()),
         (b"retries", 0),
-        (b"create_time", job.created_ms),
-        (b"start_time", job.created_ms),
-        (b"end_time", job.updated_ms if job.is_finished else -1),
+        (b"create_time", cluster.state.unix_of(job.created_ms)),
+        (b"start_time", cluster.state.unix_of(job.created_ms)),
+        (b"end_time", cluster.state.unix_of(job.updated_ms) if job.is_finished else -1),
         (b"write_pause_ms", job.pause_ms),
     ]
     return MapReply(rows)

@@ -38,7 +38,13 @@ def _lines(cluster: Cluster, nodes: list[ClusterNode], ctx: Session) -> list[str
             continue
         address = f"{endpoint.host}:{endpoint.port}" if ctx.is_external else ""
         lines.append(
-            nodes_conf.describe(cluster.topology, node, is_encrypted=ctx.is_encrypted, address=address)
+            nodes_conf.describe(
+                cluster.topology,
+                node,
+                is_encrypted=ctx.is_encrypted,
+                address=address,
+                clock_offset_ms=ctx.state.clock_offset_ms,
+            )
         )
     return lines
 
@@ -153,19 +159,19 @@ def links_reply(cluster: Cluster) -> Reply:
     rows: list[Reply] = []
     for node in cluster.topology.sorted_nodes():
         if node.link is not None and node.link.is_connected:
-            rows.append(_link(node, node.link, b"to"))
+            rows.append(_link(cluster, node, node.link, b"to"))
         if node.inbound is not None:
-            rows.append(_link(node, node.inbound, b"from"))
+            rows.append(_link(cluster, node, node.inbound, b"from"))
     return rows
 
 
-def _link(node: ClusterNode, link: BusLink, direction: bytes) -> Reply:
+def _link(cluster: Cluster, node: ClusterNode, link: BusLink, direction: bytes) -> Reply:
     buffered_bytes = link.buffered_bytes()
     return MapReply(
         [
             (b"direction", direction),
             (b"node", node.node_id.encode()),
-            (b"create-time", link.created_ms),
+            (b"create-time", cluster.state.unix_of(link.created_ms)),
             (b"events", b"rw" if buffered_bytes else b"r"),
             # Only the kernel allocates more than is used.
             (b"send-buffer-allocated", buffered_bytes),

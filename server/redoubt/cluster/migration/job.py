@@ -10,6 +10,7 @@ Source: CLUSTER GETSLOTMIGRATIONS in the Valkey 9 documentation.
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 from typing import Final
 
 from redoubt.cluster.slots import SlotRange, mask_of_ranges, ranges_of
@@ -89,7 +90,7 @@ class MigrationJob:
         """Format the slots as Valkey does: `0-99 200-200`."""
         return " ".join([f"{first}-{last}" for first, last in ranges_of(self.mask)])
 
-    def description(self) -> Reply:
+    def description(self, unix_of: Callable[[int], int]) -> Reply:
         """Return the row of CLUSTER GETSLOTMIGRATIONS, with times in seconds."""
         rows: list[tuple[Reply, Reply]] = [
             (b"name", self.name.encode()),
@@ -97,9 +98,9 @@ class MigrationJob:
             (b"slot_ranges", self.slot_ranges().encode()),
             (b"target_node", self.target_id.encode()),
             (b"source_node", self.source_id.encode()),
-            (b"create_time", self.created_ms // 1000),
-            (b"last_update_time", self.updated_ms // 1000),
-            (b"last_ack_time", self.acked_ms // 1000),
+            (b"create_time", unix_of(self.created_ms) // 1000),
+            (b"last_update_time", unix_of(self.updated_ms) // 1000),
+            (b"last_ack_time", unix_of(self.acked_ms) // 1000),
             (b"state", self.state.encode()),
             (b"message", self.message.encode()),
             (b"cow_size", 0),

@@ -301,7 +301,7 @@ class Import:
     def tick(self, now_ms: int) -> None:
         """Check acknowledgements, send keepalives and enforce the timeout."""
         for hidden in self.staging.hidden.values():
-            hidden.clock_ms = now_ms
+            hidden.clock_ms = self.state.unix_ms()
             hidden.release(BUCKETS_RELEASED)
             if hidden.key_count:
                 hidden.measure()

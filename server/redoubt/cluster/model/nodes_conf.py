@@ -100,6 +100,7 @@ def describe(
     is_file: bool = False,
     is_encrypted: bool = False,
     address: str = "",
+    clock_offset_ms: int = 0,
 ) -> str:
     """Return one node's line of CLUSTER NODES. `is_file` adds the auxiliary fields of nodes.conf.
 
@@ -111,8 +112,8 @@ def describe(
         f"{address or f'{node.ip}:{port}'}@{node.bus_port}{'' if address else _auxiliary(node, is_file)}",
         node.flag_names(),
         node.master.node_id if node.master is not None else "-",
-        str(node.ping_sent_ms),
-        str(node.pong_received_ms),
+        str(node.ping_sent_ms and node.ping_sent_ms + clock_offset_ms),
+        str(node.pong_received_ms and node.pong_received_ms + clock_offset_ms),
         str(_config_epoch(node)),
         "connected" if node.flags & MYSELF or is_connected(node) else "disconnected",
     ]

@@ -115,7 +115,7 @@ class SentinelPort(SessionOwner):
     def run_input(self, ctx: Session, data: bytes) -> None:
         if data:
             ctx.parser.feed(data)
-        ctx.now_ms = self.state.now_ms
+        ctx.now_ms = self.state.unix_ms()
         ctx.parser.inline_bytes_left = TURN_INLINE_BYTES_MAX
         count = 0
         try:

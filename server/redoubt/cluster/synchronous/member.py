@@ -50,7 +50,7 @@ class Member:
 
     def next_term(self, seen: int) -> int:
         """Return a new term of this node. The time helps to outrank terms that this node cannot know."""
-        counter = max((max(seen, self.record.promised) >> ID_BITS) + 1, self.state.now_ms // 1000)
+        counter = max((max(seen, self.record.promised) >> ID_BITS) + 1, self.state.unix_ms() // 1000)
         return counter << ID_BITS | int(self.topology.myself.node_id[: ID_BITS // 4], 16)
 
     def promise(self, term: int) -> None:

@@ -177,7 +177,7 @@ def _reload(ctx: Session, options: list[bytes]) -> Reply:
         reload.load()
     else:
         # Include writes from the rest of this event-loop iteration, which are still accepted.
-        dump.save(reload, ctx.now_ms, is_latest=True)
+        dump.save(reload, ctx.state.now_ms, is_latest=True)
     return NO_REPLY
 
 

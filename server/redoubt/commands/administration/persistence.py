@@ -82,7 +82,7 @@ def save(ctx: Session, argv: list[bytes]) -> Reply:
     dump = dump_file(ctx.state)
     if dump.background is not None:
         raise CommandError(IN_PROGRESS)
-    dump.save(SaveWaiter(ctx), ctx.now_ms)
+    dump.save(SaveWaiter(ctx), ctx.state.now_ms)
     return NO_REPLY
 
 
@@ -133,7 +133,7 @@ def _cancel_save(ctx: Session) -> Reply:
     tips=NONDETERMINISTIC,
 )
 def lastsave(ctx: Session, argv: list[bytes]) -> Reply:
-    return dump_file(ctx.state).saved_ms // 1000
+    return ctx.state.unix_of(dump_file(ctx.state).saved_ms) // 1000
 
 
 def persistence_fields(state: ServerState) -> Fields:
@@ -154,7 +154,7 @@ def persistence_fields(state: ServerState) -> Fields:
         ("current_save_keys_total", keys_total),
         ("rdb_changes_since_last_save", dump.changes()),
         ("rdb_bgsave_in_progress", int(background is not None)),
-        ("rdb_last_save_time", dump.saved_ms // 1000),
+        ("rdb_last_save_time", state.unix_of(dump.saved_ms) // 1000),
         ("rdb_last_bgsave_status", "err" if dump.save_error else "ok"),
         ("rdb_last_bgsave_time_sec", whole_seconds(dump.background_duration_ms)),
         ("rdb_current_bgsave_time_sec", _running_seconds(dump)),
@@ -184,7 +184,7 @@ def loading_fields(state: ServerState) -> Fields:
     elapsed_s = (state.now_ms - started_ms) // 1000
     left_s = elapsed_s * (total - loaded) // loaded if loaded else 1
     return [
-        ("loading_start_time", started_ms // 1000),
+        ("loading_start_time", state.unix_of(started_ms) // 1000),
         ("loading_total_bytes", total),
         ("loading_rdb_used_mem", 0),
         ("loading_loaded_bytes", loaded),
@@ -231,7 +231,7 @@ def persistence_samples(state: ServerState) -> list[Sample]:
         _LOADING.sample(int(bool(state.gates & GATE_LOADING))),
         _CHANGES.sample(dump.changes()),
         _RUNNING.sample(int(dump.background is not None)),
-        _SAVED.sample(dump.saved_ms // 1000),
+        _SAVED.sample(state.unix_of(dump.saved_ms) // 1000),
         _STATUS.sample(int(not dump.save_error)),
         _LAST_DURATION.sample(whole_seconds(dump.background_duration_ms)),
         _CURRENT_DURATION.sample(_running_seconds(dump)),

@@ -100,6 +100,6 @@ def shutdown(ctx: Session, argv: list[bytes]) -> Reply:
     if is_busy and saves is not False:
         return ctx.state.scripting.busy_refusal()  # never save a script's partial writes
     is_now = b"NOW" in flags or is_busy
-    if not lifecycle.begin_shutdown(saves, is_now, b"FORCE" in flags, ctx.now_ms, ctx):
+    if not lifecycle.begin_shutdown(saves, is_now, b"FORCE" in flags, ctx.state.now_ms, ctx):
         return FAILED
     return NO_REPLY

@@ -221,7 +221,7 @@ def client_import_source(ctx: Session, argv: list[bytes]) -> Reply:
     if not ctx.state.config.import_mode:
         return ErrorReply(b"ERR Server is not in import mode")
     ctx.is_import_source = word == b"ON"
-    ctx.now_ms = 0 if ctx.is_import_source else ctx.state.now_ms
+    ctx.now_ms = 0 if ctx.is_import_source else ctx.state.unix_ms()
     return OK
 
 
@@ -278,7 +278,7 @@ def client_reply(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def client_pause(ctx: Session, argv: list[bytes]) -> Reply:
     """Pause clients. A second pause can extend the first but never shortens it."""
-    end_ms = deadline_of_ms(ctx, argv[2]) or ctx.now_ms  # a timeout of 0 ends immediately
+    end_ms = deadline_of_ms(ctx, argv[2]) or ctx.state.now_ms  # a timeout of 0 ends immediately
     if len(argv) > 4:
         raise wrong_subcommand_arity(argv)
     mode = argv[3].upper() if len(argv) == 4 else b"ALL"

@@ -102,7 +102,7 @@ class Transfer(Waiter):
         self.is_replacing = False
         self.timeout_ms = timeout_ms
         # The deadline of the current wait.
-        self.due_ms = ctx.now_ms + timeout_ms
+        self.due_ms = ctx.state.now_ms + timeout_ms
         self.link: TargetLink | None = None
         self.has_retried = False
         self.setup_replies = 0  # outstanding replies to AUTH and SELECT
@@ -226,7 +226,7 @@ class Transfers(TransfersHook):
 
     def _write_keys(self, transfer: Transfer, link: TargetLink) -> None:
         """Buffer a RESTORE for each key that still exists, or for no key if they do not fit in memory."""
-        now_ms = self.state.now_ms
+        now_ms = self.state.unix_ms()
         config = self.state.config
         name = b"RESTORE-ASKING" if config.is_cluster_mode else b"RESTORE"
         pieces: list[bytes] = []

@@ -193,12 +193,12 @@ def xadd(ctx: Session, argv: list[bytes]) -> Reply:
         if ctx.is_master_link:
             return None  # Redis propagates `*` only for a duplicate, even if the IID has expired here.
     stream = Stream() if found is None else found
-    entry_id = addition.new_id(stream, ctx.state.now_ms)
+    entry_id = addition.new_id(stream, ctx.state.unix_ms())
     reply = id_text(entry_id)
     size_before = 0 if found is None else ctx.db.begin_change(key, stream)
     stream.append(entry_id, addition.items, ctx.state.limits)
     if stream.producers is not None:
-        stream.producers.expire(ctx.state.now_ms)
+        stream.producers.expire(ctx.state.unix_ms())
     if idempotency_key is not None:
         idempotency_key.record(ctx, stream, entry_id)
     if idempotency_key is None and not addition.trimming.is_by_entry():

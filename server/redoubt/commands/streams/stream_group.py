@@ -97,7 +97,7 @@ def existing_group(stream: Stream, argv: list[bytes]) -> Group:
 def add_consumer(ctx: Session, key: bytes, stream: Stream, group: Group, name: bytes) -> Consumer:
     """Create a new consumer. The caller must propagate the creation."""
     size_before = ctx.db.begin_change(key, stream)
-    consumer = group.add_consumer(name, ctx.state.now_ms)
+    consumer = group.add_consumer(name, ctx.state.unix_ms())
     ctx.db.end_quietly(stream, size_before, True)
     ctx.notify(EVENT_STREAM, b"xgroup-createconsumer", key)
     return consumer

@@ -41,7 +41,7 @@ class IdempotencyKey:
         producers = stream.producers
         if producers is None:
             return NOT_FOUND
-        return producers.find(self.producer, self.iid, 0 if ctx.is_master_link else ctx.state.now_ms)
+        return producers.find(self.producer, self.iid, 0 if ctx.is_master_link else ctx.state.unix_ms())
 
     def record(self, ctx: Session, stream: Stream, entry_id: int) -> None:
         """Remember a new entry. Call `Keyspace.begin_change` first."""

@@ -101,7 +101,7 @@ def _idempotency(ctx: Session, key: bytes, stream: Stream) -> list[tuple[bytes, 
     producers = stream.producers
     if producers is not None:
         size_before = ctx.db.begin_change(key, stream)
-        producers.expire(ctx.state.now_ms, len(producers.records))
+        producers.expire(ctx.state.unix_ms(), len(producers.records))
         ctx.db.end_quietly(stream, size_before, False)
     duration_s, ids_max = settings_of(ctx, stream)
     return [
@@ -193,7 +193,7 @@ def xinfo_groups(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def xinfo_consumers(ctx: Session, argv: list[bytes]) -> Reply:
     group = existing_group(existing_stream(ctx, argv[2]), argv)
-    now_ms = ctx.state.now_ms
+    now_ms = ctx.state.unix_ms()
     found: list[Reply] = []
     for consumer in group.sorted_consumers():
         pairs: list[tuple[bytes, Reply]] = [

@@ -94,7 +94,7 @@ def xpending(ctx: Session, argv: list[bytes]) -> Reply:
         if consumer is None:
             return []
         pending = consumer.pending
-    now_ms = ctx.state.now_ms
+    now_ms = ctx.state.unix_ms()
     if not count:
         return []
     reply = CheckedReply(ctx)
@@ -126,7 +126,7 @@ class Claim:
         self.group_name = argv[2]
         self.stream = stream
         self.group = group
-        self.now_ms = ctx.state.now_ms
+        self.now_ms = ctx.state.unix_ms()
         self.just_ids = just_ids
         self.replies = LongReply(ctx.resp)
         self.effects = StreamEffects(ctx)
@@ -230,7 +230,7 @@ class ClaimOptions:
 def xclaim(ctx: Session, argv: list[bytes]) -> Reply:
     stream, group = group_of(ctx, argv[1], argv[2])
     idle_ms_min = max(integer(argv[4], b"ERR Invalid min-idle-time argument for XCLAIM"), 0)
-    now_ms = ctx.state.now_ms
+    now_ms = ctx.state.unix_ms()
     options = ClaimOptions(argv, now_ms)
     _require_claims(ctx, stream, len(options.ids), options.just_ids)
     claim = Claim(ctx, argv, stream, group, options.just_ids)

@@ -218,7 +218,7 @@ class StreamRead:
             consumer = add_consumer(ctx, key, stream, group, self.consumer_name)
             effects.add_consumer(key, self.group_name, self.consumer_name)
             self.changed += 1
-        consumer.seen_ms = ctx.state.now_ms
+        consumer.seen_ms = ctx.state.unix_ms()
         if after_id == ONLY_NEW and self.claim_idle_ms < 0 and stream.last_id <= group.last_id:
             return
         size_before = ctx.db.begin_change(key, stream)
@@ -358,7 +358,7 @@ def wake_claiming(state: ServerState) -> None:
     for ctx in state.blocking.claiming.values():
         waiter = ctx.wait.waiter
         assert isinstance(waiter, StreamWaiter)
-        delivered_ms = state.now_ms - waiter.request.claim_idle_ms
+        delivered_ms = state.unix_ms() - waiter.request.claim_idle_ms
         for key in waiter.keys:
             stream = state.keyspaces[waiter.database].get(key)
             group = stream.groups.get(waiter.request.group_name) if isinstance(stream, Stream) else None

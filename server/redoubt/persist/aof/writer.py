@@ -71,8 +71,8 @@ class AofWriter:
             return  # the next base file will contain these writes
         replication = self.state.replication
         config = self.state.config
-        if config.aof_timestamp_enabled and self.state.now_ms // 1000 != self._stamped_s:
-            self._stamped_s = self.state.now_ms // 1000
+        if config.aof_timestamp_enabled and self.state.unix_ms() // 1000 != self._stamped_s:
+            self._stamped_s = self.state.unix_ms() // 1000
             self._put(b"#TS:%d\r\n" % self._stamped_s)
         position = (replication.replid, replication.has_own_writes, replication.origin)
         if position != self._position:

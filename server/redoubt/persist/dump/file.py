@@ -268,7 +268,7 @@ class Load(FileJob):
         state = dump.state
         config = state.config
         keeps_expired = state.replication.is_replica or config.cluster_enabled or config.import_mode
-        self.loader = DatasetLoader(state.keyspaces, 0 if keeps_expired else now_ms, state)
+        self.loader = DatasetLoader(state.keyspaces, 0 if keeps_expired else state.unix_of(now_ms), state)
         self.reader = RdbReader(
             dump.path(), self.loader, len(state.keyspaces), config.proto_max_bulk_len, state.limits
         )

@@ -88,7 +88,7 @@ def begin_snapshot(
     fields = [
         (b"redis-ver", REDIS_VERSION.encode()),
         (b"redis-bits", b"64"),
-        (b"ctime", b"%d" % (state.now_ms // 1000)),
+        (b"ctime", b"%d" % (state.unix_ms() // 1000)),
         (b"used-mem", b"%d" % (used_memory(state.keyspaces) + state.client_bytes)),
         *state.replication.dump_fields(),
         *(extra_fields or []),

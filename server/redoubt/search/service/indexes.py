@@ -185,7 +185,7 @@ class Indexes(KeyListener):
         is_recent = (
             is_new
             and not live.index.unverified
-            and record.version // 1000 >= self.state.now_ms - SKIPPED_SCAN_MS
+            and record.version // 1000 >= self.state.unix_ms() - SKIPPED_SCAN_MS
         )
         live.failure = failure
         if failure is None and not (is_recent and live.definition.skips_initial_scan):

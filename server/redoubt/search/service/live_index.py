@@ -233,7 +233,11 @@ class LiveIndex:
             key = keys.popleft()
             value, document_id, due_ms = keyspace.get(key), index.id_of(key), keyspace.expire_at(key)
             taken.append((key, document_id))
-            if document_id is None or document_id not in index.unverified or 0 < due_ms < self.state.now_ms:
+            if (
+                document_id is None
+                or document_id not in index.unverified
+                or 0 < due_ms < self.state.unix_ms()
+            ):
                 continue
             if isinstance(value, Hash) and value.deadlines is None and value.size_bytes() < BATCH_BYTES:
                 hashes[document_id] = value
@@ -259,11 +263,11 @@ class LiveIndex:
 
     def is_current(self) -> bool:
         """Return whether the index has all writes and expirations so far, apart from its scans."""
-        return not (self.changed or self._update or 0 < self._deadlines.next_ms < self.state.now_ms)
+        return not (self.changed or self._update or 0 < self._deadlines.next_ms < self.state.unix_ms())
 
     def catch_up(self) -> Work[None]:
         """Index the writes and expirations so far. Later writes cannot prolong this work."""
-        now_ms = self.state.now_ms
+        now_ms = self.state.unix_ms()
         changes_due = self._changes_taken + len(self.changed)
         while self._changes_taken < changes_due:
             self.step()
@@ -317,7 +321,7 @@ class LiveIndex:
         return self.changed.popitem(last=False)[0]
 
     def _expired_key(self) -> bytes | None:
-        return next(iter(self._deadlines.due(self.state.now_ms, 1)), None)
+        return next(iter(self._deadlines.due(self.state.unix_ms(), 1)), None)
 
     def _scanned_key(self) -> bytes | None:
         """Return the next key of the oldest scan, or None for a pause or its end. A scan must be pending."""
@@ -373,7 +377,7 @@ class LiveIndex:
 
     def _read(self, keyspace: Keyspace, key: bytes) -> tuple[documents.Document | None, int]:
         """Return a key's document, and the time after which a TTL changes the document, or 0."""
-        now_ms = self.state.now_ms
+        now_ms = self.state.unix_ms()
         value = keyspace.get(key)
         due_ms = keyspace.expire_at(key)
         if value is None or 0 < due_ms < now_ms:

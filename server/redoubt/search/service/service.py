@@ -241,7 +241,9 @@ class SearchService(SearchHook):
         live.uses += not operation.is_preliminary
         state, clock_us = self.state, self.scheduler.clock_us
         database = live.record.database
-        return ShardView(live.index, live.name, database, live.document, state.now_ms, clock_us, state.config)
+        return ShardView(
+            live.index, live.name, database, live.document, state.unix_ms(), clock_us, state.config
+        )
 
     def _update(self, live: LiveIndex, operation: Operation, wait_ms: int) -> Work[None]:
         """Help with the scans for up to `wait_ms`, and then index the writes so far."""
@@ -276,7 +278,7 @@ class SearchService(SearchHook):
     def next_version(self) -> int:
         """Return the version for a change. A change before a node joins loses to the cluster's records."""
         is_outside = self.router is not None and not self.router.knows_a_shard()
-        return self.catalog.next_version(0 if is_outside else self.state.now_ms)
+        return self.catalog.next_version(0 if is_outside else self.state.unix_ms())
 
     def record(
         self, ctx: Session, kind: bytes, name: bytes, words: Iterable[bytes] | None, member: bytes = b""
