@@ -1,6 +1,7 @@
 """Settings that all tests share: Hypothesis, third-party programs and the selection of `proof` tests."""
 
 import gc
+import os
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -8,6 +9,7 @@ from hypothesis.internal.conjecture import providers
 
 from redoubt.data.knn import libraries
 from testbed import reference_servers, utilities
+from testbed.simulator.hash_seed import pin_hash_seed
 from tests.effort import IS_PROOF
 
 # These tests run the server's code in the test process, so `make test` runs them against both builds.
@@ -29,6 +31,14 @@ if not IS_PROOF:
 utilities.extend_path()
 # Test modules import faiss before any server limits its threads, and OpenMP threads spin on a busy machine.
 libraries.limit_threads()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_cmdline_main(config: pytest.Config) -> None:
+    """Make every seed reproduce its run. Capturing has redirected the descriptors that a restart inherits."""
+    if os.environ.get("PYTHONHASHSEED") != "0":
+        config.pluginmanager.getplugin("capturemanager").stop_global_capturing()
+        pin_hash_seed()
 
 
 @pytest.hookimpl(tryfirst=True)

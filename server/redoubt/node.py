@@ -167,7 +167,7 @@ class Node(LifecycleHook):
             ("the memory limit", self._tick_governor),
             ("the dataset", self.maintenance.tick),
             ("search", self._tick_search),
-            ("saves", self.dump.tick),
+            ("saves", self._tick_saves),
             ("the AOF", self.log.tick),
             ("statistics", self._tick_rates),
             ("the shutdown", self._tick_shutdown),
@@ -329,6 +329,9 @@ class Node(LifecycleHook):
     def _tick_sites(self, now_ms: int) -> None:
         if self.state.sites.is_active:
             self.state.sites.tick(now_ms)
+
+    def _tick_saves(self, now_ms: int) -> None:
+        self.state.persistence.tick(now_ms)
 
     def _tick_governor(self, now_ms: int) -> None:
         self.governor.tick()

@@ -174,6 +174,7 @@ METRIC_SECTIONS: Final = {
     "Standby sites": "_site_",
     "Cache sizing": "^redoubt_cache_|_evicted_key_idle_",
     "Keyspace": "_db_|_expired_|_evicted_keys|_keyspace_",
+    "Waiting and background work": "_waiting_clients|_client_wait_|_background_",
     "Clients": "_clients|_connections_|_reserved_connections|_net_|_pubsub|_tracking_|_script_busy",
     "Throughput and latency": "^redis_commands_|_command_latency|_ops_|_errors_",
     "Persistence": "_aof_|_rdb_|_loading_",

@@ -59,6 +59,10 @@ READ_SLICE_MS = 10
 THREAD_JOB_MS = 10
 
 
+class NotInTime(AssertionError):
+    """A condition did not come true. A client may catch this, but not a violated invariant."""
+
+
 class World:
     """The hosts, the network between them, and the clock."""
 
@@ -122,16 +126,25 @@ class World:
             "port": str(CLIENT_PORT),
             "cluster-port": str(BUS_PORT),
             "save": "",
+            **self.default_directives(),
             **host.config,
         }
         config.assign([(name, value.split() or [""]) for name, value in directives.items()], is_start=True)
         host.listening = set()
         host.drafts = {}
         host.is_dying = False
-        host.node = Node(config, Random(self.random.getrandbits(64)), self.now_ms)
+        host.node = self.create_node(host, config, Random(self.random.getrandbits(64)))
         host.node.start(host.disk.get(config.cluster_config_file, b""), self.now_ms)
         self._turn(host)
         self._schedule_tick(host)
+
+    def default_directives(self) -> dict[str, str]:
+        """Return the directives of all hosts, which a host's own directives override."""
+        return {}
+
+    def create_node(self, host: Host, config: Config, random: Random) -> Node:
+        """Return a server without memory and CPU time. `testbed.simulator.pods` models both."""
+        return Node(config, random, self.now_ms)
 
     def kill(self, address: str) -> None:
         """Kill the process as SIGKILL does. Unflushed replies are lost, and sent bytes still arrive."""
@@ -229,7 +242,7 @@ class World:
         """Run the simulation until the condition holds, and return the elapsed milliseconds."""
         began_ms = self.now_ms
         if not self._run_until_ms(self.now_ms + limit_ms, condition):
-            raise AssertionError(f"not within {limit_ms} ms: {what or condition}")
+            raise NotInTime(f"not within {limit_ms} ms: {what or condition}")
         return self.now_ms - began_ms
 
     def _run_until_ms(self, end_ms: int, condition: Callable[[], bool]) -> bool:

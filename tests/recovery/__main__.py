@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import logging
-import os
 import signal
 import sys
 import time
@@ -13,6 +12,7 @@ from collections import Counter
 from collections.abc import Callable
 from itertools import count
 
+from testbed.simulator.hash_seed import pin_hash_seed
 from tests.recovery.processes import process_machine
 from tests.recovery.scenario import ROUTES, Scenario
 from tests.recovery.simulated import SimulatedMachine
@@ -85,6 +85,5 @@ def _parser() -> argparse.ArgumentParser:
 
 
 if __name__ == "__main__":
-    if "PYTHONHASHSEED" not in os.environ:  # The server's choice of random members depends on hash().
-        os.execve(sys.executable, sys.orig_argv, os.environ | {"PYTHONHASHSEED": "0"})
+    pin_hash_seed()
     sys.exit(main(sys.argv[1:]))

@@ -14,6 +14,7 @@ from typing import Any, Final
 from redoubt.resp.replies import ErrorReply
 from redoubt_operator.model import actions as do
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
+from testbed.simulator.world import World
 from tests.sim.kubernetes import Kubernetes, Placed
 from tests.sim.operator_model import OperatorModel
 from tests.sim.shards import Stage
@@ -25,8 +26,10 @@ FORM_MS_MAX: Final = 30_000
 class Managed(Stage):
     """A cluster with its operator."""
 
-    def __init__(self, seed: int, shards: int, replicas: int, **spec: Any) -> None:
-        super().__init__(seed, shards)
+    def __init__(
+        self, seed: int, shards: int, replicas: int, world: World | None = None, **spec: Any
+    ) -> None:
+        super().__init__(seed, shards, world)
         wanted = read_spec({**SMALL, "shards": shards, "replicasPerShard": replicas, **spec})
         assert isinstance(wanted, ClusterSpec), wanted
         self.spec = wanted

@@ -11,11 +11,15 @@ schedule and removes steps for as long as it still fails.
 
 from __future__ import annotations
 
-import sys
+import argparse
+import logging
+from collections import Counter
 from dataclasses import dataclass
 from random import Random
 from typing import Any, Final
 
+from testbed.simulator.hash_seed import pin_hash_seed
+from testbed.simulator.pods import PodWorld
 from tests.sim.kubernetes import GRACE_MS, Placed
 from tests.sim.managed import Managed
 
@@ -113,7 +117,7 @@ class Play:
         further: dict[str, Any] = {"storage": {"size": "1Gi"}} if kind.has_volumes else {}
         if kind.is_replicated:
             further["topology"] = "Replicated"
-        self.stage = Managed(seed, shards, replicas, **further)
+        self.stage = Managed(seed, shards, replicas, PodWorld(seed, steps_clocks=True), **further)
         self.world = self.stage.world
         self.kubernetes = self.stage.kubernetes
         self.replicas = replicas
@@ -261,11 +265,13 @@ class Play:
             self.stage.lead()
 
 
-def play(kind: Kind, seed: int, steps: list[Step] | None = None) -> None:
+def play(kind: Kind, seed: int, steps: list[Step] | None = None) -> PodWorld:
     """Run a schedule, by default the seed's own. A failure reports how to reproduce it."""
     chosen = draw(kind, seed) if steps is None else steps
     try:
-        Play(kind, seed).run(chosen)
+        played = Play(kind, seed)
+        played.run(chosen)
+        return played.world
     except AssertionError as error:
         told = "\n".join(f"    {step}," for step in chosen)
         shards, replicas = shape(kind, seed)
@@ -288,6 +294,31 @@ def shrink(kind: Kind, seed: int) -> list[Step]:
     return steps
 
 
+def main() -> None:
+    pin_hash_seed()
+    parser = argparse.ArgumentParser(description="Check random failover schedules, or shrink a failing one.")
+    parser.add_argument("kind", nargs="?", choices=list(KINDS), help="Kind of the schedule to shrink.")
+    parser.add_argument("seed", nargs="?", type=int, default=0, help="Seed of the schedule to shrink.")
+    parser.add_argument("--seeds", type=int, default=100, help="Number of seeds. The kinds take turns.")
+    parser.add_argument("--first", type=int, default=0, help="First seed.")
+    options = parser.parse_args()
+    if options.kind:
+        print(*shrink(KINDS[options.kind], options.seed), sep="\n")
+        return
+    logging.disable()
+    failures, deliveries, reasons = 0, 0, Counter()
+    for seed in range(options.first, options.first + options.seeds):
+        try:
+            world = play(list(KINDS.values())[seed % len(KINDS)], seed)
+            deliveries += world.deliveries
+            reasons += world.waits()
+        except AssertionError as error:
+            failures += 1
+            print(error, flush=True)
+    print(f"{options.seeds} seeds, {deliveries} deliveries, {failures} failed seeds")
+    print("Seeds in which clients waited:", dict(reasons))
+    raise SystemExit(int(failures > 0))
+
+
 if __name__ == "__main__":
-    for one in shrink(KINDS[sys.argv[1]], int(sys.argv[2])):
-        print(one)
+    main()

@@ -13,7 +13,7 @@ from redoubt.reports.readiness import reasons
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import ErrorReply, MapReply, Reply, encode_command
 from testbed.simulator.hosts import End, Host
-from testbed.simulator.world import CLIENT_PORT, World
+from testbed.simulator.world import CLIENT_PORT, NotInTime, World
 from tests.sim.invariants import Invariants
 
 SLOTS = 16384
@@ -56,7 +56,7 @@ class Client:
 
         try:
             self.world.run_until(has_reply, limit_ms)
-        except AssertionError:
+        except NotInTime:
             del self.connections[address]  # a late reply must not be mistaken for the next reply
             return None
         return replies[0] if replies else None
@@ -215,8 +215,10 @@ class Stage:
 class Shards(Stage):
     """A cluster with fixed addresses and no operator."""
 
-    def __init__(self, seed: int, shards: int, replicas: int, **config: str) -> None:
-        super().__init__(seed, shards)
+    def __init__(
+        self, seed: int, shards: int, replicas: int, world: World | None = None, **config: str
+    ) -> None:
+        super().__init__(seed, shards, world)
         self.lease = 1
         self.is_managed = config.get("await_role", "yes") == "yes"
         for shard in range(shards):

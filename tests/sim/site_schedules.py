@@ -18,12 +18,15 @@ from __future__ import annotations
 import argparse
 import gc
 import logging
+from collections import Counter
 from dataclasses import dataclass
 from random import Random
 
 from redoubt.cluster.slots import SLOTS
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import encode_command
+from testbed.simulator.hash_seed import pin_hash_seed
+from testbed.simulator.pods import PodWorld
 from tests.sim.shards import tag_in
 from tests.sim.sites import Group, SiteCluster
 
@@ -116,7 +119,13 @@ class Schedule:
             [{}, {"appendonly": "yes"}, {"site_compression": "yes"}, {"synchronous_replicas": "1"}]
         )
         self.group = Group(
-            seed, self.random.choice((2, 2, 3)), SHARDS, 1, cluster_node_timeout="1000", **config
+            seed,
+            self.random.choice((2, 2, 3)),
+            SHARDS,
+            1,
+            PodWorld(seed),
+            cluster_node_timeout="1000",
+            **config,
         )
         self.world = self.group.world
         self.primary = self.group.eu
@@ -311,6 +320,7 @@ class Schedule:
 
 
 def main() -> None:
+    pin_hash_seed()
     parser = argparse.ArgumentParser(description="Check random schedules of a group of sites.")
     parser.add_argument("--seeds", type=int, default=100, help="Number of seeds.")
     parser.add_argument("--first", type=int, default=0, help="First seed.")
@@ -319,6 +329,7 @@ def main() -> None:
     gc.freeze()
     gc.set_threshold(100_000)  # Frequent collections would slow the run.
     failures = writes = switchovers = promotions = 0
+    reasons = Counter()
     for seed in range(options.first, options.first + options.seeds):
         schedule = Schedule(seed)
         try:
@@ -326,6 +337,7 @@ def main() -> None:
         except AssertionError as error:
             failures += 1
             print(f"Seed {seed}: {error}", *schedule.story, sep="\n  ", flush=True)
+        reasons += schedule.world.waits()
         writes += len(schedule.writes)
         switchovers += schedule.switchovers
         promotions += schedule.promotions
@@ -333,6 +345,7 @@ def main() -> None:
         f"{options.seeds} seeds, {writes} writes, {switchovers} switchovers, {promotions} forced promotions, "
         f"{failures} failed seeds"
     )
+    print("Seeds in which clients waited:", dict(reasons))
     raise SystemExit(int(failures > 0))
 
 

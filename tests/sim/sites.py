@@ -96,8 +96,16 @@ class SiteCluster(Shards):
 class Group:
     """Sites with the same layout. The first site is the primary."""
 
-    def __init__(self, seed: int, sites: int = 2, shards: int = 3, replicas: int = 1, **config: str) -> None:
-        self.world = World(seed)
+    def __init__(
+        self,
+        seed: int,
+        sites: int = 2,
+        shards: int = 3,
+        replicas: int = 1,
+        world: World | None = None,
+        **config: str,
+    ) -> None:
+        self.world = world or World(seed)
         self.sites = [SiteCluster(self.world, name, shards, replicas, config) for name in NAMES[:sites]]
         self.eu, self.us = self.sites[:2]
         # The number of full syncs between sites, also of processes that have ended.

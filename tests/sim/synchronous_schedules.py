@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import argparse
 import logging
+from collections import Counter
 from collections.abc import Callable
 from functools import partial
 from itertools import chain
@@ -22,6 +23,8 @@ from random import Random
 
 from redoubt.cluster.slots import key_slot
 from redoubt.resp.replies import ErrorReply
+from testbed.simulator.hash_seed import pin_hash_seed
+from testbed.simulator.pods import PodWorld
 from tests.sim.linearizability import NotLinearizable, Operation, Recorder, VolatileRecorder, check
 from tests.sim.porcupine import check_appends, check_volatile
 from tests.sim.shards import tag_in
@@ -50,7 +53,7 @@ class Schedule:
         self.config |= {"repl_timeout": "3", "repl_ping_replica_period": "1"}
         has_voters = count == 1 and replicas > 1 and draw.random() < 0.5
         self.config |= {"cluster_protocol": "no"} if has_voters else {}
-        self.shards = SynchronousShards(seed, count, replicas, **self.config)
+        self.shards = SynchronousShards(seed, count, replicas, PodWorld(seed), **self.config)
         self.world = self.shards.world
         if has_voters:
             name_voters(self.shards)
@@ -368,6 +371,7 @@ class VolatileSchedule(Schedule):
 
 
 def main() -> None:
+    pin_hash_seed()
     parser = argparse.ArgumentParser(description="Check random fault schedules for linearizability.")
     parser.add_argument("--seeds", type=int, default=100, help="Number of seeds.")
     parser.add_argument("--first", type=int, default=0, help="First seed.")
@@ -379,6 +383,7 @@ def main() -> None:
     options = parser.parse_args()
     logging.disable()
     failures = replies = waits = 0
+    reasons = Counter()
     for seed in range(options.first, options.first + options.seeds):
         schedule = options.kind(seed)
         try:
@@ -386,11 +391,13 @@ def main() -> None:
         except (NotLinearizable, AssertionError) as error:
             failures += 1
             print(f"Seed {seed}: {error!r}", *schedule.story, sep="\n  ", flush=True)
+        reasons += schedule.world.waits()
         waits += schedule.has_waited
         replies += sum(isinstance(one.reply, (int, bytes)) for one in schedule.history)
     print(
         f"{options.seeds} seeds, {replies} successful operations, {waits} overrides, {failures} failed seeds"
     )
+    print("Seeds in which clients waited:", dict(reasons))
     raise SystemExit(int(failures > 0))
 
 

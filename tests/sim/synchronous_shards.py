@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 
 from redoubt.resp.replies import Reply
-from testbed.simulator.world import CLIENT_PORT
+from testbed.simulator.world import CLIENT_PORT, World
 from tests.sim.shards import Shards
 
 FSYNC = {"synchronous_fsync": "yes", "appendonly": "yes", "appendfsync": "always"}
@@ -18,9 +18,11 @@ EPOCH_STEP = 1_000_000
 class SynchronousShards(Shards):
     """Shards that are healthy only when every member is in its master's roster."""
 
-    def __init__(self, seed: int, shards: int, replicas: int, **config: str) -> None:
+    def __init__(
+        self, seed: int, shards: int, replicas: int, world: World | None = None, **config: str
+    ) -> None:
         defaults = {"synchronous_replicas": "1", "cluster_node_timeout": "1000", "databases": "1"}
-        super().__init__(seed, shards, replicas, **{**defaults, **config})
+        super().__init__(seed, shards, replicas, world, **{**defaults, **config})
         # The invariants of asynchronous shards forbid promoting a replica that is not marked as synced.
         self.world.watchers.clear()
         self._added = 0

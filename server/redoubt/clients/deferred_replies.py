@@ -10,6 +10,8 @@ defer only work that they cannot disturb. Scripts cannot block, so these command
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from redoubt.clients import blocking, holds
 from redoubt.clients.replies import count_error
 from redoubt.resp.replies import ErrorReply, Reply
@@ -24,6 +26,9 @@ class ExecReplies(Waiter):
         super().__init__(0)
         self.replies: list[Reply] = []
         self.missing = 0
+        # REPLICAOF takes effect after the last write, which would otherwise fail and split the transaction.
+        self.writes_left = 0
+        self.after_writes: Callable[[], None] | None = None
 
     def reserve(self) -> int:
         """Append a gap and return its index."""

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from redoubt.command_table.declare import READONLY, Row, keys_of
+from redoubt.command_table.declare import READONLY, SKIP_MONITOR, Row, keys_of
 from redoubt.command_table.gates import GATE_TRACKING
 from redoubt.data.keyspace.listener import KeyListener
 from redoubt.hooks.memory import UNCHECKED_BYTES, MemoryHolder
@@ -123,7 +123,8 @@ def before_command(ctx: Session, row: Row, argv: list[bytes]) -> None:
 def record_reads(ctx: Session, row: Row, argv: list[bytes]) -> None:
     """Record the keys that a command reads on behalf of a tracking client."""
     mode = ctx.tracking
-    if mode is not None and row.flags & READONLY and mode.tracks_reads():
+    is_read = row.flags & (READONLY | SKIP_MONITOR) == READONLY  # A script's commands record their own reads.
+    if mode is not None and is_read and mode.tracks_reads():
         for key in keys_of(row, argv) or []:
             ctx.state.tracking.readers.add(key, ctx.session_id)
 

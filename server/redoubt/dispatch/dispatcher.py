@@ -3,6 +3,7 @@
 The dispatcher samples durations instead of reading the clock for every command. It reads the clock:
 
 - around each command whose work grows with the data or the arguments,
+- around the first 61 calls of each command, so that a rarely used command has a latency too,
 - around one in 61 other commands, whose duration is extrapolated to the untimed commands,
 - at both ends of a pipeline batch, a transaction and a script.
 
@@ -147,7 +148,7 @@ class CommandDispatcher(Dispatcher):
         ctx.row = row
         row.calls += 1
         self.until_sample -= 1
-        if row.is_timed or self.until_sample <= 0 or len(argv) > WORDS_TIMED:
+        if row.is_timed or self.until_sample <= 0 or len(argv) > WORDS_TIMED or row.calls <= SAMPLE_EVERY:
             return self.sample(ctx, row, argv)
         return self.run(ctx, row, argv)
 
@@ -308,7 +309,7 @@ class CommandDispatcher(Dispatcher):
 
     def sample(self, ctx: Session, row: Row, argv: list[bytes]) -> Reply:
         """Run and time a command, and report it to the monitors, the meter and the slow log."""
-        is_always_timed = row.is_timed or len(argv) > WORDS_TIMED
+        is_always_timed = row.is_timed or len(argv) > WORDS_TIMED or row.calls <= SAMPLE_EVERY
         offset = self.state.replication.offset
         start_us = self.clock_us()
         if start_us >= self.time.refresh_at_us:

@@ -177,7 +177,7 @@ class ClientConnections(SessionOwner):
             out.append(_take_joined(out))
         if ctx.pushes:
             ctx.release_pushes()
-        if out and not ctx.is_dirty:
+        if (out or ctx.closes_after_flush) and not ctx.is_dirty:
             state.mark_dirty(ctx)
         state.memory.note(ctx.parser.consumed_bytes() - consumed_before + out_bytes)
 
@@ -309,6 +309,8 @@ class ClientConnections(SessionOwner):
         state.current = None
         if ctx.pushes:
             ctx.release_pushes()
+        if ctx.closes_after_flush:
+            state.mark_dirty(ctx)
 
 
 def may_yield(ctx: Session, count: int) -> bool:

@@ -26,6 +26,7 @@ from redoubt.maintenance.field_expiry import FIELDS_PER_ACCESS, FieldExpiry
 from redoubt.maintenance.idle_memory import IdleMemory
 from redoubt.maintenance.local_writes import LocalWrites
 from redoubt.state.scheduler import Backlog
+from redoubt.state.server import SESSION_BYTES
 from redoubt.statistics.latency import EVICTION_CYCLE, EXPIRE_CYCLE
 
 if TYPE_CHECKING:
@@ -281,5 +282,6 @@ def counted_buffer_bytes(state: ServerState) -> int:
     """Return the buffers that count against maxmemory, which are those of clients.
 
     Under a hard limit, buffers come out of the memory budget instead, so that a reader never evicts a key.
+    One connection always counts, so that `maxmemory 1` refuses writes to an empty server, as on Redis.
     """
-    return 0 if state.memory.limit_bytes else state.client_bytes
+    return SESSION_BYTES if state.memory.limit_bytes else state.client_bytes

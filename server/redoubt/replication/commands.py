@@ -6,8 +6,10 @@ directly to the link. Source: the Redis command reference. The error texts are R
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients.deferred_replies import ExecReplies
 from redoubt.clients.user_limits import account_if_known
 from redoubt.command_table.declare import (
     ADMIN,
@@ -103,7 +105,10 @@ def replicaof(ctx: Session, argv: list[bytes]) -> Reply:
     if state.cluster is not None:
         raise CommandError(b"ERR REPLICAOF not allowed in cluster mode.")
     replication = replication_of(state)
+    running = state.blocking.exec_replies
     if argv[1].upper() == b"NO" and argv[2].upper() == b"ONE":
+        if isinstance(running, ExecReplies):
+            running.after_writes = None
         if replication.out_of_sync and ctx.is_atomic:
             # Sentinel promotes inside MULTI, and may act on a priority that it read before the failure.
             raise CommandError(out_of_sync_error(replication.out_of_sync, "REPLICAOF NO ONE outside MULTI"))
@@ -119,7 +124,10 @@ def replicaof(ctx: Session, argv: list[bytes]) -> Reply:
     if link is not None and link.host == host and link.port == port:
         was_stopped, link.stop_reason = bool(link.stop_reason), ""
         return OK if was_stopped else ALREADY
-    replication.become_replica(host, port, state.now_ms)
+    if isinstance(running, ExecReplies) and running.writes_left and link is None:
+        running.after_writes = partial(replication.become_replica, host, port, state.now_ms)
+    else:
+        replication.become_replica(host, port, state.now_ms)
     return OK
 
 

@@ -10,6 +10,7 @@ from redoubt.clients.memory import STALLED_MS
 from redoubt.clients.shedding import shed_clients
 from redoubt.reports.memory_report import MemoryReport
 from redoubt.resp.replies import ErrorReply, encode_command
+from redoubt.state.wait_reasons import UNREAD_OUTPUT
 from tests.redoubt.harness import Client, Harness
 
 MEGABYTE = 1 << 20
@@ -59,7 +60,7 @@ def test_a_pipeline_is_held_at_half_of_the_limit_instead() -> None:
     client.reads = False
     client.send(b"GET large\r\n" * 40)
     assert not client.is_closed
-    assert client.link.is_paused
+    assert client.session.holds == UNREAD_OUTPUT.bit
     assert client.link.unsent_bytes < 12 * MEGABYTE
     client.read_again()
     assert client.replies()

@@ -9,6 +9,7 @@ from redoubt.resp.replies import NULL_ARRAY, OK, encode_command
 from redoubt.runtime.clock import Clock
 from tests.redoubt.core.test_slow_commands import SlowKeys
 from tests.redoubt.harness import START_MS, Client, Harness
+from tests.redoubt.runtime.simulated_time import Times
 
 SLOW_MS = 400
 LARGE = b"x" * 100_000
@@ -136,7 +137,7 @@ def test_time_has_microseconds_and_stands_still_in_a_transaction_and_a_script() 
     harness = Harness()
     readings = iter(range(1, 100))
     # Each look at the clock finds it 7 microseconds later.
-    clock = Clock(lambda: START_MS * 1_000_000 + next(readings) * 7000, lambda: 0)
+    clock = Clock(lambda: START_MS * 1_000_000, lambda: next(readings) * 7000)
     harness.node.dispatcher.time.set_clock(clock.now_ms, clock.reading_us)
     client = harness.connect()
     first, second, _, _, _, unit = client.pipeline("TIME", "TIME", "MULTI", "TIME", "TIME", "EXEC")
@@ -150,10 +151,11 @@ def test_time_has_microseconds_and_stands_still_in_a_transaction_and_a_script() 
 
 def test_a_script_that_lasts_keeps_its_time_while_others_read_the_clock() -> None:
     harness = Harness()
-    times_ns = iter([START_MS * 1_000_000 + 5000, START_MS * 1_000_000 + 9_000_000])
-    clock = Clock(lambda: next(times_ns), lambda: 0)
+    times = Times()
+    clock = times.clock()
     time = harness.node.dispatcher.time
     time.set_clock(clock.now_ms, clock.reading_us)
-    assert time.unix_us(True) == START_MS * 1000 + 5
+    assert time.unix_us(True) == START_MS * 1000
+    times.pass_by(9)
     clock.now_ms()
-    assert time.unix_us(True) == START_MS * 1000 + 5
+    assert time.unix_us(True) == START_MS * 1000

@@ -10,7 +10,7 @@ from redoubt.command_table.gates import GATE_LOADING, GATE_MIN_REPLICAS, GATE_RE
 from redoubt.dispatch import dispatcher, pipeline
 from redoubt.resp.replies import OK, PONG, ErrorReply, SimpleString, encode_command
 from redoubt.state.server import REPLIES_OFF, Waiter
-from redoubt.state.wait_reasons import OPERATION
+from redoubt.state.wait_reasons import OPERATION, UNREAD_OUTPUT
 from tests.redoubt.commands.recorded import Recorded
 from tests.redoubt.harness import Harness
 
@@ -173,13 +173,13 @@ def test_the_replies_of_one_turn_are_bounded_and_the_rest_follows() -> None:
     assert longest < 2 * pipeline.TURN_OUTPUT_BYTES_MAX
 
 
-def test_a_client_that_does_not_read_is_not_read_from() -> None:
+def test_the_commands_of_a_client_that_does_not_read_wait() -> None:
     harness = Harness()
     client = harness.connect()
     client.ask("SET", "k", b"x" * pipeline.TURN_OUTPUT_BYTES_MAX)
     client.reads = False
     client.send(b"GET k\r\n" * 40)
-    assert client.link.is_paused
+    assert client.session.holds == UNREAD_OUTPUT.bit
     assert client.link.unsent_bytes < 2 * holds.UNSENT_BYTES_MAX
     client.read_again()
     assert not client.link.is_paused

@@ -282,6 +282,7 @@ def test_what_tables_are_found_to_hold_is_evicted_in_pieces() -> None:
     harness.advance(1)
     before = harness.node.state.statistics.evicted_keys
     harness.node.maintenance.tick(harness.now_ms)
+    harness.node.maintenance.evict()
     assert harness.node.state.statistics.evicted_keys == before + VICTIMS_MAX
 
 

@@ -60,5 +60,5 @@ def test_a_full_sync_does_not_serialize_the_whole_value_into_memory(step_us, pen
         harness.advance(1)
     (sync,) = master.syncs
     overwrite(client, "new")
-    sync.tick(harness.now_ms)
+    sync.advance(harness.now_ms)
     assert sync.snapshot.pending_bytes < pending_max and sync.snapshot.own_bytes > 1 << 20

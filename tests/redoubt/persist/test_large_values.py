@@ -21,6 +21,7 @@ from redoubt.persist.snapshot.forkless import SLICE_BYTES, Snapshot, begin_snaps
 from redoubt.persist.snapshot.sliced_file import SlicedFile
 from redoubt.replication.discard import Discard
 from redoubt.replication.sync_receiver import SyncReceiver
+from redoubt.state.scheduler import Backlog
 from tests.effort import effort
 from tests.redoubt.harness import Harness
 from tests.redoubt.large_values import COUNT, KINDS, ROWS, changing, contents, making, run
@@ -194,9 +195,8 @@ def test_a_save_holds_no_more_than_maxmemory_leaves(maxmemory, held_max):
     snapshot, expected = begin_snapshot(state), held_by(state)
     file = SlicedFile(state, "file", snapshot, syncs_early=False)
     run(client, [["SET", number, b"new " * 25_000] for number in range(38)])
-    file.advance(FileJob())
+    assert file.advance(FileJob()) is Backlog.GROWING
     assert held_max * 0.7 < snapshot.held_bytes <= held_max
-    assert file.due_ms == state.now_ms + 1
     assert loaded(state.effects.pop().chunks + rest_of(snapshot)) == expected
 
 

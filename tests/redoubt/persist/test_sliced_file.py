@@ -6,9 +6,11 @@ from itertools import count
 
 import pytest
 
+from redoubt.hooks.process import ProcessHook
 from redoubt.interfaces import FileJob
 from redoubt.persist.snapshot.forkless import SLICE_BYTES, Snapshot, begin_snapshot, drained
-from redoubt.persist.snapshot.sliced_file import SlicedFile
+from redoubt.persist.snapshot.sliced_file import UNWRITTEN_BYTES_MAX, SlicedFile
+from redoubt.state.scheduler import Backlog
 from redoubt.state.server import ServerState
 from tests.redoubt.harness import Harness
 
@@ -48,16 +50,16 @@ def test_short_slices_make_the_same_file() -> None:
     assert b"".join(chunks) == b"".join(drained(begin_snapshot(state)))
 
 
-@pytest.mark.parametrize(
-    ("bucket_us", "commands", "pause_ms"), [(1, 0, 1), (1, 1, 6), (40, 1, 2), (40, 0, 1), (5000, 1, 1)]
-)
-def test_clients_get_time_by_the_bytes_of_the_slice(bucket_us: int, commands: int, pause_ms: int) -> None:
-    state, snapshot = begun(bucket_us)
+def test_the_walk_waits_for_a_stalled_disk() -> None:
+    class StalledDisk(ProcessHook):
+        def unwritten_file_bytes(self) -> int:
+            return UNWRITTEN_BYTES_MAX
+
+    state, snapshot = begun(bucket_us=1)
     file = SlicedFile(state, "file", snapshot, syncs_early=False)
-    state.statistics.commands_processed += commands
-    file.advance(FileJob())
-    assert file.due_ms == state.now_ms + pause_ms
-    file.advance(FileJob())
+    assert file.advance(FileJob()) is Backlog.SMALL
+    state.process = StalledDisk()
+    assert file.advance(FileJob()) is Backlog.STALLED
     (write,) = state.effects
     assert sum(map(len, write.chunks)) == file.size_bytes > 0
 
@@ -69,15 +71,13 @@ def test_buckets_of_long_values_follow_each_other_without_the_long_pause() -> No
     state.latency.clock_us = count(0, 100).__next__
     snapshot = begin_snapshot(state)
     file = SlicedFile(state, "file", snapshot, syncs_early=False)
-    pauses_ms = []
+    backlogs = []
     while not snapshot.is_done:
-        state.now_ms = file.due_ms
-        state.statistics.commands_processed += 1
         snapshot.pending_bytes = SLICE_BYTES - 1  # as if nothing could be compressed
-        file.advance(FileJob())
-        pauses_ms.append(file.due_ms - state.now_ms)
+        backlogs.append(file.advance(FileJob()))
+        state.effects.clear()
     assert len(state.keyspaces[0].buckets) > 2
-    assert set(pauses_ms[1:]) == {1}
+    assert set(backlogs[1:]) == {Backlog.GROWING}
 
 
 def test_the_first_slice_of_a_save_does_not_wait_for_a_regular_tick() -> None:

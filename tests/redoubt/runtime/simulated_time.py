@@ -21,13 +21,18 @@ class Times:
     def __init__(self) -> None:
         self.wall_ms = START_MS
         self.steady_ms = 5_000
+        self.asleep_ms = 0
 
     def pass_by(self, duration_ms: int) -> None:
         self.wall_ms += duration_ms
         self.steady_ms += duration_ms
 
     def clock(self) -> Clock:
-        return Clock(lambda: self.wall_ms * 1_000_000, lambda: self.steady_ms * 1_000_000)
+        return Clock(
+            lambda: self.wall_ms * 1_000_000,
+            lambda: self.steady_ms * 1_000_000,
+            lambda: self.asleep_ms * 1_000_000,
+        )
 
 
 class SimulatedLoop(uvloop.Loop):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import closing
 from pathlib import Path
 from random import Random
@@ -58,5 +59,7 @@ def test_a_job_learns_of_any_failure_to_write(runtime: Runtime, tmp_path: Path, 
     rest = (chunks, False) if kind is WriteFile else (3, chunks, False)
     runtime.node.state.effects.append(kind(job, str(path), *rest))
     runtime.perform_effects()
+    runtime.files.thread.wait()
+    runtime.loop.run_until_complete(asyncio.sleep(0))
     assert job.errors == ["internal error (TypeError)"]
     assert {file.name: file.read_bytes() for file in tmp_path.iterdir()} == {"file": b"old"}

@@ -7,8 +7,6 @@ from random import Random
 
 import pytest
 import uvloop
-from hypothesis import given
-from hypothesis import strategies as st
 
 from redoubt.clients import pauses
 from redoubt.config.config import Config
@@ -102,46 +100,25 @@ def test_ticks_go_on_when_the_wall_clock_jumps(process: Process, jump_ms: int) -
     process.loop.times.wall_ms += jump_ms
     for _ in range(3):
         ticked_ms = process.until_ticked()
-    # The clock follows a jump forward. After a jump back it keeps running, slightly slower.
-    assert 2 * TICK_MS < ticked_ms - before_ms - max(jump_ms, 0) <= 3 * TICK_MS
+    assert ticked_ms - before_ms == 3 * TICK_MS
+    assert process.node.state.unix_ms() == process.loop.times.wall_ms
     assert process.runtime.tick_due_ms == ticked_ms + TICK_MS
     assert process.runtime.node.state.faults.count == 0
 
 
-def test_the_clock_is_the_wall_clock_as_long_as_that_goes_forward() -> None:
+def test_a_corrected_system_clock_leaves_no_offset() -> None:
     times = Times()
     clock = times.clock()
-    for step_ms in (0, 1, 100, 3_600_000):
-        times.pass_by(step_ms)
-        assert clock.now_ms() == times.wall_ms
-    times.wall_ms += 7_200_000
-    assert clock.now_ms() == times.wall_ms
+    began_ms = clock.now_ms()
+    for step_ms in (3_600_000, -3_600_000):
+        times.wall_ms += step_ms
+        assert clock.now_ms() == began_ms == times.wall_ms - clock.offset_ms
+    assert clock.offset_ms == 0
 
 
-def test_a_wall_clock_that_was_set_back_is_waited_for_at_nine_tenths_of_the_speed() -> None:
+def test_monotonic_time_includes_a_suspension() -> None:
     times = Times()
     clock = times.clock()
-    began_ms = times.wall_ms
-    times.wall_ms -= 1_000
-    assert clock.now_ms() == began_ms
-    times.pass_by(1_000)
-    assert clock.now_ms() == began_ms + 900
-    times.pass_by(8_000)
-    assert clock.now_ms() == began_ms + 8_100
-    times.pass_by(1_000)
-    assert clock.now_ms() == times.wall_ms == began_ms + 9_000
-    times.pass_by(50)
-    assert clock.now_ms() == times.wall_ms
-
-
-@given(st.lists(st.tuples(st.integers(-(10**7), 10**7), st.integers(0, 10**5)), max_size=50))
-def test_the_clock_never_goes_back_and_never_stands_still(steps: list[tuple[int, int]]) -> None:
-    times = Times()
-    clock = times.clock()
-    now_ms = clock.now_ms()
-    for jump_ms, passed_ms in steps:
-        times.wall_ms += jump_ms
-        times.pass_by(passed_ms)
-        later_ms = clock.now_ms()
-        assert later_ms >= now_ms + passed_ms * 9 // 10
-        now_ms = later_ms
+    times.wall_ms += 60_000
+    times.asleep_ms += 60_000
+    assert (clock.now_ms(), clock.offset_ms) == (times.wall_ms, 0)

@@ -70,8 +70,6 @@ SUBCOMMAND_ARITY: Final = {
     b"myid": 2,
 }
 SECTIONS: Final = ("server", "clients", "cpu", "stats")
-# Reading pauses while a client has more unsent output than this.
-UNSENT_BYTES_PAUSE: Final = 1024 * 1024
 
 
 class SentinelPort(SessionOwner):

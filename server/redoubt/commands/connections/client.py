@@ -260,7 +260,7 @@ def client_reply(ctx: Session, argv: list[bytes]) -> Reply:
     elif word == b"OFF":
         ctx.replies = REPLIES_OFF
     elif word == b"SKIP":
-        if ctx.replies == REPLIES_ON:
+        if ctx.replies != REPLIES_OFF:
             ctx.replies = REPLIES_SKIP_NEXT
     else:
         return ErrorReply(SYNTAX_ERROR)

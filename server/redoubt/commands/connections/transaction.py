@@ -21,9 +21,11 @@ from redoubt.clients.permissions import IN_MULTI
 from redoubt.clients.replies import count_error
 from redoubt.clients.transaction import aborted, end_transaction
 from redoubt.command_table.declare import (
+    ADMIN,
     ALLOW_BUSY,
     FAST,
     LOADING,
+    MAY_REPLICATE,
     NOSCRIPT,
     RO,
     SKIP_MONITOR,
@@ -31,6 +33,7 @@ from redoubt.command_table.declare import (
     STALE,
     TRANSACTIONS,
     UNQUEUED,
+    WRITE,
     Row,
     command,
 )
@@ -58,6 +61,7 @@ DENIALS: Final = {
     DENIED_KEY: b"no permission to touch the specified keys",
     DENIED_CHANNEL: b"no permission to access one of the channels used as arguments to the command",
 }
+MAY_WRITE: Final = WRITE | MAY_REPLICATE
 FINISHED_CALL: Final[list[bytes]] = []
 CONTROL_FLAGS: Final = NOSCRIPT | LOADING | STALE | ALLOW_BUSY | UNQUEUED
 
@@ -105,8 +109,11 @@ def execute(ctx: Session, argv: list[bytes]) -> Reply:
     unit.began_full = is_full
     ctx.is_atomic = True
     ctx.state.blocking.exec_replies = exec_replies
+    if transaction.flags & ADMIN:
+        exec_replies.writes_left = len([row for row in transaction.rows if row.flags & MAY_WRITE])
     try:
         _run_queued(ctx, transaction, exec_replies)
+        _end_writes(exec_replies)
         if unit.failure is not None and not unit.has_written:
             return aborted(unit.failure)
     finally:
@@ -129,6 +136,10 @@ def _run_queued(ctx: Session, transaction: Transaction, exec_replies: ExecReplie
     for index, row in enumerate(transaction.rows):
         reply = _run_one(ctx, row, transaction.calls[index])
         transaction.calls[index] = FINISHED_CALL
+        if exec_replies.writes_left and row.flags & MAY_WRITE:
+            exec_replies.writes_left -= 1
+            if not exec_replies.writes_left:
+                _end_writes(exec_replies)
         if state.memory.unit.failure is not None:
             replies.extend([_shared(state.memory.unit.failure)] * (len(transaction.rows) - index))
             count_error(state, state.memory.unit.failure)
@@ -151,6 +162,12 @@ def _run_queued(ctx: Session, transaction: Transaction, exec_replies: ExecReplie
             encoded_count, encoded_size = len(replies), size
             if index + 1 < len(transaction.rows) and ctx.is_refusable():
                 atomic_unit.fits(state, 2 * UNCHECKED_BYTES, "the reply")
+
+
+def _end_writes(exec_replies: ExecReplies) -> None:
+    action, exec_replies.after_writes = exec_replies.after_writes, None
+    if action is not None:
+        action()
 
 
 def _run_one(ctx: Session, row: Row, argv: list[bytes]) -> Reply:

@@ -46,10 +46,11 @@ class FileEffects:
             del self.writers[effect.path]
         try:
             self.thread.append(file, effect.chunks, effect.is_last)
-        except (RuntimeError, MemoryError) as error:  # The system cannot start the thread.
+        except Exception as error:  # Otherwise a file that lacks these chunks would replace a good one.
             if not file.is_over:
                 file.is_over = True
                 self._hand_over(effect.job, file, error)
+                self.thread.submit(file.remove)
             return
         file.writer.unsynced_bytes += sum([len(chunk) for chunk in effect.chunks])
         if effect.syncs_early and file.writer.wants_sync():

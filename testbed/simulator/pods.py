@@ -1,0 +1,177 @@
+"""A world whose servers run as in a busy Pod: with a memory limit, user limits and a running duration clock.
+
+Schedules write little data, so the costs are modeled instead of caused. The model is crude, because its only
+purpose is that faults meet the governor, the write throttle and the fair queue:
+
+- Memory starts at that of a nearly full Pod. Gaps in the heap appear at random, and a pass returns them.
+- Each reading of the duration clock costs some CPU time, and a few cost much.
+- The link to a frozen or unreachable replica is full. Sometimes another client then writes a burst.
+
+The model has its own random numbers, so it does not shift the choices of the network.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from functools import cache, partial
+from random import Random
+from typing import Final
+
+from redoubt.cluster.cluster import Cluster
+from redoubt.cluster.slots import key_slot
+from redoubt.command_table.declare import all_rows
+from redoubt.config.config import Config
+from redoubt.data.keyspace.memory import used_memory
+from redoubt.data.time_slice import SLICE_US
+from redoubt.hooks.process import ProcessHook
+from redoubt.interfaces import Link
+from redoubt.maintenance.memory.levels import Levels
+from redoubt.node import Node
+from redoubt.replication.peer import WINDOW_BYTES
+from redoubt.resp.replies import encode_command
+from redoubt.state.server import Session
+from redoubt.state.wait_reasons import REASONS
+from redoubt_operator.resource.directives import directives, sized_directives
+from testbed.pods.profile import sample_spec
+from testbed.simulator.hosts import End, Host
+from testbed.simulator.world import World
+
+MIB: Final = 1 << 20
+LIMIT_BYTES: Final = 256 * MIB
+SETTLED_BYTES: Final = 190 * MIB
+# A pass returns this much in one time slice.
+RELEASED_BYTES: Final = MIB
+GAPS_EVERY_MS: Final = 3_000
+CLOCK_STEP_EVERY_MS: Final = 10_000
+CLOCK_STEP_MS_MAX: Final = 3_600_000
+STEP_US: Final = 10
+SLOW_STEP_US: Final = 4_000
+SLOW_STEP_SHARE: Final = 0.02
+BURST_SHARE: Final = 0.25
+# Enough writes of 1 MiB to reach the throttle.
+BURST_WRITES: Final = 16
+BURST_KEYS: Final = [b"burst:%d" % number for number in range(32)]
+USER_LIMITS: Final = "default connections=1000,commands=2000,cpu=100m"
+
+
+@cache
+def pod_directives() -> dict[str, str]:
+    """Return the operator's memory directives for the limit, and limits for the applications' user."""
+    spec = sample_spec("cluster", LIMIT_BYTES)
+    memory = {name: value for name, value in directives(spec).items() if name.startswith("maxmemory")}
+    return memory | sized_directives(spec, LIMIT_BYTES) | {"user-limits": USER_LIMITS}
+
+
+class PodProcess(ProcessHook):
+    """The memory and the CPU time of one server."""
+
+    def __init__(self, world: PodWorld, host: Host) -> None:
+        super().__init__()
+        self.world = world
+        self.host = host
+        self.gap_bytes = 0
+        self.now_us = 0
+
+    def clock_us(self) -> int:
+        is_slow = self.world.costs.random() < SLOW_STEP_SHARE
+        self.now_us += SLOW_STEP_US if is_slow else STEP_US
+        return self.now_us + self.world.now_ms * 1000
+
+    def unreclaimable_bytes(self) -> int:
+        node = self.host.node
+        return SETTLED_BYTES + self.gap_bytes + (0 if node is None else used_memory(node.state.keyspaces))
+
+    def release_memory_slice(self) -> bool:
+        self.gap_bytes = max(self.gap_bytes - RELEASED_BYTES, 0)
+        self.now_us += SLICE_US
+        return self.gap_bytes > 0
+
+
+class PodWorld(World):
+    """With `steps_clocks`, the system clocks are also set forward and back."""
+
+    def __init__(self, seed: int, steps_clocks: bool = False) -> None:
+        super().__init__(seed)
+        self.costs = Random(f"costs {seed}")
+        self.steps_clocks = steps_clocks
+        self._nodes: list[Node] = []
+        self._backed_up: dict[End, Link] = {}
+        for row in all_rows():  # The call counts are global, and decide when the dispatcher reads the clock.
+            row.reset_statistics()
+
+    def waits(self) -> Counter[str]:
+        """Count each reason once for which any client has waited."""
+        times = [node.state.holds.times for node in self._nodes]
+        return Counter(one.name for one in REASONS if any(own[one.index].total_ms(0) for own in times))
+
+    def default_directives(self) -> dict[str, str]:
+        return pod_directives()
+
+    def create_node(self, host: Host, config: Config, random: Random) -> Node:
+        process = PodProcess(self, host)
+        node = Node(config, random, self.now_ms, process.clock_us)
+        node.state.process = process
+        self._nodes.append(node)
+        self._plan_gaps(host, node, process)
+        if self.steps_clocks:
+            self._step_clock(host, node)
+        return node
+
+    def _plan_gaps(self, host: Host, node: Node, process: PodProcess) -> None:
+        def open_gaps() -> None:
+            if host.node is node:
+                levels = Levels(LIMIT_BYTES)
+                level = self.costs.choice([levels.reclaim, levels.writes, levels.writes])
+                process.gap_bytes = level + levels.step - SETTLED_BYTES
+                node.state.memory.unmeasured_bytes_left = -1  # as after the writes that leave such gaps
+                self._plan_gaps(host, node, process)
+
+        self.after(self.costs.randrange(2 * GAPS_EVERY_MS), open_gaps)
+
+    def _step_clock(self, host: Host, node: Node) -> None:
+        if host.node is node or node.state.start_ms == self.now_ms:
+            node.clock_stepped(self.costs.randint(-CLOCK_STEP_MS_MAX, CLOCK_STEP_MS_MAX))
+            self.after(self.costs.randint(1, 2 * CLOCK_STEP_EVERY_MS), partial(self._step_clock, host, node))
+
+    def _send(self, near: End, data: bytes) -> None:
+        super()._send(near, data)
+        link = near.link
+        if (
+            isinstance(link, Session)
+            and link.is_replica
+            and near not in self._backed_up
+            and self._is_stalled(near)
+        ):
+            link.unsent_bytes = WINDOW_BYTES
+            self._backed_up[near] = link
+            # A simulated disk copies its whole AOF for each append.
+            if near.host is not None and not link.state.log.is_on and self.costs.random() < BURST_SHARE:
+                self.after(0, partial(self._write_burst, near.host))
+
+    def _write_burst(self, host: Host) -> None:
+        """Send writes that leave the dataset unchanged."""
+        cluster = None if host.node is None else host.node.state.cluster
+        if not isinstance(cluster, Cluster):
+            return
+        key = next((one for one in BURST_KEYS if cluster.topology.myself.slots >> key_slot(one) & 1), None)
+        if key is not None and (client := self.connect(host.address)) is not None:
+            commands = [[b"MULTI"], [b"SET", key, bytes(MIB)], [b"DEL", key], [b"EXEC"]]
+            request = b"".join(map(encode_command, commands))
+            for number in range(BURST_WRITES):
+                self.after(number, partial(self.send, client, request))
+
+    def thaw(self, address: str) -> None:
+        super().thaw(address)
+        self._drain_links()
+
+    def heal(self) -> None:
+        super().heal()
+        self._drain_links()
+
+    def _is_stalled(self, near: End) -> bool:
+        peer = near.other.host
+        return peer is not None and (peer.is_frozen or self._pair(near, near.other) in self.cuts)
+
+    def _drain_links(self) -> None:
+        for near in [one for one in self._backed_up if one.is_closed or not self._is_stalled(one)]:
+            self._backed_up.pop(near).unsent_bytes = 0
