@@ -89,6 +89,7 @@ nav:
       - concepts/memory.md
       - concepts/memory-limit.md
       - concepts/connection-memory.md
+      - concepts/waiting.md
       - concepts/overload.md
       - concepts/transactions.md
       - concepts/pubsub.md

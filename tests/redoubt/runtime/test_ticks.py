@@ -7,6 +7,8 @@ from random import Random
 
 import pytest
 import uvloop
+from hypothesis import given
+from hypothesis import strategies as st
 
 from redoubt.clients import pauses
 from redoubt.config.config import Config
@@ -122,3 +124,15 @@ def test_monotonic_time_includes_a_suspension() -> None:
     times.wall_ms += 60_000
     times.asleep_ms += 60_000
     assert (clock.now_ms(), clock.offset_ms) == (times.wall_ms, 0)
+
+
+@given(st.lists(st.tuples(st.integers(-(10**7), 10**7), st.integers(0, 10**5)), max_size=50))
+def test_monotonic_time_ignores_all_steps(steps: list[tuple[int, int]]) -> None:
+    times = Times()
+    clock = times.clock()
+    now_ms = clock.now_ms()
+    for jump_ms, passed_ms in steps:
+        times.wall_ms += jump_ms
+        times.pass_by(passed_ms)
+        now_ms += passed_ms
+        assert clock.now_ms() == now_ms == times.wall_ms - clock.offset_ms

@@ -1,4 +1,4 @@
-"""Snapshots wait for a stalled disk without the event loop, and a failed or cancelled file replaces nothing."""
+"""A stalled disk does not stop the event loop, and a failed or cancelled file replaces nothing."""
 
 import socket
 import threading
