@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from random import Random
 
+from redoubt.command_table.declare import all_rows
 from redoubt.config.config import Config
 from redoubt.interfaces import (
     LISTEN_CLIENT,
@@ -55,6 +56,8 @@ class Harness:
         config = Config()
         for name, *values in split_directives(["--dir", "/data", "--save", "", *words]):
             config.assign([(name, values)], is_start=True)
+        for row in all_rows():  # The rows are global, so sampling would depend on the earlier tests.
+            row.first_calls_left = 0
         self.node = Node(config, Random(seed), self.now_ms)
         self.node.start(self.files.get(config.cluster_config_file, b""), self.now_ms)
         self.turn()

@@ -191,6 +191,8 @@ _CATEGORIES: Final = {
 ARGC_UNLIMITED: Final = 1 << 31
 # Durations of 2 ** 20 us (about a second) or more share the last histogram bucket.
 DURATION_BITS_MAX: Final = 20
+# This many calls of each command are timed before sampling begins, also after CONFIG RESETSTAT.
+FIRST_CALLS_TIMED: Final = 64
 WRONG_ARITY: Final = b"ERR wrong number of arguments for '%s' command"
 _QUOTED_BYTES_MAX: Final = 128  # Redis quotes at most this many bytes of client input in an error
 
@@ -221,6 +223,7 @@ class Row:
         self.gates = 0
         # Whether the work grows with the data. If so, `redoubt.dispatch.slow_commands` times every call.
         self.is_timed = False
+        self.first_calls_left = FIRST_CALLS_TIMED
         # Whether the handler may be stopped at any allocation. See `redoubt.dispatch.memory_guard`.
         self.is_stoppable = False
         self.arity = 0
@@ -258,6 +261,7 @@ class Row:
     def reset_statistics(self) -> None:
         """Reset the statistics for CONFIG RESETSTAT."""
         TOTAL_DURATION.usec -= self.usec
+        self.first_calls_left = FIRST_CALLS_TIMED
         self.calls = 0
         self.usec = 0
         self.rejected_calls = 0

@@ -3,7 +3,7 @@
 The dispatcher samples durations instead of reading the clock for every command. It reads the clock:
 
 - around each command whose work grows with the data or the arguments,
-- around the first 61 calls of each command, so that a rarely used command has a latency too,
+- around the first calls of each command, so that a rarely used command has a latency too,
 - around one in 61 other commands, whose duration is extrapolated to the untimed commands,
 - at both ends of a pipeline batch, a transaction and a script.
 
@@ -148,7 +148,7 @@ class CommandDispatcher(Dispatcher):
         ctx.row = row
         row.calls += 1
         self.until_sample -= 1
-        if row.is_timed or self.until_sample <= 0 or len(argv) > WORDS_TIMED or row.calls <= SAMPLE_EVERY:
+        if row.is_timed or self.until_sample <= 0 or len(argv) > WORDS_TIMED or row.first_calls_left:
             return self.sample(ctx, row, argv)
         return self.run(ctx, row, argv)
 
@@ -260,9 +260,11 @@ class CommandDispatcher(Dispatcher):
         if self.unit_depth or self.is_serving:
             return
         self.is_serving = True
-        self.refresh_time()
-        key_waits.serve(self.state, self.ready_keys)
-        self.is_serving = False
+        try:
+            self.refresh_time()
+            key_waits.serve(self.state, self.ready_keys)
+        finally:
+            self.is_serving = False
 
     def serve_waiter(self, ctx: Session, waiter: Waiter, key: bytes) -> Reply:
         """Retry a blocked command and propagate its changes.
@@ -309,7 +311,8 @@ class CommandDispatcher(Dispatcher):
 
     def sample(self, ctx: Session, row: Row, argv: list[bytes]) -> Reply:
         """Run and time a command, and report it to the monitors, the meter and the slow log."""
-        is_always_timed = row.is_timed or len(argv) > WORDS_TIMED or row.calls <= SAMPLE_EVERY
+        is_always_timed = row.is_timed or len(argv) > WORDS_TIMED or row.first_calls_left > 0
+        row.first_calls_left = max(row.first_calls_left - 1, 0)
         offset = self.state.replication.offset
         start_us = self.clock_us()
         if start_us >= self.time.refresh_at_us:
@@ -324,7 +327,11 @@ class CommandDispatcher(Dispatcher):
         self.untimed_start_at = self.until_sample
         if self.is_monitored and row.flags & SKIP_MONITOR:
             monitors.feed(ctx, row, argv)  # a script appears before its commands
-        reply = self.run(ctx, row, argv)
+        was_serving, self.is_serving = self.is_serving, True  # Blocked commands complete after this one.
+        try:
+            reply = self.run(ctx, row, argv)
+        finally:
+            self.is_serving = was_serving
         if self.is_monitored and row.gates & MONITORED and ctx.wait.postponed is None:
             monitors.feed(ctx, row, argv)
         end_us = self.clock_us()
@@ -341,6 +348,8 @@ class CommandDispatcher(Dispatcher):
         self.untimed_start_at = self.until_sample
         if end_us >= self.time.refresh_at_us:
             self.refresh_session_time(ctx, end_us)
+        if self.ready_keys:
+            self.serve_ready()
         return reply
 
     def record_slow(self, ctx: Session, row: Row, argv: list[bytes], duration_us: int) -> None:
