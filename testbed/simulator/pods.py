@@ -40,18 +40,19 @@ MIB: Final = 1 << 20
 LIMIT_BYTES: Final = 256 * MIB
 SETTLED_BYTES: Final = 190 * MIB
 # A pass returns this much in one time slice.
-RELEASED_BYTES: Final = MIB
-GAPS_EVERY_MS: Final = 3_000
+RELEASED_BYTES: Final = 3 * MIB
+GAPS_EVERY_MS: Final = 10_000
+GAPS_REQUEST_SHARE: Final = 0.02
 CLOCK_STEP_EVERY_MS: Final = 10_000
 CLOCK_STEP_MS_MAX: Final = 3_600_000
-STEP_US: Final = 10
-SLOW_STEP_US: Final = 4_000
-SLOW_STEP_SHARE: Final = 0.02
+STEP_US: Final = 5
+SLOW_STEP_US: Final = 11_000
+SLOW_STEP_SHARE: Final = 0.005
 BURST_SHARE: Final = 0.25
 # Enough writes of 1 MiB to reach the throttle.
 BURST_WRITES: Final = 16
 BURST_KEYS: Final = [b"burst:%d" % number for number in range(32)]
-USER_LIMITS: Final = "default connections=1000,commands=2000,cpu=100m"
+USER_LIMITS: Final = "default connections=1000,commands=200,cpu=10m"
 
 
 @cache
@@ -112,21 +113,30 @@ class PodWorld(World):
         node = Node(config, random, self.now_ms, process.clock_us)
         node.state.process = process
         self._nodes.append(node)
-        self._plan_gaps(host, node, process)
+        self._plan_gaps(host, node)
         if self.steps_clocks:
             self._step_clock(host, node)
         return node
 
-    def _plan_gaps(self, host: Host, node: Node, process: PodProcess) -> None:
-        def open_gaps() -> None:
+    def _plan_gaps(self, host: Host, node: Node) -> None:
+        def repeat() -> None:
             if host.node is node:
-                levels = Levels(LIMIT_BYTES)
-                level = self.costs.choice([levels.reclaim, levels.writes, levels.writes])
-                process.gap_bytes = level + levels.step - SETTLED_BYTES
-                node.state.memory.unmeasured_bytes_left = -1  # as after the writes that leave such gaps
-                self._plan_gaps(host, node, process)
+                self._open_gaps(node)
+                self._plan_gaps(host, node)
 
-        self.after(self.costs.randrange(2 * GAPS_EVERY_MS), open_gaps)
+        self.after(self.costs.randrange(2 * GAPS_EVERY_MS), repeat)
+
+    def _open_gaps(self, node: Node) -> None:
+        process, levels = node.state.process, Levels(LIMIT_BYTES)
+        assert isinstance(process, PodProcess)
+        process.gap_bytes = self.costs.choice([levels.reclaim, levels.writes]) + levels.step - SETTLED_BYTES
+        node.state.memory.unmeasured_bytes_left = -1  # as after the writes that leave such gaps
+
+    def send(self, client: End, data: bytes) -> None:
+        host = client.other.host
+        if host is not None and host.node is not None and self.costs.random() < GAPS_REQUEST_SHARE:
+            self._open_gaps(host.node)
+        super().send(client, data)
 
     def _step_clock(self, host: Host, node: Node) -> None:
         if host.node is node or node.state.start_ms == self.now_ms:

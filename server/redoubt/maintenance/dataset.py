@@ -156,7 +156,7 @@ class Maintenance(MaintenanceHook):
         self.client_bytes = self.state.client_bytes
         begun_us = self.state.latency.begin()
         has_room = self.evictor.make_room(is_for_command)
-        self.state.latency.end(EVICTION_CYCLE, begun_us, self.state.now_ms)
+        self.state.latency.end(EVICTION_CYCLE, begun_us, self.state.unix_ms())
         self.record_excess(not has_room or self.evictor.is_behind, now_ms)
         if self.evictor.is_behind and is_for_command:
             self.state.wake(self._evicting)
