@@ -59,6 +59,7 @@ from redoubt.interfaces import (
 )
 from redoubt.maintenance.dataset import Maintenance
 from redoubt.maintenance.memory.governor import Governor
+from redoubt.maintenance.rest import Rest
 from redoubt.persist.aof.log import AppendLog
 from redoubt.persist.dump.file import DumpFile
 from redoubt.replication import commands as replication_commands  # noqa: F401
@@ -165,13 +166,15 @@ class Node(LifecycleHook):
             ("replication", state.replication.tick),
             ("clients", self.clients.tick),
             ("the memory limit", self._tick_governor),
-            ("the dataset", self.maintenance.tick),
+            ("the dataset", self._tick_dataset),
             ("search", self._tick_search),
             ("saves", self._tick_saves),
             ("the AOF", self.log.tick),
             ("statistics", self._tick_rates),
             ("the shutdown", self._tick_shutdown),
         ]
+        self._rest = Rest(state)
+        self._is_housekeeping = True  # in the current tick
         self.shutdown: Shutdown | None = None
 
     def start(self, nodes_conf: bytes, now_ms: int) -> None:
@@ -305,6 +308,7 @@ class Node(LifecycleHook):
             blocking.time_out(state, now_ms)
         else:
             self.ticked_ms = now_ms
+            self._is_housekeeping = self._rest.is_housekeeping_due(now_ms)
             for name, task in self._periodic:
                 try:
                     task(now_ms)
@@ -334,7 +338,14 @@ class Node(LifecycleHook):
         self.state.persistence.tick(now_ms)
 
     def _tick_governor(self, now_ms: int) -> None:
-        self.governor.tick()
+        if self._is_housekeeping:
+            self.governor.tick()
+
+    def _tick_dataset(self, now_ms: int) -> None:
+        if self._is_housekeeping:
+            self.maintenance.tick(now_ms)
+        else:
+            self.maintenance.rest()
 
     def _tick_search(self, now_ms: int) -> None:
         state, builder = self.state, self.state.graph_builder
@@ -351,6 +362,8 @@ class Node(LifecycleHook):
     def _tick_rates(self, now_ms: int) -> None:
         state = self.state
         statistics = state.statistics
+        if not self._is_housekeeping:
+            return
         state.rates.tick(
             now_ms,
             statistics.commands_processed,

@@ -187,6 +187,20 @@ def _clients() -> list[Json]:
                 f"sum({rate('redis_rejected_connections_total', OWN)})": "rejected",
             },
         ),
+        graph(
+            "Waiting clients",
+            "The average number of clients that wait, by reason. The reason keys is normal for workers in "
+            "BLPOP. The reasons memory and replica_lag mean that the server delays writes.",
+            {f"sum by (reason) ({rate('redoubt_client_wait_seconds_total', OWN)})": "{{reason}}"},
+            is_stacked=True,
+        ),
+        graph(
+            "Background work",
+            "The share of the event loop's time for expiry, saves, full syncs and other background work.",
+            {f"sum by (work) ({rate('redoubt_background_seconds_total', OWN)})": "{{work}}"},
+            unit="percentunit",
+            is_stacked=True,
+        ),
     ]
 
 

@@ -78,6 +78,7 @@ class Maintenance(MaintenanceHook):
         self.estimate = CacheEstimate(state, self.evictor, self.hit_ratio_curve)
         # Client memory at the last call of `make_room`.
         self.client_bytes = 0
+        self._has_ttls = False  # at the last tick
         self._expiring_count_min = 0  # since expiry fell behind
         self._skips_checks = False
         self._unchecked_writes = 0
@@ -171,9 +172,11 @@ class Maintenance(MaintenanceHook):
             self.exceeded_since_ms = 0
 
     def tick(self, now_ms: int) -> None:
+        self._has_ttls = False
         for keyspace in self.state.keyspaces:
             keyspace.clock_ms = self.state.unix_ms()
             if keyspace.key_count:
+                self._has_ttls |= keyspace.expiring_count > 0 or len(keyspace.field_deadlines) > 0
                 before = keyspace.table_bytes()
                 keyspace.measure()
                 self.evictor.note_measured(keyspace.table_bytes() - before)
@@ -183,6 +186,11 @@ class Maintenance(MaintenanceHook):
         self.estimate.tick(now_ms)
         for job in (self._absorbing, self._freeing, self._expiring, self._evicting):
             self.state.wake(job)
+
+    def rest(self) -> None:
+        """Replace `tick` on a quiet server, where only keys can expire."""
+        if self._has_ttls:
+            self.state.wake(self._expiring)
 
     def absorb(self) -> Backlog:
         """Settle the keys of imported slots."""

@@ -3,6 +3,7 @@
 import pytest
 
 from redoubt.data.time_slice import SLICE_US
+from redoubt.hooks.process import ProcessHook
 from redoubt.state.scheduler import PAUSE_MS, ROUND_US_MAX, Backlog, Scheduler
 from redoubt.statistics.counters import Statistics
 from redoubt.statistics.faults import Faults
@@ -83,3 +84,19 @@ def test_expiry_keeps_up_with_writers_that_outrun_one_slice():
         client.pipeline(*[f"SET {turn}:{number} v PX 1" for number in range(900)])
         harness.advance(1)
     assert client.ask("DBSIZE") < 6 * 900
+
+
+def test_a_quiet_server_measures_once_a_second_and_still_expires_keys_on_time():
+    measurements = []
+
+    class Process(ProcessHook):
+        def container_limit_bytes(self):
+            measurements.append(harness.now_ms)
+            return 0
+
+    harness = Harness()
+    harness.connect().ask("SET", "k", "v", "PX", 8_250)
+    harness.advance(6_000)
+    harness.node.state.process = Process()
+    harness.advance(2_300)
+    assert (len(measurements), harness.node.state.statistics.expired_keys) == (2, 1)
