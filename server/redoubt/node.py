@@ -164,7 +164,7 @@ class Node(LifecycleHook):
             ("the cluster", self._tick_cluster),
             ("sites", self._tick_sites),
             ("replication", state.replication.tick),
-            ("clients", self.clients.tick),
+            ("clients", self._tick_clients),
             ("the memory limit", self._tick_governor),
             ("the dataset", self._tick_dataset),
             ("search", self._tick_search),
@@ -333,6 +333,9 @@ class Node(LifecycleHook):
     def _tick_sites(self, now_ms: int) -> None:
         if self.state.sites.is_active:
             self.state.sites.tick(now_ms)
+
+    def _tick_clients(self, now_ms: int) -> None:
+        self.clients.tick(now_ms, is_resting=not self._is_housekeeping)
 
     def _tick_saves(self, now_ms: int) -> None:
         self.state.persistence.tick(now_ms)

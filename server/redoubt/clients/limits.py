@@ -52,7 +52,7 @@ class ClientLimits:
         if is_denied and not session.closes_after_flush:
             self.reserve.refuse(session, PROTECTED)
 
-    def tick(self, now_ms: int) -> None:
+    def tick(self, now_ms: int, is_resting: bool = False) -> None:
         """Visit the next clients of the current round, in proportion to the time since the last tick."""
         elapsed_ms = min(now_ms - self.ticked_ms, TICK_SHARE_MS_MAX)
         self.ticked_ms = now_ms
@@ -60,6 +60,8 @@ class ClientLimits:
         self.reserve.tick(now_ms)
         if self.state.holds.active:
             holds.tick(self.state)
+        if is_resting and not self.state.config.timeout:
+            return  # Without traffic, no buffer grows.
         if not self.round:
             self.round = list(self.state.sessions.values())
         visits = max(len(self.state.sessions) * elapsed_ms // ROUND_MS + 1, VISITS_MIN)

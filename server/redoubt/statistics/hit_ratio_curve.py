@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import Final
 
 # The sizes of the miniature caches, as multiples of the current limit.
-FACTORS: Final = (0.25, 0.5, 0.75, 1.0, 1.5, 2.0, 3.0, 4.0)
+FACTORS: Final[tuple[float, ...]] = (0.25, 0.5, 0.75, 1.0, 1.5, 2.0, 3.0, 4.0)
 CURRENT: Final = 3
 INTERVALS: Final = 10
 # The first estimate needs this many intervals, and enough sampled reads for a standard error of 1.5 points.
