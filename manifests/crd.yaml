@@ -2829,6 +2829,12 @@ spec:
                         completeUntil:
                           type: string
                           description: Every earlier write was replicated.
+                  newerStandby:
+                    type: string
+                    description: Reachable standby site that has more writes than this site.
+                  staleRequest:
+                    type: string
+                    description: Value of `spec.sites.primary` that is ignored as outdated.
                   lastPromotion:
                     type: object
                     description: Last `redoubt.dev/force-promotion`.
@@ -2942,6 +2948,36 @@ spec:
                       type: string
                       description: 'Current guarantee: Synchronous, Pending, Asynchronous, Degraded or
                         Blocked. Present only with `spec.durability.mode: Synchronous`.'
+                    copies:
+                      type: object
+                      description: Evidence that the operator needs to delete a copy.
+                      properties:
+                        stream:
+                          type: string
+                          description: The master's current replication stream.
+                        contained:
+                          type: array
+                          description: Volumes, or Pods without a volume, whose data that stream contains.
+                          items:
+                            type: string
+                        released:
+                          type: array
+                          description: Retired volumes that have no writes of their own.
+                          items:
+                            type: string
+                        unreplicated:
+                          type: object
+                          description: A recent write that a replica may lack.
+                          properties:
+                            position:
+                              type: string
+                              description: Replication stream and offset.
+                            holder:
+                              type: string
+                              description: Volume or Pod of the master.
+                            at:
+                              type: string
+                              description: Time of the observation.
                     dataLost:
                       type: boolean
                       description: Whether all copies of the shard's data are lost. The operator then
@@ -2994,6 +3030,9 @@ spec:
                           resumedEmpty:
                             type: boolean
                             description: Whether the member restarted with missing data.
+                          discardedAt:
+                            type: string
+                            description: Time when the member last gave up writes in a full sync.
                           divergedCopy:
                             type: string
                             description: File that preserves a former master's data, including writes
@@ -3107,6 +3146,24 @@ spec:
                   retryAt:
                     type: string
                     description: Time of the next attempt.
+              keptCopies:
+                type: array
+                description: Volumes and files that may have writes which the cluster lacks.
+                items:
+                  type: object
+                  properties:
+                    shard:
+                      type: integer
+                      description: Index of the shard.
+                    claim:
+                      type: string
+                      description: Name of the PersistentVolumeClaim.
+                    pod:
+                      type: string
+                      description: Pod that has the file.
+                    file:
+                      type: string
+                      description: Diverged file in `/data`. Absent if the whole volume is kept.
               replacedVolumes:
                 type: array
                 description: Most recent automatic volume replacements.
@@ -6013,6 +6070,12 @@ spec:
                         completeUntil:
                           type: string
                           description: Every earlier write was replicated.
+                  newerStandby:
+                    type: string
+                    description: Reachable standby site that has more writes than this site.
+                  staleRequest:
+                    type: string
+                    description: Value of `spec.sites.primary` that is ignored as outdated.
                   lastPromotion:
                     type: object
                     description: Last `redoubt.dev/force-promotion`.
@@ -6126,6 +6189,36 @@ spec:
                       type: string
                       description: 'Current guarantee: Synchronous, Pending, Asynchronous, Degraded or
                         Blocked. Present only with `spec.durability.mode: Synchronous`.'
+                    copies:
+                      type: object
+                      description: Evidence that the operator needs to delete a copy.
+                      properties:
+                        stream:
+                          type: string
+                          description: The master's current replication stream.
+                        contained:
+                          type: array
+                          description: Volumes, or Pods without a volume, whose data that stream contains.
+                          items:
+                            type: string
+                        released:
+                          type: array
+                          description: Retired volumes that have no writes of their own.
+                          items:
+                            type: string
+                        unreplicated:
+                          type: object
+                          description: A recent write that a replica may lack.
+                          properties:
+                            position:
+                              type: string
+                              description: Replication stream and offset.
+                            holder:
+                              type: string
+                              description: Volume or Pod of the master.
+                            at:
+                              type: string
+                              description: Time of the observation.
                     dataLost:
                       type: boolean
                       description: Whether all copies of the shard's data are lost. The operator then
@@ -6178,6 +6271,9 @@ spec:
                           resumedEmpty:
                             type: boolean
                             description: Whether the member restarted with missing data.
+                          discardedAt:
+                            type: string
+                            description: Time when the member last gave up writes in a full sync.
                           divergedCopy:
                             type: string
                             description: File that preserves a former master's data, including writes
@@ -6291,6 +6387,24 @@ spec:
                   retryAt:
                     type: string
                     description: Time of the next attempt.
+              keptCopies:
+                type: array
+                description: Volumes and files that may have writes which the cluster lacks.
+                items:
+                  type: object
+                  properties:
+                    shard:
+                      type: integer
+                      description: Index of the shard.
+                    claim:
+                      type: string
+                      description: Name of the PersistentVolumeClaim.
+                    pod:
+                      type: string
+                      description: Pod that has the file.
+                    file:
+                      type: string
+                      description: Diverged file in `/data`. Absent if the whole volume is kept.
               replacedVolumes:
                 type: array
                 description: Most recent automatic volume replacements.

@@ -43,11 +43,12 @@ ALERTS: Final = {
     Trouble.MISSING_REPLICA: ("RedoubtReplicaMissing",),
 }
 BAD_IF_TRUE: Final = frozenset({"Stalled", "DataLost", "Evicting", "CertificateExpires"})
-NEUTRAL: Final = frozenset({"Reconciling", "Paused", "Hibernated"})
+NEUTRAL: Final = frozenset({"Reconciling", "Paused", "Hibernated", "CopiesKept"})
 """Conditions that say nothing about health. Every other condition must be true when all is well."""
 HOLD_S: Final = {
     "DataLost": math.inf,
     "RedoubtDataLost": math.inf,
+    "RedoubtCopiesKept": math.inf,
     "Evicting": 60.0,
     "MemoryHealthy": 60.0,
     "RedoubtEvicting": 60.0,

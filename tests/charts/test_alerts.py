@@ -162,6 +162,14 @@ CASES = {
     "writes fail": Case("RedoubtWritesRefused", {condition("Writable", "OutOfMemory"): "0x9"}, 2, True),
     "writes succeed": Case("RedoubtWritesRefused", {condition("Writable", "Accepting"): "1x9"}, 2, False),
     "no master answers": Case("RedoubtWritesRefused", {condition("Writable", "NoMaster"): "0x9"}, 2, False),
+    "a volume is kept": Case("RedoubtCopiesKept", {condition("CopiesKept", "Unresolved"): "1x70"}, 61, True),
+    "no copy is kept": Case("RedoubtCopiesKept", {condition("CopiesKept", "NoneKept"): "0x70"}, 61, False),
+    "a standby is too small": Case(
+        "RedoubtSiteSwitchoverWouldFail", {condition("SwitchoverReady", "TooLittleMemory"): "0x20"}, 16, True
+    ),
+    "a server has no checks": Case(
+        "RedoubtSiteSwitchoverWouldFail", {condition("SwitchoverReady", "NotSeen"): "0x20"}, 16, False
+    ),
     "nothing is stalled": Case("RedoubtStalled", {condition("Stalled", "NotBlocked"): "0x9"}, 6, False),
     "a replica stays away": Case("RedoubtReplicaMissing", {UNSYNCED: "0x9"}, 6, True),
     "a replica restarts": Case("RedoubtReplicaMissing", {UNSYNCED: "0x2 stale"}, 6, False),

@@ -121,6 +121,7 @@ def test_the_guide_sets_up_rehearses_recovers_and_fails_back(regions: Regions, e
     for site in (us, eu):
         site.wait_until(lambda site=site: read_all_inside(site) == expected, TIMEOUT_S, "equal data")
     assert "diverged-" in json.dumps(us.status("shards"))
+    assert (us.condition("DataLost"), len(us.status("keptCopies"))) == ("True", 1)
 
     copy = Deployment(us.platform, "copy", us.namespace)
     restore_archive(us, copy, store)

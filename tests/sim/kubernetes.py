@@ -111,7 +111,8 @@ class Kubernetes:
             placed.pod, deleting_since_s=self.world.now_ms / 1000, grace_period_s=grace_ms // 1000
         )
         host = self.world.hosts.get(placed.address)
-        if grace_ms == 0 or (host is not None and host.node is None):
+        has_never_run = placed.container.state is ContainerState.WAITING
+        if grace_ms == 0 or has_never_run or (host is not None and host.node is None):
             self._remove(placed)
             return
         if host is not None:

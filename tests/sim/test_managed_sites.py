@@ -139,9 +139,13 @@ def test_a_standby_keeps_its_data_when_the_primary_is_recreated_empty():
     pair, eu, us = linked(replicasPerShard=0)
     for name in list(eu.kubernetes.pods):
         eu.kubernetes.delete(name, 0)
-    pair.wait(lambda: "SiteDifferentData" in us.blockers() and eu.is_idle(), "us refuses the empty primary")
+    pair.wait(
+        lambda: "SiteDifferentData" in us.blockers() and "SiteStandbyHasData" in eu.blockers(),
+        "us refuses the empty primary",
+    )
     pair.run(3_000)
     assert (us.keys(), eu.keys(), us.condition("Stalled")[0]) == (ALL, 0, "True")
+    assert (eu.write("stray"), eu.condition("DataLost")) == (0, ("True", "LostAtThisSite"))
     us.annotate(ANNOTATION_RESYNC, "1")
     pair.wait_linked()
     assert (us.keys(), us.sites["lastResync"]["result"]) == (0, "Done")

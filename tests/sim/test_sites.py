@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from itertools import count
 
 import pytest
@@ -60,7 +61,12 @@ def test_random_schedules_lose_nothing(seed):
     ("owner", "name", "fault", "message"),
     [
         (Site, "accepts_writes", lambda self: True, "accept writes at once"),
-        (Transitions, "_is_site_drained", lambda self, now_ms: True, "accept writes at once|lacks"),
+        (
+            Transitions,
+            "_is_site_drained",
+            lambda self, now_ms: True,
+            "accept writes at once|lacks|has lost writes",
+        ),
     ],
 )
 def test_the_schedules_notice_a_broken_rule(monkeypatch, owner, name, fault, message):
@@ -385,3 +391,22 @@ def test_a_standby_does_not_take_its_own_stall_for_a_silent_primary(caplog):
     group.isolate(group.us)
     group.world.run(10_000)
     assert "has sent nothing" in caplog.text
+
+
+def test_a_standby_vouches_to_an_archiver_only_for_the_primarys_last_heartbeat():
+    group = filled(shards=1, replicas=0, appendonly="yes").join()
+    eu, us = group.sites
+    [master], mark = us.masters(), ("REPLCONF", "MARK", "now")
+    group.world.run(1_000)
+    group.isolate(us)
+    cut_ms = group.world.now_ms
+    eu.must(eu.master_of(0), "SET", KEY, "during the outage")
+    group.world.run(2_000)
+    assert cut_ms - 500 < us.client.ask(master, *mark)[3] <= cut_ms
+    group.world.run(5_000)
+    assert error_code(us.client.ask(master, *mark)) == b"MASTERDOWN"
+    group.world.heal()
+    group.wait_equal()
+    [log] = [data for data in us.host(master).disk.values() if b"during the outage" in data]
+    stamps = re.findall(rb"redoubt-time:\d+:\d+:(\d+)", log.partition(b"during the outage")[0])
+    assert max(map(int, stamps)) <= cut_ms

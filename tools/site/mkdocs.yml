@@ -59,6 +59,7 @@ nav:
       - Back up and restore:
           - how-to/backup.md
           - how-to/restore.md
+          - how-to/kept-copies.md
           - how-to/point-in-time-recovery.md
           - how-to/disaster-recovery.md
       - Operate:

@@ -77,7 +77,15 @@
     severity: critical
   annotations:
     summary: Cluster {{ $labels.namespace }}/{{ $labels.cluster }} lost data
-    description: A shard came back empty or from an older snapshot. The DataLost condition names the shard and the time. Restore the data, then acknowledge the loss.
+    description: A shard lacks writes that it had acknowledged. The DataLost condition names the shard and the time. Restore the data, then acknowledge the loss.
+- alert: RedoubtCopiesKept
+  expr: max by (namespace, cluster, reason) (redoubt_operator_condition{type="CopiesKept"}) > 0
+  for: 1h
+  labels:
+    severity: warning
+  annotations:
+    summary: Cluster {{ $labels.namespace }}/{{ $labels.cluster }} keeps a copy that may have lost writes ({{ $labels.reason }})
+    description: status.keptCopies of the RedoubtCluster names each volume and file. Recover what you need, then delete the copy.
 - alert: RedoubtWritesRefused
   expr: max by (namespace, cluster, reason) (redoubt_operator_condition{type="Writable", reason!="NoMaster"}) == 0
   for: 1m
@@ -147,6 +155,14 @@
   annotations:
     summary: The primary site of {{ $labels.namespace }}/{{ $labels.cluster }} differs from spec.sites.primary
     description: A switchover starts only when both sites have the same spec.sites.primary. The PrimarySiteApplied condition has the reason.
+- alert: RedoubtSiteSwitchoverWouldFail
+  expr: max by (namespace, cluster, reason) (redoubt_operator_condition{type="SwitchoverReady", reason!~"NotSeen|NotCaughtUp|SlotsMove"}) == 0
+  for: 15m
+  labels:
+    severity: warning
+  annotations:
+    summary: A site switchover of {{ $labels.namespace }}/{{ $labels.cluster }} would not succeed ({{ $labels.reason }})
+    description: The standby could not take over. The SwitchoverReady condition names the shard and the cause.
 - alert: RedoubtNoPrimarySite
   expr: >-
     max by (namespace, cluster) (redoubt_operator_site_role{role="Promoting"})

@@ -367,7 +367,8 @@ spec:
                 description: Name of the backup in the store.
               createdAt:
                 type: string
-                description: Time of the first shard's snapshot.
+                description: Time of the first shard's snapshot. At a standby site, of the primary's last
+                  heartbeat.
               spreadMilliseconds:
                 type: integer
                 description: Milliseconds between the first and the last shard's snapshot.

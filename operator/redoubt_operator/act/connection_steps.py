@@ -19,7 +19,7 @@ from redoubt_operator.model.custom_metadata import (
 from redoubt_operator.model.keyring import Keyring, digest_of, new_password
 from redoubt_operator.model.observation import ClusterMeta
 from redoubt_operator.observe import projection
-from redoubt_operator.observe.ownership import as_foreign, is_own
+from redoubt_operator.observe.ownership import as_foreign, is_own, is_own_user_secret
 from redoubt_operator.plan.manifests import objects
 
 
@@ -45,22 +45,25 @@ async def publish_user_secret(
 
     A Secret without a usable password gets a new password. Raises NameTaken or ApiError.
     """
-    if secret is not None and not is_own(secret, user):
+    if secret is not None and not is_own_user_secret(secret, user):
         raise NameTaken(as_foreign({"kind": "Secret", **secret}, user))
     name = names.user_secret_name(user.name)
     password = projection.password(secret or {}) or new_password()
     data = connection_data(endpoint, names.requested_username(user.namespace, user.name), password)
+    owners = [{**objects.owner_reference(user), "kind": names.USER_KIND}]
     if secret is None:
         metadata = {
             "name": name,
             "namespace": user.namespace,
             "labels": {names.LABEL_APP: "redoubt", names.LABEL_MANAGED_BY: names.FIELD_MANAGER},
-            "ownerReferences": [{**objects.owner_reference(user), "kind": names.USER_KIND}],
+            "ownerReferences": owners,
         }
         body = {"apiVersion": "v1", "kind": "Secret", "type": SECRET_TYPE, "metadata": metadata, "data": data}
         await kube.create_raw(SECRETS, with_metadata(body, custom))
     else:
-        changes = metadata_patch(live_metadata(secret["metadata"]), custom)
+        changes: Json = {**metadata_patch(live_metadata(secret["metadata"]), custom)}
+        if not is_own(secret, user):
+            changes["ownerReferences"] = owners
         if changes or not data.items() <= data_of(secret).items():
             fenced = {"resourceVersion": secret["metadata"]["resourceVersion"], **changes}
             await kube.merge_patch(SECRETS, user.namespace, name, {"metadata": fenced, "data": data})

@@ -247,6 +247,8 @@ def _add_cutover(added: argparse.ArgumentParser) -> None:
 def _add_promote(added: argparse.ArgumentParser) -> None:
     about = "promote without the primary site, and lose the writes that this site has not received"
     added.add_argument("--force", action="store_true", help=about)
+    about = "with --force: promote this site although another standby has more writes"
+    added.add_argument("--accept-stale", action="store_true", help=about)
     waiting = added.add_mutually_exclusive_group()
     about = f"fail if the site is not the primary after this time (default: {RESULT_TIMEOUT_S:g})"
     waiting.add_argument("--timeout", type=_seconds, default=RESULT_TIMEOUT_S, metavar="SECONDS", help=about)

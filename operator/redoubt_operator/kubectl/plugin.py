@@ -191,7 +191,7 @@ async def _operate(kube: Kube, namespace: str, options: argparse.Namespace, cons
         )
     elif options.verb == "promote":
         timeout_s = None if options.no_wait else options.timeout
-        wanted = Promotion(namespace, options.name, options.force, timeout_s)
+        wanted = Promotion(namespace, options.name, options.force, timeout_s, options.accept_stale)
         outcome = await promote(kube, wanted, _print_progress)
     elif options.verb == "restore":
         outcome = await _restore(kube, namespace, options)

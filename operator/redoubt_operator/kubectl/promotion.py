@@ -16,7 +16,7 @@ from redoubt_operator.kubectl.clusters import read_cluster
 from redoubt_operator.kubectl.operations import BAD_RESULTS, POLL_INTERVAL_S, Outcome, Refused
 from redoubt_operator.kubectl.promotion_losses import last_replicated_writes, possible_losses
 from redoubt_operator.kubectl.staleness import operator_warning
-from redoubt_operator.model.names import ANNOTATION_FORCE_PROMOTION
+from redoubt_operator.model.names import ACCEPT_STALE, ANNOTATION_FORCE_PROMOTION
 from redoubt_operator.plan.core.messages import sentences
 
 
@@ -28,6 +28,7 @@ class Promotion:
     name: str
     is_forced: bool
     timeout_s: float | None  # None means that the command does not wait.
+    accepts_stale: bool = False
 
 
 async def promote(kube: Kube, wanted: Promotion, on_progress: Callable[[str], None]) -> Outcome:
@@ -40,7 +41,8 @@ async def promote(kube: Kube, wanted: Promotion, on_progress: Callable[[str], No
     if warning := await operator_warning(kube):
         on_progress(warning)
     site, sites = spec["self"], status.get("sites") or {}
-    if sites.get("role") == "Primary":
+    is_held = any(one["reason"] == "SiteStandbyHasData" for one in status.get("blockers") or ())
+    if sites.get("role") == "Primary" and not (is_held and wanted.is_forced):
         return _already_primary(site, spec["primary"])
     if not sites.get("epoch"):
         raise Refused(
@@ -90,11 +92,15 @@ async def _switch_over(
 async def _force(
     kube: Kube, wanted: Promotion, site: str, before: Json, on_progress: Callable[[str], None]
 ) -> Outcome:
+    if (better := before["sites"].get("newerStandby")) and not wanted.accepts_stale:
+        raise Refused(
+            f"site {better} has writes that site {site} lacks. Promote site {better}, or add --{ACCEPT_STALE}"
+        )
     for line in possible_losses(before):
         on_progress(line)
     # The epoch ties the request to the state that the user has just seen. The operator refuses an
     # annotation that arrives before the field, so both go in one patch.
-    request = f"{before['sites']['epoch']} {time.time_ns()}"
+    request = f"{before['sites']['epoch']} {time.time_ns()}" + f" {ACCEPT_STALE}" * wanted.accepts_stale
     patch = _primary_patch(site) | {"metadata": {"annotations": {ANNOTATION_FORCE_PROMOTION: request}}}
     await kube.merge_patch(CLUSTERS, wanted.namespace, wanted.name, patch)
     on_progress(_edited(site))

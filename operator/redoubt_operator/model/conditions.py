@@ -25,6 +25,7 @@ class Ready(ConditionType):
     SCRIPT_BLOCKS_SERVER = Reason("ScriptBlocksServer", FALSE)
     AWAITING_PRIMARY_SITE = Reason("AwaitingPrimarySite", FALSE)
     SITE_RESYNCING = Reason("SiteResyncing", FALSE)
+    STANDBY_HAS_DATA = Reason("StandbyHasData", FALSE)
     SITE_PROMOTING = Reason("SitePromoting", FALSE)
     CLUSTER_DOWN_SEEN = Reason("ClusterDownSeen", FALSE)
     MEMBERS_MEETING = Reason("MembersMeeting", FALSE)
@@ -223,6 +224,7 @@ class PrimarySiteApplied(ConditionType):
     APPLIED = Reason("Applied", TRUE)
     SWITCHOVER_PENDING = Reason("SwitchoverPending", FALSE)
     PROMOTING = Reason("Promoting", FALSE)
+    STALE_REQUEST = Reason("StaleRequest", FALSE)
     SUPERSEDED = Reason("Superseded", FALSE)
 
 
@@ -239,6 +241,22 @@ class SitesLinked(ConditionType):
     SYNCING = Reason("Syncing", FALSE)
     LAGGING = Reason("Lagging", FALSE)
     UNSUPPORTED = Reason("Unsupported", FALSE)
+
+
+class SwitchoverReady(ConditionType):
+    """A switchover between sites would succeed now. The reasons are the codes of the servers' checks."""
+
+    is_exported = True
+
+    READY = Reason("Ready", TRUE)
+    NOT_CAUGHT_UP = Reason("NotCaughtUp", FALSE)
+    REPLICA_UNRESPONSIVE = Reason("ReplicaUnresponsive", FALSE)
+    TOO_LITTLE_MEMORY = Reason("TooLittleMemory", FALSE)
+    WRITES_REFUSED = Reason("WritesRefused", FALSE)
+    REVERSE_LINK_DOWN = Reason("ReverseLinkDown", FALSE)
+    SLOTS_MOVE = Reason("SlotsMove", FALSE)
+    BACKED_OUT = Reason("BackedOut", FALSE, ("Warning", "SiteSwitchoverBackedOut"))
+    NOT_SEEN = Reason("NotSeen", UNKNOWN)
 
 
 class SearchReady(ConditionType):
@@ -267,7 +285,21 @@ class DataLost(ConditionType):
     needs_pods = False
 
     NO_COPY_LEFT = Reason("NoCopyLeft", TRUE)
+    WRITES_DISCARDED = Reason("WritesDiscarded", TRUE)
+    LOST_AT_THIS_SITE = Reason("LostAtThisSite", TRUE)
     NO_LOSS = Reason("NoLoss", FALSE)
+
+
+class CopiesKept(ConditionType):
+    """A volume or a file may have writes that the cluster lacks. Absent until the first such copy."""
+
+    healthy = FALSE
+    is_exported = True
+    needs_pods = False
+
+    UNRESOLVED = Reason("Unresolved", TRUE)
+    LIMIT_REACHED = Reason("LimitReached", TRUE, ("Warning", "CopyLimitReached"))
+    NONE_KEPT = Reason("NoneKept", FALSE)
 
 
 class Hibernated(ConditionType):

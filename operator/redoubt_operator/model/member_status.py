@@ -58,7 +58,14 @@ class MemberStatus:
     imports: int = 0
     cluster_ok: bool = True  # cluster_state. If false, the server replies with CLUSTERDOWN.
     needs: str = ""
-    diverged: str = ""
+    diverged: str = ""  # The newest diverged file. An older server reports no other.
+    diverged_files: str = ""
+    diverged_full: bool = False  # There may be no room for another file.
+    discarded_ms: int = 0  # When this process last gave up writes in a full sync.
+    discarded_file: str = ""  # The file that has these writes.
+    history: str = ""  # Comma-separated `stream@offset`: where each replication stream of the data ends.
+    last_write: str = ""  # `stream@offset`
+    silent_replicas: int = 0  # Linked replicas that have stopped acknowledging.
     write_error: str = ""  # Why the last AOF write or snapshot failed.
     write_refusal: str = ""  # The error that a write would get. It begins with a code such as OOM.
     disk_refuses_writes: int = -1  # 1 if writes fail with MISCONF. -1 for an older server.
@@ -100,6 +107,27 @@ class MemberStatus:
     site_standbys: str = ""
     site_problem: str = ""
     site_problem_message: str = ""
+    site_switchover: str = ""  # Ready, or the code of an obstacle.
+    site_switchover_message: str = ""
+    site_newer_standbys: str = ""
+    site_older_standbys: str = ""
+
+    @property
+    def kept_files(self) -> tuple[str, ...]:
+        return tuple(filter(None, (self.diverged_files or self.diverged).split(",")))
+
+    def has_write(self, write: str) -> bool | None:
+        """Return whether the data has another member's `last_write`, or None if the history cannot tell.
+
+        This is the rule of the server's `History.judge`.
+        """
+        stream, _, offset = write.partition("@")
+        ends = [one.split("@") for one in self.history.split(",") if one]
+        if not ends or not offset.isdigit():
+            return None
+        if known := [int(end) for name, end in ends if name == stream]:
+            return int(offset) <= max(known)
+        return False if int(offset) > int(ends[0][1]) else None
 
     @property
     def is_serving(self) -> bool:

@@ -259,6 +259,7 @@ class ForeignObject:
     name: str
     owner: str  # For messages: "belongs to Deployment web".
     is_leaving: bool = False  # The object is about to be deleted.
+    is_orphan: bool = False  # The operator made the object for a cluster of this name, and it has no owner.
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,11 +1,12 @@
 """Decide whether an object belongs to a cluster, and describe the owner of a foreign object.
 
-An object belongs to a cluster if an owner reference has the RedoubtCluster's uid. Labels and names prove
-nothing, because any user can write them and two clusters can need the same name. For example, the headless
-Service of `foo` has the name of the client Service of `foo-members`. The operator never changes, adopts or
-deletes a foreign object, and reports it as a blocker.
+An object belongs to a cluster if an owner reference has the RedoubtCluster's uid. A name proves nothing,
+because two clusters can need the same name. For example, the headless Service of `foo` has the name of the
+client Service of `foo-members`. The operator never changes or deletes a foreign object, and reports it as a
+blocker. It adopts only an orphan, which has no owner, the expected name and all of the operator's labels.
 """
 
+from base64 import b64encode
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
@@ -30,6 +31,29 @@ def names_wanted(cluster: str, shards: int, services: Iterable[str] = ()) -> dic
 def is_own(manifest: Manifest, meta: ClusterMeta) -> bool:
     """Return whether an object belongs to this RedoubtCluster, and not to an earlier one of the same name."""
     return any(owner.get("uid") == meta.uid for owner in _owners(manifest))
+
+
+def is_orphan(manifest: Manifest, meta: ClusterMeta) -> bool:
+    """Return whether the operator made an object for a cluster of this name, and nothing owns it now."""
+    metadata = manifest["metadata"]
+    labels = metadata.get("labels") or {}
+    # A job Pod lacks the cluster label, which selects members.
+    key = {"redoubt": names.LABEL_CLUSTER, names.BACKUP_APP: names.LABEL_INSTANCE}.get(
+        labels.get(names.LABEL_APP, "")
+    )
+    is_generated = labels.get(names.LABEL_MANAGED_BY) == names.FIELD_MANAGER and labels.get(key) == meta.name
+    return is_generated and not any(_owners(manifest)) and "deletionTimestamp" not in metadata
+
+
+def is_own_user_secret(secret: Manifest, user: ClusterMeta) -> bool:
+    """Return whether a Secret belongs to a RedoubtUser, or did so before it lost its owner reference."""
+    labels = secret["metadata"].get("labels") or {}
+    username = b64encode(names.requested_username(user.namespace, user.name).encode()).decode()
+    is_generated = labels.get(names.LABEL_MANAGED_BY) == names.FIELD_MANAGER
+    is_left = (
+        is_generated and not any(_owners(secret)) and (secret.get("data") or {}).get("username") == username
+    )
+    return is_left or is_own(secret, user)
 
 
 def is_own_volume(manifest: Manifest, meta: ClusterMeta) -> bool:
@@ -57,6 +81,7 @@ def as_foreign(manifest: Manifest, meta: ClusterMeta) -> ForeignObject:
         name=manifest["metadata"]["name"],
         owner=f"belongs to an earlier {names.KIND} {meta.name}" if earlier else _describe_owner(manifest),
         is_leaving=earlier or "deletionTimestamp" in manifest["metadata"],
+        is_orphan=is_orphan(manifest, meta),
     )
 
 

@@ -9,6 +9,7 @@ Repairs come before planned changes, and a failing shard does not block other sh
 
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 from redoubt_operator.model.actions import Action, Plan
@@ -28,6 +29,9 @@ from redoubt_operator.plan.backup.volume_adoption import annotate_volumes
 from redoubt_operator.plan.config.config_map import reconcile_config_map
 from redoubt_operator.plan.config.live_config import Difference, reconcile_live_config
 from redoubt_operator.plan.config.user_limits import reconcile_user_limits
+from redoubt_operator.plan.copies.guard import guard
+from redoubt_operator.plan.copies.ledger import record_discarded_writes
+from redoubt_operator.plan.copies.report import report_deleted_volumes
 from redoubt_operator.plan.core.draft import WAITING_S, Draft
 from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.core.view_builder import build_view
@@ -118,6 +122,7 @@ def plan(
     view = with_maintenance_window(effective, view, draft, now_s)
     working = last_working_spec(user_spec, effective, view, origin.text)
     view = with_fallback(user_spec, effective, view, working, now_s)
+    draft.guard = partial(guard, effective, view, now_s)
     differences: tuple[Difference, ...] = ()
     is_paused = seen.meta.annotations.get(ANNOTATION_PAUSED) == "true"
     if not is_paused:
@@ -131,6 +136,7 @@ def plan(
         reconcile_certificate(effective, view, draft, now_s)
         differences = _run_rules(effective, view, draft, now_s)
         autoscale(user_spec, view, draft, now_s)
+    record_discarded_writes(view, draft)
     report_invalid_spec(origin, draft)
     status, events = build_status(spec, view, draft, differences, is_paused, now_s)
     if text := origin.text or seen.status.get(STATUS_FIELD):
@@ -229,6 +235,7 @@ def _repair_shard(
         assign_first_master(view, shard, draft)
     report_unjoined(view, shard, draft, now_s)
     report_busy_members(shard, draft)
+    report_deleted_volumes(shard, draft)
     label_roles(spec, shard, draft)
 
 

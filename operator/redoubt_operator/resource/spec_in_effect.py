@@ -8,7 +8,7 @@ field by field, and the CRD would need a second copy of the spec's schema.
 import json
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec, read_spec
@@ -35,7 +35,13 @@ def spec_in_effect(manifest: Mapping[str, Any]) -> tuple[ClusterSpec | InvalidSp
         return spec, SpecOrigin(json.dumps(raw, sort_keys=True, separators=(",", ":")))
     text = (manifest.get("status") or {}).get(STATUS_FIELD, "")
     last_valid = stored_spec(text)
-    return (spec, UNRECORDED) if last_valid is None else (last_valid, SpecOrigin(text, spec.messages))
+    if last_valid is None:
+        return spec, UNRECORDED
+    # A promotion is a repair, so it must not wait for the correction of an unrelated field.
+    sites, primary = last_valid.sites, (raw.get("sites") or {}).get("primary")
+    if sites is not None and primary in [one.name for one in sites.members]:
+        last_valid = replace(last_valid, sites=replace(sites, primary=str(primary)))
+    return last_valid, SpecOrigin(text, spec.messages)
 
 
 def stored_spec(text: str) -> ClusterSpec | None:

@@ -16,6 +16,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from redoubt_operator.act.adoption import adopt_orphans
 from redoubt_operator.act.execute import Executor, Failure
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
@@ -40,6 +41,7 @@ from redoubt_operator.observe.outages import Outages
 from redoubt_operator.observe.scrapes import Monitor, ScrapeTarget
 from redoubt_operator.plan.auth.users import refusal_key
 from redoubt_operator.plan.backup.archive import archive_lag
+from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.plan.scaling.hibernation import HIBERNATED, HIBERNATING
 from redoubt_operator.plan.status.shard_table import conditions_held, shards_served
@@ -181,6 +183,10 @@ class Reconciler:
             # A key written to another database just before the edit must block the topology change.
             await self._monitor.catch_up(key, must_be_new=projection.has_new_topology(manifest))
         observed = await self._observer.observe(manifest, spec, self._lease_transitions(), cluster.masters())
+        if adopted := await adopt_orphans(self._kube, observed.seen):
+            event = RecordEvent("Normal", "Adopted", f"Adopted the ownerless {named('object', adopted)}.")
+            await self._executor.run((event,), observed)
+            return REQUEUE_AFTER_ACTING_S
         now_s = time.time()
         cluster.outages.update(observed.seen, now_s)
         observed = replace(

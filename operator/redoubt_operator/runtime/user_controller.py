@@ -36,7 +36,7 @@ from redoubt_operator.model.user_requests import (
     UserRequests,
 )
 from redoubt_operator.observe import projection
-from redoubt_operator.observe.ownership import is_own
+from redoubt_operator.observe.ownership import is_own_user_secret
 from redoubt_operator.observe.secret_watch import PERIOD_S, READS_AT_ONCE_MAX, READS_PER_S_MAX
 from redoubt_operator.plan.status.requested_user_status import requested_user_status
 from redoubt_operator.resource.parsing import read_object
@@ -188,7 +188,7 @@ class UserController:
         try:
             secret = await self._kube.get(SECRETS, user.meta.namespace, name)
             # Even if the write fails, a removed or replaced password is revoked.
-            password = projection.password(secret) if secret and is_own(secret, user.meta) else ""
+            password = projection.password(secret) if secret and is_own_user_secret(secret, user.meta) else ""
             user.request = replace(user.request, digest=digest_of(password) if password else "")
             digest = await publish_user_secret(self._kube, user.meta, secret, endpoint, custom)
         except NameTaken as error:

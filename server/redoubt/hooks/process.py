@@ -45,8 +45,11 @@ class ProcessHook:
         return 0
 
     def disk_free_bytes(self) -> int:
-        """Return the space for new files in the data directory, which is 0 if it is not writable."""
-        return 0
+        """Return the space for new files in the data directory, which is 0 if it is not writable.
+
+        A simulated disk has no size, and returns -1.
+        """
+        return -1
 
     def unwritten_file_bytes(self) -> int:
         """Return the size of the `WriteFile` effects that wait for the disk."""

@@ -52,7 +52,7 @@ class ReplicationHook:
         self.is_feeding = False
         # This server has accepted writes since its dataset last matched another server's.
         self.has_own_writes = True
-        # The file with a former master's writes that the promoted replica lacks, or "".
+        # The newest diverged file, or "".
         self.diverged = ""
         # The final save has begun, so a restart would lose any later part of the stream.
         self.is_exiting = False
@@ -184,6 +184,14 @@ class ReplicationHook:
     def replica_count(self) -> int:
         """Return the number of online replicas."""
         return 0
+
+    def history_text(self) -> str:
+        """Return the streams that have produced this dataset. See `redoubt.replication.history`."""
+        return ""
+
+    def copy_status(self) -> list[tuple[str, str | int]]:
+        """Return the fields of REDOUBT STATUS about writes that may exist only on this node."""
+        return []
 
     def successor_count(self) -> int:
         """Return the number of online replicas that could take over, which excludes observers."""

@@ -63,6 +63,8 @@ class Applier:
         # Received bytes that do not yet form a complete command or transaction.
         self.unapplied_bytes = 0
         self._applied_bytes = 0
+        # Where the last write ends in the bytes that `run` has returned, or 0 if they have no write.
+        self.written_bytes = 0
         session.parser.recording = Recording()
         self._transaction: OpenTransaction | None = None
         self._databases = Databases(len(self.state.keyspaces), database)
@@ -89,6 +91,7 @@ class Applier:
         parser = session.parser
         whole_bytes = self._applied_bytes
         applied: list[bytes] = []
+        start, commands, self.written_bytes = whole_bytes, session.commands_processed, 0
         try:
             argv = self.held or parser.next()
             self.held = None
@@ -102,7 +105,7 @@ class Applier:
                 missing = NONE_MISSING if argv[0] in SPECIAL else self._databases.missing(argv)
                 if is_popularity(argv) and self._transaction is None:
                     applied += self._take(whole_bytes)
-                    self.skip()
+                    start += self.skip()  # These bytes have no offset.
                     apply_popularity(self.state, argv)
                 elif missing == NONE_MISSING:
                     self._run(argv)
@@ -113,9 +116,14 @@ class Applier:
                     break
                 if self._transaction is None:
                     whole_bytes = parser.consumed_bytes()
+                    if session.commands_processed != commands:
+                        commands = session.commands_processed
+                        self.written_bytes = whole_bytes - start
                 argv = parser.next()
         except ProtocolError as error:
             self.failure = f"the replication stream is invalid: {error.text.decode('latin-1')!a}"
+        if self.written_bytes and not self.is_foreign:
+            self.replica.stream.written_offset = self.replica.replication.offset + self.written_bytes
         return applied + self._take(whole_bytes) if applied else self._take(whole_bytes)
 
     def can_run_without_room(self) -> bool:

@@ -40,6 +40,7 @@ from redoubt.persist.codec.formats import (
 from redoubt.persist.replay.errors import out_of_sync_error
 from redoubt.persist.snapshot.forkless import has_field_ttls
 from redoubt.replication.coordinator import Replication
+from redoubt.replication.history import HISTORY_CAPABILITY
 from redoubt.replication.master import WaitForAof
 from redoubt.replication.master_link import SENT_PING, SENT_PSYNC, SENT_REPLCONF, STREAMING, MasterLink
 from redoubt.replication.peer import ONLINE, Peer
@@ -63,6 +64,7 @@ WAITAOF_ON_REPLICA: Final = (
     b"local and are not propagated."
 )
 AOF_DISABLED: Final = b"ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled."
+NO_HEARTBEAT: Final = b"MASTERDOWN This standby has no link to the primary site, so its data is not current"
 NOT_CONFIRMED: Final = b"TRYAGAIN This server is not a confirmed master"
 NO_ARRAYS: Final = (
     b"ERR The dataset has arrays, which this replica may be unable to load. Upgrade the replica, or delete "
@@ -359,15 +361,18 @@ def _mark(replication: Replication) -> Reply:
     """Answer an archiver with the replication id, the offset, the time of the last write and the time now.
 
     The reply promises that no write acknowledged so far lies beyond the offset, which only a master that is
-    sure of its role can promise.
+    sure of its role can promise. A standby master gives the time of the primary site's last heartbeat.
     """
     state = replication.state
     is_unsure = state.cluster is not None and not state.cluster.is_confirmed_master()
     if replication.is_replica or is_unsure or state.gates & GATE_LOADING:
         raise CommandError(NOT_CONFIRMED)
+    complete_ms = replication.stream.complete_ms()
+    if not complete_ms:
+        raise CommandError(NO_HEARTBEAT)
     replication.want_timestamps()
     last_write_ms = replication.stream.timestamps.last_write_ms
-    return [replication.replid.encode(), replication.offset, state.unix_of(last_write_ms), state.unix_ms()]
+    return [replication.replid.encode(), replication.offset, state.unix_of(last_write_ms), complete_ms]
 
 
 def _set_option(ctx: Session, replication: Replication, option: bytes, value: bytes) -> None:
@@ -391,6 +396,7 @@ def _set_option(ctx: Session, replication: Replication, option: bytes, value: by
         peer.is_redis_8 = peer.is_redis_8 or value.lower() == b"rdb-channel-repl"
         peer.is_redoubt = peer.is_redoubt or value.lower() == b"redoubt"
         peer.reads_newest_format = peer.reads_newest_format or value.lower() == CAPABILITY
+        peer.reads_history = peer.reads_history or value.lower() == HISTORY_CAPABILITY
         peer.reads_both_forms = peer.reads_both_forms or value.lower() == BOTH_FORMS_CAPABILITY
         if value.lower() == POPULARITY_CAPABILITY:
             peer.popularity = PopularityWalk(ctx.state)

@@ -13,16 +13,16 @@ documentation (PSYNC2).
 from __future__ import annotations
 
 import logging
+from typing import Final
 
 from redoubt.clients import key_waits
 from redoubt.command_table.gates import GATES_FROZEN
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.hooks.replication import ChangeListener, ReplicationHook
-from redoubt.interfaces import FindFiles, Link
+from redoubt.interfaces import Link
 from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD
 from redoubt.persist.replay.markers import SITE_FIELD, TIMESTAMPS_FIELD, UPSTREAM_FIELD
 from redoubt.persist.replay.origin import origin_in
-from redoubt.replication.diverged import PREFIX, DivergedFileScan
 from redoubt.replication.failover import Failover
 from redoubt.replication.gates import GATE_DIRECTIVES, refresh_gates
 from redoubt.replication.master import Master
@@ -38,6 +38,9 @@ from redoubt.state.scheduler import Backlog
 from redoubt.state.server import ServerState, Session
 
 log = logging.getLogger("redoubt")
+
+# Replicas acknowledge every second.
+REPLICA_SILENT_MS: Final = 3_000
 
 
 class Replication(ReplicationHook):
@@ -88,6 +91,21 @@ class Replication(ReplicationHook):
 
     def dump_fields(self, is_for_log: bool = False) -> list[tuple[bytes, bytes]]:
         return self.stream.dump_fields(is_for_log)
+
+    def history_text(self) -> str:
+        return self.stream.history().text()
+
+    def copy_status(self) -> list[tuple[str, str | int]]:
+        files = self.replica.diverged_files
+        return [
+            ("diverged-files", ",".join(files.names)),
+            ("diverged-full", int(files.is_full())),
+            ("discarded-ms", files.discarded_ms),
+            ("discarded-file", files.discarded_file),
+            ("history", self.history_text()),
+            ("last-write", self.stream.last_write().text()),
+            ("silent-replicas", self.master.silent_replicas(self.state.now_ms - REPLICA_SILENT_MS)),
+        ]
 
     def want_timestamps(self) -> None:
         """Turn timestamps on for an archiver. The first timestamp passes the setting on to the replicas."""
@@ -313,7 +331,7 @@ class Replication(ReplicationHook):
     def start(self, now_ms: int) -> None:
         """Apply `replicaof`, and in cluster mode scan for diverged datasets."""
         if self.state.config.cluster_enabled:
-            self.state.effects.append(FindFiles(DivergedFileScan(self.state), self.state.config.dir, PREFIX))
+            self.replica.diverged_files.scan()
         host, port = self.state.config.replicaof
         if host:
             self.become_replica(host, port, now_ms)
@@ -338,6 +356,7 @@ class Replication(ReplicationHook):
             return
         self.replid = replid
         self.offset = offset
+        self.stream.take_history(fields)
         if self.quorum is not None:
             self.quorum.dataset_loaded(replid, offset)
         self.stream.is_new = False
@@ -351,6 +370,7 @@ class Replication(ReplicationHook):
             self.link.tick(now_ms)
         if self._is_resyncing():
             self.state.wake(self._resync_job)
+        self.replica.diverged_files.tick(now_ms)
         self.master.tick(now_ms)
         self.failover.tick(now_ms)
         if self.synchronous.is_on:
@@ -396,6 +416,7 @@ class Replication(ReplicationHook):
         if self.stream.is_replid_known:
             return
         if self.replid2 != NO_REPLID and self.offset2 == self.offset + 1:
+            self.stream.ancestors = self.stream.ancestors.ancestors()
             self.replid = self.replid2
             self.replid2 = NO_REPLID
             self.offset2 = -1

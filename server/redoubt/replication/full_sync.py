@@ -67,6 +67,8 @@ class FullSync(SyncProgress):
             peer.is_in_full_sync = True
             if not peer.uses_sync:
                 tail = f" {replid2}" if peer.is_redoubt else ""
+                if peer.is_redoubt and peer.reads_history:
+                    tail += f" {state.replication.history_text()}"
                 peer.send(f"+FULLRESYNC {replid} {offset}{tail}\r\n".encode())
             if self.is_marked:
                 peer.send(b"$EOF:" + self.mark + b"\r\n")

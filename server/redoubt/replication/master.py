@@ -144,13 +144,18 @@ class Master:
             missed_bytes, limit.soft_bytes
         )
 
+    def silent_replicas(self, since_ms: int) -> int:
+        """Count the online replicas that have acknowledged nothing since a time."""
+        return len([peer for peer in self.peers if peer.is_counted() and peer.ack_ms < since_ms])
+
     def partial_resync(self, session: Session, offset: int) -> None:
         """Send a replica the backlog from `offset` on, and put the replica online."""
         peer = self._enlist(session)
         peer.state = ONLINE
         peer.ack_ms = self.state.now_ms
         replication = self.replication
-        peer.send(b"+CONTINUE " + replication.replid.encode() + b"\r\n")
+        tail = f" {replication.history_text()}" if peer.reads_history else ""
+        peer.send(f"+CONTINUE {replication.replid}{tail}\r\n".encode())
         assert self.stream.backlog is not None
         peer.queue_bytes = self.stream.backlog.offset + 1 - offset
         self._send_queued(peer, CATCH_UP_BYTES)

@@ -28,6 +28,7 @@ from redoubt.persist.codec.formats import BOTH_FORMS_CAPABILITY, CAPABILITY, VAL
 from redoubt.persist.replay.origin import origin_after_handshake
 from redoubt.replication.applier import Applier
 from redoubt.replication.diverged import DivergedSave
+from redoubt.replication.history import HISTORY_CAPABILITY, History, parse_history
 from redoubt.replication.out_of_sync import ResyncBackoff, lose_sync
 from redoubt.replication.popularity import POPULARITY_CAPABILITY
 from redoubt.replication.replica_capacity import capacity_words
@@ -300,14 +301,10 @@ class MasterLink(LinkOwner):
             self._request(b"REPLCONF", b"ip-address", ip.encode())
             self._unanswered.append("REPLCONF ip-address")
         # Redis ignores the capabilities that it does not know.
-        capabilities = (
-            b"eof",
-            b"psync2",
-            b"redoubt",
-            CAPABILITY,
-            BOTH_FORMS_CAPABILITY,
-            POPULARITY_CAPABILITY,
-        )
+        capabilities = [b"eof", b"psync2", b"redoubt", CAPABILITY, BOTH_FORMS_CAPABILITY]
+        capabilities.append(POPULARITY_CAPABILITY)
+        if config.cluster_enabled:
+            capabilities.append(HISTORY_CAPABILITY)
         self._request(b"REPLCONF", *[word for one in capabilities for word in (b"capa", one)])
         self._unanswered.append("REPLCONF capa")
         self._request(b"REPLCONF", b"version", VALKEY_RELEASE_READ)
@@ -336,28 +333,31 @@ class MasterLink(LinkOwner):
                 failover.abort(now_ms)
                 return
             failover.end()
+        history = parse_history(words[-1])
         if words[0] == "+CONTINUE" and not self.replication.out_of_sync:
-            self._continue(words[1] if len(words) > 1 else self.replication.replid)
+            self._continue(words[1] if len(words) > 1 else self.replication.replid, history)
         elif words[0] == "+FULLRESYNC" and len(words) > 2 and len(words[1]) == 40 and words[2].isdigit():
-            self._begin_full_sync(words[1], int(words[2]), words[3] if len(words) > 3 else "", now_ms)
+            self._begin_full_sync(words[1], int(words[2]), words[3] if len(words) > 3 else "", history)
         else:
             self._fail(f"the master answered PSYNC with {line!r}")
 
-    def _continue(self, replid: str) -> None:
+    def _continue(self, replid: str, history: History) -> None:
         log.info("Successful partial resynchronization with master %s.", self.name())
         self.replication.origin = origin_after_handshake(self._version_reply, self.replication.origin)
-        self.replica.continue_as(replid)
+        self.replica.continue_as(replid, history)
         self._start_streaming()
 
-    def _begin_full_sync(self, replid: str, offset: int, replid2: str, now_ms: int) -> None:
+    def _begin_full_sync(self, replid: str, offset: int, replid2: str, history: History) -> None:
         cluster = self.state.cluster
         if cluster is not None and not cluster.may_full_sync(replid, replid2, offset):
             self._pause_ms = RETRY_MS_MAX
             self._fail(f"refusing a full sync (replid {replid}): the master may have lost its data")
             return
-        if self.replica.must_preserve(offset):
-            self._preserve()
-            return
+        if self.replica.must_preserve(offset, history):
+            if self.state.config.diverged_size_max:
+                self._preserve()
+                return
+            self.replica.preserved("")
         log.info("Full resync from master %s: %s:%d", self.name(), replid, offset)
         self.stage = RECEIVING
         self.receiver = SyncReceiver(self.state, f"full sync from {self.name()}", replid, offset)
@@ -367,8 +367,7 @@ class MasterLink(LinkOwner):
         """Save the diverged dataset. The link reconnects for the full sync afterwards."""
         self._drop_link()
         self.stage = PRESERVING
-        epoch = self.replication.data_epoch
-        self.replica.diverged_save = DivergedSave(self.state, epoch, self._preserved)
+        self.replica.diverged_save = DivergedSave(self.replica.diverged_files, self._preserved)
 
     def _preserved(self, name: str, now_ms: int) -> None:
         self.replica.preserved(name)

@@ -89,6 +89,7 @@ class Peer:
         self.can_psync2 = False  # Every server announces this capability, but redis-cli does not.
         self.is_redis_8 = False  # Redis 8.0 added the capability rdb-channel-repl.
         self.is_redoubt = False
+        self.reads_history = False
         self.reads_newest_format = False
         self.reads_both_forms = False  # of a listpack's back length
         self.popularity: PopularityWalk | None = None

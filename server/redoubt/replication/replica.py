@@ -7,13 +7,13 @@ replicas consistent with the dataset.
 
 from __future__ import annotations
 
-from redoubt.interfaces import RemoveFile
 from redoubt.persist.replay.markers import TIMESTAMPS_FIELD
 from redoubt.persist.replay.origin import origin_in
 from redoubt.replication.backlog import Backlog
 from redoubt.replication.discard import Discard
-from redoubt.replication.diverged import DivergedSave
+from redoubt.replication.diverged import DivergedFiles, DivergedSave
 from redoubt.replication.gates import refresh_gates
+from redoubt.replication.history import History, Verdict
 from redoubt.replication.master import Master
 from redoubt.replication.older_replicas import OlderReplicas
 from redoubt.replication.stream import NO_REPLID
@@ -30,6 +30,10 @@ class Replica:
         self.stream = master.stream
         self.replication = master.replication
         self.diverged_save: DivergedSave | None = None
+        self.diverged_files = DivergedFiles(self.state)
+        # Whether the offered snapshot has the last write, and the last write that a file has or cannot get.
+        self._verdict = Verdict.UNKNOWN
+        self._preserved_write = ""
         self.discard = Discard()
         self.failed_commands = 0
         # Why the last full sync did not fit in memory. Empty after a successful full sync.
@@ -73,25 +77,35 @@ class Replica:
             self.replication.link_down_since_ms = now_ms
         refresh_gates(self.master)
 
-    def must_preserve(self, offered_offset: int) -> bool:
+    def must_preserve(self, offered_offset: int, offered: History) -> bool:
         """Return whether a full sync would destroy writes that may exist only here."""
+        write = self.stream.last_write()
+        self._verdict = offered.judge(write)
+        if self.state.cluster is None or not any(map(len, self.state.keyspaces)):
+            return False
+        if self._verdict is Verdict.CONTAINS or write.text() == self._preserved_write:
+            return False
+        if self.replication.has_own_writes:
+            return True
+        if self.state.config.await_role:
+            # A replica can be ahead of the promoted one. An older master sends no history.
+            return bool(offered.ends) and not self.replication.out_of_sync
         # Without the operator, a master that restarted without its data keeps its role. Its stream is new,
         # but need not be empty: another replica or synchronous replication can have started it.
-        is_behind = offered_offset == 0 or offered_offset < self.replication.offset
-        may_be_last_copy = is_behind and not (self.state.config.await_role or self.is_expendable)
-        if not (self.replication.has_own_writes or may_be_last_copy) or self.state.cluster is None:
-            return False
-        return self.state.config.diverged_size_max > 0 and any(map(len, self.state.keyspaces))
+        return not self.is_expendable and (offered_offset == 0 or offered_offset < self.replication.offset)
 
     def preserved(self, name: str) -> None:
-        """Record the diverged dataset's file and remove the previous file. `name` is empty on failure."""
+        """Let the full sync proceed, even without a file, because all other data needs this replica."""
+        replication, stream = self.replication, self.stream
+        # After a crash, the files can end with writes whose replies were never sent.
+        was_acknowledged = replication.has_own_writes and stream.written_offset > stream.own_offset
+        is_promised = not (replication.is_standby or replication.synchronous.settings().replicas)
+        if self._verdict is Verdict.LACKS and is_promised and (was_acknowledged or not name):
+            self.diverged_files.note_loss(name)
+        self._preserved_write = stream.last_write().text()
         self.diverged_save = None
         self.is_expendable = True
-        self.replication.has_own_writes = False
-        if name:
-            if self.replication.diverged and self.replication.diverged != name:
-                self.state.effects.append(RemoveFile(f"{self.state.config.dir}/{self.replication.diverged}"))
-            self.replication.diverged = name
+        replication.has_own_writes = False
 
     def full_sync_begins(self) -> None:
         """Record the start of a full sync. This server is not synced until the sync completes."""
@@ -128,6 +142,7 @@ class Replica:
         self.replication.replid2 = NO_REPLID
         self.replication.offset = offset
         self.replication.offset2 = -1
+        self.stream.take_history(fields)
         self.stream.database = max(0, int(fields.get(b"repl-stream-db", b"0")))
         self.replication.data_epoch = int(fields.get(b"redoubt-epoch", b"0"))
         self.replication.origin = origin_in(fields)
@@ -142,9 +157,11 @@ class Replica:
         if self.state.cluster is not None:
             self.state.cluster.full_sync_installed(fields)
 
-    def continue_as(self, replid: str) -> None:
+    def continue_as(self, replid: str, history: History) -> None:
         """Continue the stream after a partial resync, under the master's current replication ID."""
         if replid != self.replication.replid:
+            # Only the master knows where the previous stream ended, because this replica may lag.
+            self.stream.ancestors = history.ancestors() if history.ends else self.stream.history()
             self.replication.replid2 = self.replication.replid
             self.replication.offset2 = self.replication.offset + 1
             self.replication.replid = replid

@@ -21,10 +21,12 @@ from typing import TYPE_CHECKING, Final
 from redoubt.hooks.replication import ChangeListener, ReplicationHook
 from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD
 from redoubt.persist.replay.markers import (
+    ANCESTORS_FIELD,
     SITE_FIELD,
     SITE_FIELDS,
     TIMESTAMPS_FIELD,
     UPSTREAM_FIELD,
+    WRITTEN_FIELD,
     epoch_ping,
     site_ping,
     slots_ping,
@@ -33,6 +35,7 @@ from redoubt.persist.replay.markers import (
 from redoubt.persist.replay.origin import ORIGIN_FIELD
 from redoubt.persist.replay.renames import RENAMES_FIELD, encode_renames
 from redoubt.replication.backlog import Backlog
+from redoubt.replication.history import History, Point, parse_history
 from redoubt.replication.timestamps import Timestamps
 from redoubt.replication.unit import CHUNK_BYTES, Unit, encoded, encoded_pieces, select
 from redoubt.replication.upstream_position import Position, missing_bytes, position_at
@@ -77,6 +80,13 @@ class ReplicationStream:
         self.watchers: list[ChangeListener] = []
         # The data's place in a group of sites, by the names in SITE_FIELDS.
         self.site_fields: dict[bytes, bytes] = {}
+        self.ancestors = History([])
+        # No write ends after this offset.
+        self.written_offset = 0
+        # The offset from which this process has produced the stream.
+        self.own_offset = 0
+        # On a standby master: the time before which the stream has every write. 0 without a link.
+        self.upstream_ms = 0
         self.forget_replids()
 
     def feed(self, database: int, argv: list[bytes]) -> None:
@@ -96,6 +106,7 @@ class ReplicationStream:
             self._append_pieces(encoded_pieces(argv))
         else:
             self.append(encoded(argv))
+        self.written_offset = self.replication.offset
 
     def begin_unit(self) -> None:
         """Collect writes until `end_unit`, which appends them as one transaction. Units can be nested."""
@@ -125,14 +136,35 @@ class ReplicationStream:
         self._append_pieces(unit.pieces)
         if unit.count > 1:
             self.append(EXEC)
+        self.written_offset = self.replication.offset
 
     def stamp(self) -> None:
         """Record the time of the write that follows, and append a timestamp if one is due."""
         now_ms = self.state.now_ms
-        if self.timestamps.take_due(now_ms):
+        if (self.upstream_ms or not self.replication.is_standby) and self.timestamps.take_due(now_ms):
             last_write_ms = self.state.unix_of(self.timestamps.last_write_ms)
-            self.append(time_ping(self.replication.offset, last_write_ms, self.state.unix_ms()))
+            self.append(time_ping(self.replication.offset, last_write_ms, self.complete_ms()))
         self.timestamps.note_write(now_ms)
+
+    def complete_ms(self) -> int:
+        """Return the Unix time before which this master has every acknowledged write, or 0 if unknown."""
+        now_ms = self.state.unix_ms()
+        return min(self.upstream_ms, now_ms) if self.replication.is_standby else now_ms
+
+    def history(self) -> History:
+        """Return the streams that have produced this dataset."""
+        return self.ancestors.extended(self.replication.replid, self.replication.offset)
+
+    def last_write(self) -> Point:
+        """Return the point that another dataset must have in order to contain this dataset."""
+        return self.history().locate(min(self.written_offset, self.replication.offset))
+
+    def take_history(self, fields: dict[bytes, bytes]) -> None:
+        """Take the history of a loaded dataset. In an older file, any byte may belong to a write."""
+        self.ancestors = parse_history(fields.get(ANCESTORS_FIELD, b"").decode("latin-1"))
+        written = fields.get(WRITTEN_FIELD, b"")
+        self.written_offset = int(written) if written.isdigit() else self.replication.offset
+        self.own_offset = self.replication.offset
 
     def _select(self, database: int) -> None:
         self.append(select(database))
@@ -229,6 +261,8 @@ class ReplicationStream:
         """
         self.replication.before_flush(self.state.now_ms)
         self.replication.offset += 1
+        self.written_offset = self.replication.offset
+        self.timestamps.note_write(self.state.now_ms)
         self._selected = -1
         self._create_backlog()
 
@@ -268,6 +302,8 @@ class ReplicationStream:
         """Start producing the stream under a new ID. The old ID stays valid up to the current offset."""
         self.is_replid_known = False
         self.timestamps.restart(self.state.now_ms)
+        self.ancestors = self.history()
+        self.own_offset = self.replication.offset
         self.replication.replid2 = self.replication.replid
         self.replication.offset2 = self.replication.offset + 1
         self.replication.replid = self.new_replid()
@@ -283,6 +319,8 @@ class ReplicationStream:
     def forget_replids(self) -> None:
         """Take a replication ID that no other server knows, so that no partial resync is possible."""
         self.replication.replid = self.new_replid()
+        self.ancestors = History([])
+        self.written_offset = self.replication.offset
         self.replication.replid2 = NO_REPLID
         self.replication.offset2 = -1
 
@@ -301,6 +339,11 @@ class ReplicationStream:
                 (b"repl-id", (self.new_replid() if is_partial else self.replication.replid).encode()),
                 (b"repl-offset", b"%d" % self.replication.offset),
             ]
+        if fields and self.state.config.cluster_enabled:
+            fields.append((WRITTEN_FIELD, b"%d" % self.written_offset))
+            ancestors = self.history() if is_partial else self.ancestors
+            if ancestors.ends:
+                fields.append((ANCESTORS_FIELD, ancestors.text().encode()))
         if not self.replication.has_own_writes:
             fields.append((b"redoubt-copied", b"1"))
         if self.replication.out_of_sync:

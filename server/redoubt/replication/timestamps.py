@@ -4,6 +4,8 @@ A timestamp at offset N states two facts: every write before N ran at or before 
 write after N runs at or after `now_ms`. The facts travel with the data, so they stay true when an archiver
 reads a lagging replica, stalls, restarts or follows a failover.
 
+A standby master applies writes later than they ran. Its `now_ms` is the primary site's last heartbeat.
+
 Timestamps are off until an archiver sends `REPLCONF MARK`. The master then writes one before a write whenever
 the previous timestamp is older than INTERVAL_MS, and none while it is idle. Replicas inherit the setting, so
 a promoted replica stamps its first write. The wire format is in `redoubt.persist.replay.markers`.

@@ -11,7 +11,13 @@ from typing import Final
 
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.wire import messages
-from redoubt.sites.messages import BadMessage, Report, decode, encode
+from redoubt.sites.messages import (
+    BadMessage,
+    Copy,
+    Report,
+    decode,
+    encode,
+)
 from redoubt.sites.site import Site
 
 log = logging.getLogger("redoubt")
@@ -87,6 +93,12 @@ class Directory:
     def everyone(self) -> list[tuple[ClusterNode, Report]]:
         """Return the reports of all shards."""
         return self.others() + ([] if self.own is None else [(self.site.topology.myself, self.own)])
+
+    def copies(self) -> tuple[Copy, ...]:
+        """Return what the current masters of this site hold."""
+        nodes = [self.site.topology.find(one) for one in self._reports]
+        reports = [self.report_of(one) for one in nodes if one and one.is_master and self.is_fresh(one)]
+        return tuple(one.copy for one in (*reports, self.own) if one and one.copy)
 
     def report_of(self, node: ClusterNode) -> Report | None:
         return self._reports.get(node.node_id)

@@ -73,16 +73,19 @@ class Downstream:
             raise CommandError(f"ERR site-members of site {site.name} does not list {hello.site}".encode())
         site.learn(hello.term if site.term else None)
         if hello.shard < 0 or site.term is None:
-            return Answer(site.term)
+            return Answer(site.term, copies=self.directory.copies())
         if site.is_master and site.shard() == hello.shard and site.cluster.is_confirmed_master():
             if site.record is not None and not site.cluster.is_loading:
-                self._enroll(ctx, hello)
+                if hello.is_trial:
+                    site.tried_ms = site.state.now_ms
+                else:
+                    self._enroll(ctx, hello)
                 return self._description()
             return Answer(site.term)
         master = self.directory.master_of(hello.shard)
         endpoint = None if master is None else endpoint_for(ctx, master)
         if master is None or endpoint is None:
-            return Answer(site.term)
+            return Answer(site.term, departures=site.record.departures if site.record else ())
         return Answer(site.term, host=endpoint.host or master.ip, port=endpoint.port)
 
     def _description(self) -> Answer:
@@ -94,6 +97,7 @@ class Downstream:
             replid=replication.replid,
             offset=replication.offset,
             inherited_offset=replication.offset2 - 1 if replication.offset2 > 0 else replication.offset,
+            history=replication.history_text(),
         )
 
     def _enroll(self, ctx: Session, hello: Hello) -> None:
@@ -170,18 +174,14 @@ class Downstream:
         ]
         return max([current, *committed])
 
-    def is_ready_for(self, name: str) -> bool:
-        """Return whether a site wants to become the primary, and has nearly caught up with this shard."""
-        now_ms = self.site.state.now_ms
-        return any(
-            one.site == name
-            and one.peer.state == ONLINE
-            and not one.peer.session.is_closed
-            and one.progress is not None
-            and one.progress.wanted_primary == name
-            and one.lag_ms(now_ms) <= SWITCHOVER_LAG_MS_MAX
-            for one in self.standbys
-        )
+    def online(self, name: str) -> Standby | None:
+        """Return the newest link on which a site receives the stream."""
+        links = (one for one in reversed(self.standbys) if one.site == name and one.peer.state == ONLINE)
+        return next((one for one in links if not one.peer.session.is_closed), None)
+
+    def progress_of(self, name: str) -> Progress | None:
+        standby = self.online(name)
+        return None if standby is None else standby.progress
 
     def linked_sites(self) -> list[str]:
         """Return the sites whose standby has acknowledged recently, and has therefore not been promoted."""

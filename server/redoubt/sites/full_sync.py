@@ -18,8 +18,9 @@ from redoubt.command_table.gates import GATE_LOADING
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.interfaces import RemoveFile
 from redoubt.persist.dump.file import DumpFile
-from redoubt.persist.replay.markers import SITE_FIELD
+from redoubt.persist.replay.markers import ANCESTORS_FIELD, SITE_FIELD, WRITTEN_FIELD
 from redoubt.replication.diverged import DivergedSave
+from redoubt.replication.history import Verdict, parse_history
 from redoubt.replication.sync_receiver import SyncReceiver
 from redoubt.replication.upstream_position import Position
 from redoubt.sites.messages import Record, decode
@@ -46,6 +47,7 @@ class Safeguards:
         # The user has accepted the loss of the dataset, so a failed save does not stop the sync.
         self.is_expendable = False
         self._has_saved_diverged = False
+        self._is_loss = False
         self._diverged: DivergedSave | None = None
         self._saves_before = -1  # The number of successful saves before the running save, or -1.
         self._retry_ms = 0
@@ -71,7 +73,7 @@ class Safeguards:
             return False
         return now_ms >= self._retry_ms or self.is_expendable
 
-    def permit_sync(self, source: Record, source_bytes: int, may_be_ahead: bool, now_ms: int) -> bool:
+    def permit_sync(self, source: Record, source_bytes: int, verdict: Verdict, now_ms: int) -> bool:
         """Return whether a full sync may start now. Otherwise begin the next step of the preparation."""
         site = self.site
         if not any(map(len, site.state.keyspaces)):
@@ -81,8 +83,7 @@ class Safeguards:
             if now_ms < self._slots_until_ms:
                 site.report(Reason.WAITING_FOR_SHARD, waiting_for(orphaned))
                 return False
-        if (may_be_ahead or orphaned) and site.config.diverged_size_max and not self._has_saved_diverged:
-            self._diverged = DivergedSave(site.state, site.replication.data_epoch, self._diverged_saved)
+        if not self.permit_discard(Verdict.UNKNOWN if orphaned and verdict is Verdict.CONTAINS else verdict):
             return False
         if not self.has_saved_dump and not site.state.log.is_on and not self._do_both_fit(source_bytes):
             dump = self._dump()
@@ -92,6 +93,17 @@ class Safeguards:
             return False
         return True
 
+    def permit_discard(self, verdict: Verdict) -> bool:
+        """Return whether another copy has this dataset. Otherwise begin to save a diverged file."""
+        if verdict is Verdict.CONTAINS or self._has_saved_diverged:
+            return True
+        self._is_loss = verdict is Verdict.LACKS
+        if self.site.config.diverged_size_max:
+            self._diverged = DivergedSave(self.site.replication.replica.diverged_files, self._diverged_saved)
+        else:
+            self._diverged_saved("", self.site.state.now_ms)
+        return self._has_saved_diverged
+
     def abandon(self) -> None:
         if self._diverged is not None:
             self._diverged.give_up()
@@ -99,9 +111,9 @@ class Safeguards:
 
     def _diverged_saved(self, name: str, now_ms: int) -> None:
         self._diverged = None
-        if name:
-            self.site.replication.replica.preserved(name)
-        self._has_saved_diverged = bool(name) or self.is_expendable
+        self._has_saved_diverged = bool(name) or self.is_expendable or not self.site.config.diverged_size_max
+        if self._has_saved_diverged and self._is_loss:
+            self.site.replication.replica.diverged_files.note_loss(name)
         if not self._has_saved_diverged:
             self._fail("writes that may exist only here could not be saved as a diverged file", now_ms)
 
@@ -166,6 +178,9 @@ class IncomingSync:
         position = Position(
             receiver.replid, receiver.offset, max(0, int(fields.get(b"repl-stream-db", 0))), 0
         )
+        if (written := fields.get(WRITTEN_FIELD, b"")).isdigit():
+            ancestors = parse_history(fields.get(ANCESTORS_FIELD, b"").decode("latin-1"))
+            position.written = ancestors.extended(receiver.replid, receiver.offset).locate(int(written))
         site.write(record)
         site.stream.append_upstream([], 0, position)
         site.learn(record.known)

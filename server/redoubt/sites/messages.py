@@ -31,13 +31,18 @@ class Term:
     is_active: bool = False
     """The primary has finished its promotion, and accepts writes."""
 
-    def order(self) -> tuple[int, bool, str, bool]:
-        """Return a key that sorts newer terms last. A forced promotion beats a concurrent switchover."""
-        return (self.epoch, not self.previous, self.primary, self.is_active)
+    @property
+    def is_backed_out(self) -> bool:
+        """Whether the old primary has abandoned the switchover of this epoch, and serves again."""
+        return self.previous == self.primary
+
+    def order(self) -> tuple[int, bool, bool, str, bool]:
+        """Sort newer terms last. Within an epoch, the order is a switchover, its back-out, a forced term."""
+        return (self.epoch, not self.previous, self.is_backed_out, self.primary, self.is_active)
 
     def is_same(self, other: Term | None) -> bool:
         """Return whether both are one term, whether or not it is active yet."""
-        return other is not None and self.group == other.group and self.order()[:3] == other.order()[:3]
+        return other is not None and self.group == other.group and self.order()[:-1] == other.order()[:-1]
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,8 +56,27 @@ class Origin:
 
 
 @dataclass(frozen=True, slots=True)
+class Copy:
+    """How recent the data of one shard is at one site."""
+
+    shard: int
+    lineage: str
+    epoch: int
+    written_offset: int
+    has_keys: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Departure:
+    """The last history of a primary shard that has moved all its keys to other shards."""
+
+    lineage: str
+    history: str
+
+
+@dataclass(frozen=True, slots=True)
 class Record:
-    """The history of one shard's data. Only a master of the primary site writes a record."""
+    """The history of one shard's data. A standby copies the primary site's record."""
 
     lineage: str
     """A random ID of the shard's data. A master that starts without data begins a new lineage."""
@@ -71,6 +95,16 @@ class Record:
     origin: Origin | None = None
     inherited_ms: int = 0
     """The promoted standby had every write of the previous primary from before this time."""
+    inherited: str = ""
+    """The part of the previous primary's history with which `term` began."""
+    departures: tuple[Departure, ...] = ()
+    """Lets a standby drop a shard that was removed while the link was down."""
+    awaited_site: str = ""
+    """This shard restarted empty, and refuses writes because that site has its data."""
+    is_backing_out: bool = False
+    """No member may seal this data for `known`."""
+    is_refusing: bool = False
+    """Set by a standby, whose data has writes that the primary has lost."""
 
     def rank(self) -> tuple[int, int]:
         """Return a key that sorts newer claims to a slot last."""
@@ -91,6 +125,8 @@ class Report:
     """The standby site to which this shard could hand over now."""
     is_drained: bool = False
     """This shard has all data that it will get before `term` becomes active."""
+    copy: Copy | None = None
+    departure: Departure | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,6 +139,8 @@ class Hello:
     shard: int = -1
     """The shard that the sender wants to replicate, or -1 if it only asks for the term."""
     compresses: bool = False
+    is_trial: bool = False
+    """The sender only checks that it could replicate the shard after a switchover."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +156,17 @@ class Answer:
     offset: int = 0
     inherited_offset: int = 0
     """The master's stream has `replid` after this offset. It has no later byte of any earlier stream."""
+    history: str = ""
+    copies: tuple[Copy, ...] = ()
+    departures: tuple[Departure, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Obstacle:
+    """Why a switchover would not succeed. The operator decides by the code."""
+
+    code: str
+    message: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,6 +175,9 @@ class Progress:
 
     wanted_primary: str
     lag_ms: int
+    obstacle: Obstacle | None = None
+    prepared_epoch: int = -1
+    """The term that this shard and its replicas could begin now, or 0. An older release sends none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,7 +189,9 @@ class Membership:
 
 
 Message = TypeVar("Message", Term, Origin, Record, Report, Hello, Answer, Progress, Membership)
-_NESTED: Final[dict[str, type]] = {"Term": Term, "Origin": Origin, "Record": Record}
+_NESTED: Final[dict[str, type]] = {
+    one.__name__: one for one in (Term, Origin, Record, Copy, Departure, Obstacle)
+}
 _PLAIN: Final[dict[str, type]] = {"str": str, "int": int, "bool": bool}
 
 
@@ -172,6 +226,8 @@ def _field(name: str, annotation: str, value: Any) -> Any:
         return _pair(value)
     if name == "recipients":
         return tuple(map(_pair, value))
+    if (item := kind.removeprefix("tuple[").removesuffix(", ...]")) != kind:
+        return tuple(_build(_NESTED[item], one) for one in value)
     if kind in _NESTED:
         return _build(_NESTED[kind], value)
     if type(value) is not _PLAIN[kind]:

@@ -1,4 +1,4 @@
-"""Asks the other sites for their term.
+"""Asks the other sites for their term and their copies, and tries the reverse link to each standby.
 
 A primary that was replaced by a forced promotion learns that only in this way, because its standbys have
 disconnected. A standby whose primary is gone learns of a promotion at a third site.
@@ -10,10 +10,12 @@ from collections.abc import Callable
 from typing import Final
 
 from redoubt.sites.call import Call
-from redoubt.sites.messages import Answer, Hello, Term
+from redoubt.sites.messages import Answer, Copy, Hello, Term
 from redoubt.sites.site import Problem, Reason, Site
 
 INTERVAL_MS: Final = 500
+# Each trial costs a TLS handshake and a login.
+TRIAL_INTERVAL_MS: Final = 10_000
 
 
 class Probes:
@@ -24,6 +26,11 @@ class Probes:
         # The outcome of the last probe of each site that has a problem, and the terms of other groups.
         self.problems: dict[str, Problem] = {}
         self.foreign_terms: dict[str, Term] = {}
+        # Each unlinked site's copy of this shard, if the last probe has found one.
+        self.copies: dict[str, Copy] = {}
+        # For each standby: when a trial last succeeded, and the number and last cause of failures since.
+        self._passed_ms: dict[str, int] = {}
+        self._failures: dict[str, tuple[int, str]] = {}
         self._on_change = on_change
         self._calls: dict[str, Call] = {}
         self._ended_ms: dict[str, int] = {}
@@ -33,25 +40,59 @@ class Probes:
         """Return whether each other site has answered or failed to answer."""
         return all(name in self._ended_ms for name in self.site.other_sites())
 
-    def tick(self, silent: list[str], now_ms: int) -> None:
-        """Probe the sites with which this master has no link."""
+    def has_passed_trial(self, name: str) -> bool:
+        """Return whether this master has logged in to its counterpart since site-primary changed."""
+        return name not in self._failures and self._passed_ms.get(name, 0) >= self.site.wanted_since_ms
+
+    def trial_failure(self, name: str) -> str:
+        """Return why no address of a standby works, or an empty string."""
+        count, cause = self._failures.get(name, (0, ""))
+        return cause if count >= sum(one[0] == name for one in self.site.config.site_members) else ""
+
+    def tick(self, silent: list[str], linked: list[str], now_ms: int) -> None:
+        """Probe the sites with which this master has no link, and try the reverse link to the others."""
+        site = self.site
         for call in list(self._calls.values()):
             call.tick(now_ms)
         self.problems = {name: one for name, one in self.problems.items() if name in silent}
         self.foreign_terms = {name: one for name, one in self.foreign_terms.items() if name in silent}
+        self.copies = {name: one for name, one in self.copies.items() if name in silent}
         for name in silent:
-            if name not in self._calls and now_ms - self._ended_ms.get(name, 0) >= INTERVAL_MS:
-                call = self._calls[name] = Call(
-                    self.site, Hello(self.site.name, name, self.site.term), self._ended
-                )
-                self._attempts[name] = self._attempts.get(name, -1) + 1
-                call.begin(self._attempts[name])
+            if now_ms - self._ended_ms.get(name, 0) >= INTERVAL_MS:
+                self._call(Hello(site.name, name, site.term), self._ended)
+        for name in linked:
+            is_urgent = name == site.config.site_primary or not self.has_passed_trial(name)
+            interval_ms = INTERVAL_MS if is_urgent else TRIAL_INTERVAL_MS
+            if now_ms - self._ended_ms.get(name, 0) >= interval_ms:
+                self._call(Hello(site.name, name, site.term, site.shard(), is_trial=True), self._trial_ended)
+
+    def _call(self, hello: Hello, on_end: Callable[[Call, Answer | Problem], None]) -> None:
+        if hello.to not in self._calls:
+            call = self._calls[hello.to] = Call(self.site, hello, on_end)
+            self._attempts[hello.to] = self._attempts.get(hello.to, -1) + 1
+            call.begin(self._attempts[hello.to])
+
+    def _trial_ended(self, call: Call, outcome: Answer | Problem) -> None:
+        name = call.hello.to
+        del self._calls[name]
+        self._ended_ms[name] = self.site.state.now_ms
+        if isinstance(outcome, Answer):
+            call.abandon()
+        if isinstance(outcome, Answer) and outcome.record is not None:
+            self._passed_ms[name] = self.site.state.now_ms
+            self._failures.pop(name, None)
+            self._attempts[name] -= 1  # The next trial uses the same address.
+        else:
+            cause = outcome.message if isinstance(outcome, Problem) else f"site {name} names no master"
+            self._failures[name] = (self._failures.get(name, (0, ""))[0] + 1, cause)
+        self._on_change()
 
     def _ended(self, call: Call, outcome: Answer | Problem) -> None:
         site, name = self.site, call.hello.to
         del self._calls[name]
         self._ended_ms[name] = site.state.now_ms
         self.problems.pop(name, None)
+        self.copies.pop(name, None)
         self.foreign_terms.pop(name, None)
         if isinstance(outcome, Problem):
             self.problems[name] = outcome
@@ -61,6 +102,8 @@ class Probes:
             if outcome.term and site.term and outcome.term.group != site.term.group:
                 self.foreign_terms[name] = outcome.term
                 self.problems[name] = different_group(name)
+            elif found := [one for one in outcome.copies if one.shard == site.shard()]:
+                self.copies[name] = found[-1]
         self._on_change()
 
 

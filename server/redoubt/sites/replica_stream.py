@@ -12,6 +12,7 @@ from typing import Final
 from redoubt.cluster.slots import format_ranges, ranges_of
 from redoubt.persist.replay.markers import SITE_FIELD, site_field
 from redoubt.replication.applier import Applier
+from redoubt.replication.history import History
 from redoubt.replication.upstream_position import Position
 from redoubt.resp.requests import RequestParser
 from redoubt.sites.frames import Heartbeat
@@ -27,12 +28,11 @@ HEARTBEATS_MAX: Final = 600
 class ReplicaStream:
     """The stream of one link, from a partial or full sync on."""
 
-    def __init__(self, site: Site, slots: SlotFollower, start: Position, written_offset: int) -> None:
+    def __init__(self, site: Site, slots: SlotFollower, start: Position, history: History) -> None:
         self.site = site
         self.slots = slots
         self.position = start
-        # At or after the end of the last command that changed the data.
-        self.written_offset = written_offset
+        self._history = history
         # The primary has ended its term. Nothing after the seal is applied.
         self.is_sealed = False
         # Received commands wait for a pause, for memory or for another shard.
@@ -64,12 +64,11 @@ class ReplicaStream:
                     break
             self._pass(applier.stopped_at)
         while self._heartbeats and self._heartbeats[0].offset <= self.position.offset:
-            self.position.complete_ms = self._heartbeats.popleft().time_ms
+            self.position.complete_ms = site.stream.upstream_ms = self._heartbeats.popleft().time_ms
         self._store_position()
 
     def _run(self) -> None:
         site, position = self.site, self.position
-        changes = self._changes()
         # The commands must not propagate themselves, because their bytes are copied.
         site.is_applying, site.replication.is_feeding = True, False
         try:
@@ -78,14 +77,14 @@ class ReplicaStream:
             site.is_applying, site.replication.is_feeding = False, True
         if run:
             database, position.database = position.database, self.applier.session.database
+            if written_bytes := self.applier.written_bytes:
+                end = position.offset + written_bytes
+                position.written = self._history.locate(end)
             position.offset += sum(map(len, run))
             site.stream.append_upstream(run, database, position)
             self._is_position_stored = True
-            if self._changes() != changes:
-                self.written_offset = position.offset
-
-    def _changes(self) -> int:
-        return sum([keyspace.changes for keyspace in self.site.state.keyspaces])
+            if written_bytes:
+                site.stream.written_offset = site.replication.offset
 
     def _pass(self, argv: list[bytes]) -> None:
         """Skip a command about the primary's cluster, unless it is a record that must wait."""

@@ -6,14 +6,27 @@ event, and skips the rules unless the cluster has changed or a rule is waiting.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from operator import gt, lt
+from typing import TYPE_CHECKING, Any
 
 from redoubt.hooks.sites import SitesHook
 from redoubt.persist.replay.markers import SITE_FIELD, UPSTREAM_FIELD
 from redoubt.resp.replies import CommandError
-from redoubt.sites.directory import Directory
+from redoubt.sites import containment, removed_shards
+from redoubt.sites import switchover_checks as checks
+from redoubt.sites.directory import REPEAT_MS, Directory
 from redoubt.sites.downstream import Downstream
-from redoubt.sites.messages import BadMessage, Hello, Record, Report, decode, encode
+from redoubt.sites.messages import (
+    BadMessage,
+    Copy,
+    Hello,
+    Obstacle,
+    Record,
+    Report,
+    decode,
+    encode,
+)
 from redoubt.sites.probes import Probes
 from redoubt.sites.site import Problem, Reason, Site
 from redoubt.sites.slots import SlotFollower
@@ -40,7 +53,9 @@ class Sites(SitesHook):
         self.upstream = Upstream(site, self.slots, self.run)
         self.downstream = Downstream(site, self.directory)
         self.probes = Probes(site, self.run)
-        self.transitions = Transitions(site, self.directory, self.slots, self.upstream, self.downstream)
+        self.transitions = Transitions(
+            site, self.directory, self.slots, self.upstream, self.downstream, self.probes
+        )
         self.write_rate = WriteRate()
         # The newest record that the replicas have too.
         self._replicated: Record | None = None
@@ -49,12 +64,19 @@ class Sites(SitesHook):
         self._is_waiting = False
         self._is_running = False
         # A managed node gets its directives after its start, but before its role.
-        site.awaits_probes = (is_starting or not cluster.role.is_assigned) and site.term is None
+        site.is_new = is_starting or not cluster.role.is_assigned
+        site.awaits_probes = site.is_new and site.term is None
+        self._wanted = site.config.site_primary
+        self._copy: Copy | None = None
+        self._copy_ms = 0
         self.follow_config()
 
     def follow_config(self) -> None:
         """Apply changed directives."""
         self.is_active = bool(self.site.name)
+        if self.site.config.site_primary != self._wanted:
+            self._wanted, self.site.wanted_since_ms = self.site.config.site_primary, self.state.now_ms
+            self.site.await_replicas()
         self.site.refresh()
 
     # SitesHook.
@@ -67,7 +89,9 @@ class Sites(SitesHook):
         self.write_rate.tick(site.replication.offset, now_ms)
         is_probing = site.is_master and self.upstream.stream is None
         linked = self.downstream.linked_sites()
-        self.probes.tick([one for one in site.other_sites() if is_probing and one not in linked], now_ms)
+        self.probes.tick(
+            [one for one in site.other_sites() if is_probing and one not in linked], linked, now_ms
+        )
         self.run()
 
     def next_tick_ms(self) -> int:
@@ -99,6 +123,8 @@ class Sites(SitesHook):
 
     def standby_acknowledged(self, link: Link, progress: bytes) -> None:
         self.downstream.acknowledged(link, progress)
+        if self.site.is_handing_over():
+            self.run()
 
     def before_sweep(self) -> None:
         self.transitions.record_slots()
@@ -141,7 +167,34 @@ class Sites(SitesHook):
             ("site-ready-for", self.directory.own.ready_for if self.directory.own else ""),
             ("site-problem", problem.reason.value if problem else ""),
             ("site-problem-message", problem.message if problem else ""),
+            *self._switchover_status(),
+            ("site-newer-standbys", self._standbys_that_are(gt)),
+            ("site-older-standbys", self._standbys_that_are(lt)),
         ]
+
+    def _switchover_status(self) -> list[tuple[str, str | int]]:
+        """Report on a switchover to this standby, to the wanted site, or else to every other site."""
+        site, others = self.site, self.site.other_sites()
+        if site.is_writer and site.accepts_writes():
+            names = [site.config.site_primary] if site.config.site_primary in others else others
+            found = (checks.obstacle_to_handover(site, one, self.downstream, self.probes) for one in names)
+            obstacle = next(filter(None, found), None)
+        else:
+            obstacle = self.upstream.switchover_obstacle()
+        shown = (obstacle or Obstacle("Ready", "")) if site.is_master else Obstacle("", "")
+        return [("site-switchover", shown.code), ("site-switchover-message", shown.message)]
+
+    def _standbys_that_are(self, compare: Callable[[Any, Any], bool]) -> str:
+        """List the reachable standbys whose copy of this shard compares in this way with the copy here."""
+        own, term = containment.describe_copy(self.site), self.site.term
+        return ",".join(
+            name
+            for name, one in self.probes.copies.items()
+            if term is not None
+            and term.primary not in (name, self.site.name)
+            and (one.lineage == own.lineage or not (one.lineage and own.lineage))
+            and compare((one.epoch, one.written_offset), (own.epoch, own.written_offset))
+        )
 
     def problem(self) -> Problem | None:
         """Return the most important problem of this node."""
@@ -154,6 +207,12 @@ class Sites(SitesHook):
         if site.config.site_primary not in (site.name, *site.other_sites()):
             return Problem(
                 Reason.MISCONFIGURED, "site-primary names neither this site nor one in site-members"
+            )
+        if name := self.transitions.awaited_site():
+            return Problem(
+                Reason.STANDBY_HAS_DATA,
+                f"it restarted empty and refuses writes, because site {name} still has its data. Promote "
+                f"site {name}, or send REDOUBT SITE-RESYNC there to discard that data",
             )
         return site.problem or next(iter(self.probes.problems.values()), None)
 
@@ -178,6 +237,8 @@ class Sites(SitesHook):
         if term is None:
             raise CommandError(b"ERR This site has never replicated another site")
         if term.primary == site.name and (term.is_active or not term.previous):
+            if self.transitions.awaited_site() and epoch == term.epoch and site.may_append():
+                self.transitions.serve_empty()
             return
         if epoch != term.epoch:
             raise CommandError(b"STALE the site epoch is now %d" % term.epoch)
@@ -239,6 +300,7 @@ class Sites(SitesHook):
         before = (site.term, site.record, self.directory.own)
         if site.cluster.roles.changes != self._role_changes:
             self._role_changes, self._replicated = site.cluster.roles.changes, None
+            site.stopped_for = None
             site.await_replicas()
         if site.awaits_probes and (site.term is not None or self.probes.have_tried_all()):
             site.awaits_probes = False
@@ -250,7 +312,7 @@ class Sites(SitesHook):
             return False
         has_slots = site.is_writer or self.slots.take_missing(now_ms)
         self.downstream.release()
-        self.transitions.advance(self.probes.have_tried_all(), now_ms)
+        self.transitions.advance(now_ms)
         self.directory.publish(self._report())
         stream = self.upstream.stream
         self._is_waiting = (
@@ -263,11 +325,17 @@ class Sites(SitesHook):
         return before != (site.term, site.record, self.directory.own)
 
     def _report(self) -> Report:
-        site = self.site
+        site, now_ms = self.site, self.state.now_ms
         if site.is_record_replicated() or self._replicated is None:
             self._replicated = site.record
         record = self._replicated
         has_claim = record is not None and site.term is not None and record.term.group == site.term.group
         slots, rank = (record.slots, record.rank()) if record is not None and has_claim else (0, (0, 0))
         ready_for, is_drained = self.transitions.ready_for(), self.transitions.is_drained()
-        return Report(site.name, site.shard(), site.term, slots, rank, ready_for, is_drained)
+        # Each change of a report is a broadcast, and the copy changes with each write.
+        if self._copy is None or self._copy.has_keys != site.has_keys or now_ms - self._copy_ms >= REPEAT_MS:
+            self._copy, self._copy_ms = containment.describe_copy(site), now_ms
+        departure = removed_shards.own_departure(site)
+        return Report(
+            site.name, site.shard(), site.term, slots, rank, ready_for, is_drained, self._copy, departure
+        )

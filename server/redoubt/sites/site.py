@@ -33,6 +33,7 @@ class Reason(StrEnum):
     MISCONFIGURED = "Misconfigured"
     DIFFERENT_GROUP = "DifferentGroup"
     DIFFERENT_DATA = "DifferentData"
+    STANDBY_HAS_DATA = "StandbyHasData"
     WAITING_FOR_SHARD = "WaitingForShard"
     SAVE_FAILED = "SaveFailed"
     SYNC_FAILED = "SyncFailed"
@@ -62,6 +63,12 @@ class Site:
         self.term_since_ms = self.state.now_ms
         # A node that starts without a term may belong to a site that was replaced as the primary.
         self.awaits_probes = False
+        # This process has not served without its site, so a missing record can mean that the data is lost.
+        self.is_new = False
+        # The switchover for which this process stopped accepting writes as a master.
+        self.stopped_for: Term | None = None
+        # When site-primary last changed, and when the primary site last tried the reverse link.
+        self.wanted_since_ms = self.tried_ms = self.state.now_ms
         # Commands of the primary site are running, and their bytes are not in the stream yet.
         self.is_applying = False
         self.problem: Problem | None = None
@@ -92,6 +99,10 @@ class Site:
         record = self.record
         return record is not None and record.term.primary == self.name and not record.seal
 
+    @property
+    def has_keys(self) -> bool:
+        return any(map(len, self.state.keyspaces)) or self.replication.is_dataset_dropped
+
     def other_sites(self) -> list[str]:
         """Return the names of the other members."""
         return [
@@ -113,7 +124,9 @@ class Site:
             return not self.name or (self.config.site_primary == self.name and not self.awaits_probes)
         if term.primary != self.name or not term.is_active:
             return False
-        return record is None or (term.is_same(record.term) and not record.seal)
+        if record is None:
+            return not self.is_new
+        return term.is_same(record.term) and not record.seal and not record.awaited_site
 
     def is_handing_over(self) -> bool:
         """Return whether a switchover waits for the seal of this data."""
@@ -156,6 +169,7 @@ class Site:
     def adopt(self, term: Term | None) -> None:
         """Replace the term. nodes.conf is durable before any message of this iteration leaves."""
         if term is not None and not term.is_same(self.term):
+            self.stopped_for = term if self.is_master and self.accepts_writes() else None
             self.term_since_ms = self.state.now_ms
             log.warning("Site %s is the primary site from site epoch %d on", term.primary, term.epoch)
         self._stored_name = self.name if term is not None else ""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.replication.upstream_position import Position
-from redoubt.sites.messages import Answer, Record
+from redoubt.sites.messages import Record
 from redoubt.sites.site import Site
 
 # How long a third site tries to get the end of the previous term, which spares it a full sync.
@@ -64,24 +64,3 @@ def is_authoritative(site: Site, name: str, source: Record) -> bool:
     if term.is_same(source.term):
         return True
     return not term.is_active and name == term.previous and source.term.epoch == term.epoch - 1
-
-
-def has_lost_writes(site: Site, answer: Answer, start: Position, written_offset: int) -> bool:
-    """Return whether the primary shard has lost writes that this node has, as after a crash of all members.
-
-    `written_offset` is where the last write ends. Pings follow, and losing those means nothing. Within a
-    term, offsets continue across failovers and restarts.
-    """
-    record, source = site.record, answer.record
-    if record is None or source is None or not answer.replid or not record.term.is_same(source.term):
-        return False
-    return written_offset > (answer.offset if start.replid == answer.replid else answer.inherited_offset)
-
-
-def may_be_ahead(site: Site, source: Record, replid: str, offset: int) -> bool:
-    """Return whether this node may have writes that the offered snapshot lacks.
-
-    Only a position in the source's current stream proves the opposite.
-    """
-    position = position_in(site, source)
-    return position is None or position.replid != replid or position.offset > offset

@@ -1,14 +1,17 @@
 """Changes the term and writes the records of a primary master.
 
-A switchover only moves forward:
+A switchover has five steps:
 
-1. Every shard of the primary site reports that the wanted standby agrees and has nearly caught up.
+1. Every shard of the primary site reports that the wanted standby agrees, and that all checks pass.
 2. The owner of slot 0 begins the next term. Each node that learns of the term stores it and refuses writes.
-3. Each master writes the term into its stream. Once all members of its shard have stored the term, it seals
-   the data.
+3. Each master writes the term into its stream. Once all members of its shard have stored the term, and the
+   standby shard has confirmed that it has every write and can serve, the master seals the data.
 4. Each standby master applies the stream up to the seal, and reports that it is drained.
 5. When the drained shards cover all slots, the term becomes active. Each master writes a record with the
    origin from which the other sites continue, and accepts writes.
+
+A master that gets no confirmation in step 3 backs out. Its shard will never seal, so step 5 cannot happen,
+and the old primary resumes in the same site epoch.
 
 A forced promotion begins at step 4, with the data that the standby has.
 
@@ -35,10 +38,12 @@ from typing import Final
 from redoubt.cluster.model.nodes import new_id
 from redoubt.cluster.slots import ALL_SLOTS
 from redoubt.persist.replay.markers import UPSTREAM_FIELD
-from redoubt.sites import sources
+from redoubt.sites import containment, removed_shards, sources
+from redoubt.sites import switchover_checks as checks
 from redoubt.sites.directory import Directory
 from redoubt.sites.downstream import Downstream
 from redoubt.sites.messages import Origin, Record, Term
+from redoubt.sites.probes import Probes
 from redoubt.sites.site import Site
 from redoubt.sites.slots import SlotFollower
 from redoubt.sites.upstream import Upstream
@@ -47,6 +52,8 @@ log = logging.getLogger("redoubt")
 
 # How long a forced promotion waits for shards that are down. The others then serve without them.
 FORCED_WAIT_MS: Final = 3_000
+# How long writes stay stopped for a standby that does not confirm. It was at most a second behind.
+CONFIRMATION_WAIT_MS: Final = 3_000
 
 
 class Transitions:
@@ -59,18 +66,20 @@ class Transitions:
         slots: SlotFollower,
         upstream: Upstream,
         downstream: Downstream,
+        probes: Probes,
     ) -> None:
         self.site = site
         self.directory = directory
         self.slots = slots
         self.upstream = upstream
         self.downstream = downstream
+        self.probes = probes
 
-    def advance(self, may_found: bool, now_ms: int) -> None:
-        """Take the next steps. `may_found` means that no other site is known to have a term."""
+    def advance(self, now_ms: int) -> None:
+        """Take the next steps."""
         site = self.site
         if site.term is None:
-            if may_found and site.config.site_primary == site.name and self._is_decider():
+            if self.probes.have_tried_all() and site.config.site_primary == site.name and self._is_decider():
                 site.adopt(Term(new_id(site.state.random), 1, site.name, is_active=True))
         elif site.term.primary == site.name and not site.term.is_active and self._is_site_drained(now_ms):
             site.adopt(replace(site.term, is_active=True))
@@ -79,12 +88,15 @@ class Transitions:
         term = site.term
         if term is None:
             return
-        if term.primary == site.name and term.is_active and not (site.record and site.accepts_writes()):
+        if self.awaited_site():
+            self._await_decision()
+        elif term.primary == site.name and term.is_active and not (site.record and site.accepts_writes()):
             self._activate(term, now_ms)
         elif site.is_handing_over():
             self._hand_over(term, now_ms)
         elif site.accepts_writes():
             self.record_slots()
+            removed_shards.record_departures(site, self.directory)
 
     def force(self) -> None:
         """Begin a forced promotion of this site."""
@@ -120,8 +132,12 @@ class Transitions:
         site, wanted = self.site, self.site.config.site_primary
         if wanted == site.name or not site.accepts_writes() or not site.cluster.is_confirmed_master():
             return ""
-        is_stable = site.is_record_everywhere() and not self._is_migrating() and site.may_append()
-        return wanted if is_stable and self.downstream.is_ready_for(wanted) else ""
+        progress = self.downstream.progress_of(wanted)
+        if progress is None or progress.wanted_primary != wanted or not self.probes.has_passed_trial(wanted):
+            return ""
+        is_stable = site.is_record_everywhere() and checks.have_replicas_answered(site) and site.may_append()
+        obstacle = checks.obstacle_to_handover(site, wanted, self.downstream, self.probes)
+        return wanted if is_stable and obstacle is None else ""
 
     def _is_decider(self) -> bool:
         """Return whether this is the confirmed owner of slot 0, which alone begins an unforced term."""
@@ -142,12 +158,6 @@ class Transitions:
                 ready |= node.slots
         return ready == ALL_SLOTS
 
-    def _is_migrating(self) -> bool:
-        migrations = self.site.cluster.migrations
-        topology = self.site.topology
-        is_manual = bool(topology.migrating or topology.importing)
-        return bool(migrations.exports or migrations.imports or topology.grants) or is_manual
-
     def _hand_over(self, term: Term, now_ms: int) -> None:
         """Step 3: end all slot migrations, so that each slot is in exactly one seal, and seal the data."""
         site, migrations = self.site, self.site.cluster.migrations
@@ -160,11 +170,48 @@ class Transitions:
         assert record is not None
         if not record.known.is_same(term):
             site.write(replace(record, known=term, recipients=()))
+            self.downstream.expedite()
         has_open_migration = bool(migrations.exports or migrations.imports or site.topology.grants)
         # A member that does not know the term could be promoted, and accept writes beside the new primary.
-        if site.is_record_everywhere() and not has_open_migration and site.cluster.is_confirmed_master():
-            site.write(replace(record, known=term, recipients=(), seal=new_id(site.state.random)))
+        if not site.is_record_everywhere() or has_open_migration or not site.cluster.is_confirmed_master():
+            return
+        record = replace(record, known=term, recipients=())
+        # Only the process that stopped the writes knows that no earlier master of this shard has sealed.
+        may_back_out = term == site.stopped_for and record.slots != 0
+        if record.is_backing_out:
+            log.warning("Backing out of the switchover, because site %s has not confirmed it", term.primary)
+            site.adopt(Term(term.group, term.epoch, site.name, site.name, is_active=True))
+        elif not may_back_out or self._is_confirmed(term):
+            site.write(replace(record, seal=new_id(site.state.random)))
             self.downstream.expedite()
+        elif now_ms - site.term_since_ms >= CONFIRMATION_WAIT_MS:
+            site.write(replace(record, is_backing_out=True))
+
+    def _is_confirmed(self, term: Term) -> bool:
+        progress = self.downstream.progress_of(term.primary)
+        return (
+            progress is not None and progress.obstacle is None and progress.prepared_epoch in (term.epoch, -1)
+        )
+
+    # A primary shard that has restarted empty.
+
+    def awaited_site(self) -> str:
+        """Return the standby that has the data which this primary shard has lost, or an empty string."""
+        site, record = self.site, self.site.record
+        return record.awaited_site if record and site.is_writer and record.term.is_same(site.term) else ""
+
+    def serve_empty(self) -> None:
+        """Accept writes although another site has the data."""
+        assert self.site.record is not None
+        self.site.write(replace(self.site.record, awaited_site="", recipients=()))
+
+    def _await_decision(self) -> None:
+        """Resume when the standby has given up its data, or has left the group."""
+        site, name = self.site, self.awaited_site()
+        self.record_slots()
+        has_left = bool(site.config.site_name) and name not in site.other_sites()
+        if (has_left or name in self.downstream.linked_sites()) and site.may_append():
+            self.serve_empty()
 
     # The new primary.
 
@@ -207,6 +254,15 @@ class Transitions:
             return
         if not site.may_append() or not self.slots.take_missing(now_ms):
             return
+        awaited = ""
+        if record is None and site.is_new and not site.has_keys:
+            if not site.config.site_name or not self.probes.have_tried_all():
+                return
+            holders = (name for name, one in self.probes.copies.items() if one.lineage and one.has_keys)
+            awaited = next(holders, "")
+        inherited = containment.inheritance(site)
+        if not term.previous:  # An archive must not vouch for the time in which the old primary was unheard.
+            site.stream.timestamps.note_write(now_ms)
         if record is not None:
             site.cluster.migrations.abort_inherited_imports(now_ms)
         inherited_ms = (
@@ -222,6 +278,10 @@ class Transitions:
         myself = site.topology.myself
         lineage = record.lineage if record is not None else new_id(site.state.random)
         written = Record(lineage, site.shard(), term, term, myself.slots, myself.config_epoch)
-        site.write(replace(written, origin=origin, inherited_ms=inherited_ms))
+        written = replace(written, origin=origin, inherited_ms=inherited_ms, inherited=inherited)
+        site.write(replace(written, awaited_site=awaited, departures=record.departures if record else ()))
         site.cluster.migrations.sweeper.add_foreign()
-        log.warning("This shard accepts writes as part of the primary site, in site epoch %d", term.epoch)
+        if awaited:
+            log.warning("This shard is empty and refuses writes, because site %s has its data", awaited)
+        else:
+            log.warning("This shard accepts writes for the primary site, in site epoch %d", term.epoch)

@@ -4,28 +4,40 @@
                                   -- FULLRESYNC -> receiving -------> streaming
 
 Any failure closes the link, and the next attempt asks the site for the shard's current master. The node stays
-a master of its own cluster throughout. `sources.py` has the decisions.
+a master of its own cluster throughout. `sources.py` and `containment.py` have the decisions.
 """
 
 from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Final
 
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.interfaces import Link, LinkOwner
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.replay.markers import UPSTREAM_FIELD
+from redoubt.replication.history import History, Point, Verdict, parse_history
 from redoubt.replication.out_of_sync import ResyncBackoff
 from redoubt.replication.sync_receiver import DoesNotFit
 from redoubt.replication.upstream_position import Position
 from redoubt.resp.replies import encode_command
-from redoubt.sites import sources
+from redoubt.sites import containment, removed_shards, sources
+from redoubt.sites import switchover_checks as checks
 from redoubt.sites.call import Call
+from redoubt.sites.downstream import SWITCHOVER_LAG_MS_MAX
 from redoubt.sites.frames import FrameReader, Heartbeat
 from redoubt.sites.full_sync import IncomingSync, Safeguards
-from redoubt.sites.messages import Answer, BadMessage, Hello, Progress, Record, encode
+from redoubt.sites.messages import (
+    Answer,
+    BadMessage,
+    Hello,
+    Obstacle,
+    Progress,
+    Record,
+    encode,
+)
 from redoubt.sites.probes import different_group
 from redoubt.sites.replica_stream import ReplicaStream
 from redoubt.sites.site import Problem, Reason, Site
@@ -67,8 +79,8 @@ class Upstream(LinkOwner):
         self._frames = FrameReader()
         self._line = b""
         self._complete_ms = 0
-        # The offset at which the previous stream stopped, and the end of the last write before that offset.
-        self._last_offsets = (-1, -1)
+        self.obstacle: Obstacle | None = None
+        self._prepared_epoch = 0
         self._attempts = self._pause_ms = self._retry_ms = self._received_ms = self._sent_ms = 0
         self._ticked_ms = self._resumed_ms = 0
         self._backoff = ResyncBackoff()
@@ -91,6 +103,12 @@ class Upstream(LinkOwner):
         received_ms = self.state.unix_of(self._received_ms)
         return max(0, now_ms - min(complete_ms, received_ms or complete_ms)) if complete_ms else -1
 
+    def switchover_obstacle(self) -> Obstacle | None:
+        """Return why a switchover to this site would not succeed, as far as this master can tell."""
+        if self.stream is None or not 0 <= self.lag_ms() <= SWITCHOVER_LAG_MS_MAX:
+            return checks.not_caught_up(self.site.name)
+        return self.obstacle or (checks.obstacle_at_primary(self.site) if self._answer.history else None)
+
     def settle(self, now_ms: int) -> None:
         """Follow a change of the source, and continue held commands."""
         name = sources.source_site(self.site)
@@ -101,6 +119,8 @@ class Upstream(LinkOwner):
             self._apply()
         elif name and self._link is None and self._call is None and now_ms >= self._retry_ms:
             self._dial(now_ms)
+        if self.stream is not None and self._epoch_to_begin() != self._prepared_epoch:
+            self._acknowledge()  # Writes have stopped, and the primary waits for this.
 
     def tick(self, now_ms: int) -> None:
         """Load, acknowledge or time out."""
@@ -183,29 +203,36 @@ class Upstream(LinkOwner):
             text = f"site {name} is the standby of this site, which has lost its data, so force its promotion"
             return Problem(Reason.REFUSED, text)
         if source is None:
+            self._drop_if_removed(answer)
             return Problem(Reason.REFUSED, f"site {name} has no master for shard {site.shard()} yet")
         self._start = sources.position_in(site, source)
         if self._start is None and not sources.is_authoritative(site, name, source):
             return Problem(Reason.REFUSED, f"site {name} is not the primary site yet")
-        is_related = site.record is not None and site.record.lineage == source.lineage
-        has_data = any(map(len, site.state.keyspaces)) or site.replication.is_dataset_dropped
-        start = self._start
-        if has_data and not is_related:
+        record, verdict = site.record, containment.judge(site, answer)
+        if record is None or record.lineage != source.lineage:
+            is_moved = verdict is Verdict.CONTAINS or removed_shards.is_superseded(site, self.slots)
+            if not site.has_keys or is_moved:
+                return None
             cause = "does not descend from the data here, because it lost its data or this site had its own"
-        elif start and sources.has_lost_writes(site, answer, start, self._written_offset(start)):
-            cause = "has lost writes that this site still has, as after a restart from an older file"
         else:
-            return None
+            is_refusing = containment.has_lost_writes(record, source, verdict)
+            if is_refusing != record.is_refusing and site.may_append():
+                site.write(replace(record, is_refusing=is_refusing))
+            if not is_refusing:
+                return None
+            cause = "has lost writes that this site still has, as after a restart from an older file"
         if self.accepted_lineage in (source.lineage, source.term.group):
             return None
         self.refused_lineage = source.lineage
         remedy = "Promote this site, or send REDOUBT SITE-RESYNC to replace the data here"
         return Problem(Reason.DIFFERENT_DATA, f"shard {site.shard()} of site {name} {cause}. {remedy}")
 
-    def _written_offset(self, start: Position) -> int:
-        """Return the end of the last write. Only the process that applied the stream knows it exactly."""
-        stopped_offset, written_offset = self._last_offsets
-        return written_offset if stopped_offset == start.offset else start.offset
+    def _drop_if_removed(self, answer: Answer) -> None:
+        site = self.site
+        is_left_over = site.has_keys and site.may_append() and removed_shards.is_superseded(site, self.slots)
+        if is_left_over and self.safeguards.permit_discard(containment.judge(site, answer)):
+            removed_shards.drop_dataset(site)
+            self._renew_safeguards()
 
     def _take_reply(self, data: bytes) -> bytes:
         """Read the reply to PSYNC, and return the data that follows it."""
@@ -217,7 +244,8 @@ class Upstream(LinkOwner):
             return b""
         if len(words) == 2 and words[0] == "+CONTINUE" and start is not None:
             log.info("Partial resynchronization with site %s", self._source_site)
-            self._begin_stream(Position(words[1], start.offset, start.database, start.complete_ms))
+            start.replid = words[1]
+            self._begin_stream(start)
         elif len(words) > 2 and words[0] == "+FULLRESYNC" and words[2].isdigit():
             self._begin_full_sync(source, words[1], int(words[2]))
         else:
@@ -226,10 +254,10 @@ class Upstream(LinkOwner):
 
     def _begin_full_sync(self, source: Record, replid: str, offset: int) -> None:
         site, name = self.site, self._source_site
-        may_be_ahead = sources.may_be_ahead(site, source, replid, offset)
+        verdict = containment.judge(site, self._answer)
         if not sources.is_authoritative(site, name, source):
             self._fail(Reason.REFUSED, f"site {name} no longer has the writes that this shard lacks")
-        elif self.safeguards.permit_sync(source, self._answer.used_bytes, may_be_ahead, self.state.now_ms):
+        elif self.safeguards.permit_sync(source, self._answer.used_bytes, verdict, self.state.now_ms):
             log.info("Full resynchronization with site %s", name)
             site.problem = None
             self.sync = IncomingSync(site, f"site {name}", replid, offset)
@@ -282,7 +310,6 @@ class Upstream(LinkOwner):
             self._fail_with_backoff(f"the full sync failed: {error}")
             return
         self.sync, self.accepted_lineage, self._complete_ms = None, "", 0
-        self._last_offsets = (-1, -1)
         self.full_syncs += 1
         self._backoff.synced(self.state.now_ms)
         self._begin_stream(position).take(sync.receiver.rest())
@@ -292,7 +319,10 @@ class Upstream(LinkOwner):
     def _begin_stream(self, start: Position) -> ReplicaStream:
         self.site.problem, self.refused_lineage, self._pause_ms = None, "", 0
         self._renew_safeguards()
-        self.stream = ReplicaStream(self.site, self.slots, start, self._written_offset(start))
+        self.site.tried_ms = self.state.now_ms
+        ancestors = parse_history(self._answer.history).ancestors()
+        history = History([*ancestors.ends, Point(start.replid, start.offset)])
+        self.stream = ReplicaStream(self.site, self.slots, start, history)
         self._acknowledge()
         return self.stream
 
@@ -324,13 +354,22 @@ class Upstream(LinkOwner):
 
     def _acknowledge(self) -> None:
         if self.stream is not None:
-            lag_ms = self.lag_ms()
+            site, lag_ms = self.site, self.lag_ms()
+            self.obstacle, self._prepared_epoch = checks.obstacle_to_serving(site), self._epoch_to_begin()
+            wanted = site.config.site_primary if checks.have_replicas_answered(site) else ""
             words = [b"REPLCONF", b"ACK", b"%d" % self.stream.position.offset]
             if lag_ms >= 0:
-                words += [b"SITE", encode(Progress(self.site.config.site_primary, lag_ms))]
+                words += [b"SITE", encode(Progress(wanted, lag_ms, self.obstacle, self._prepared_epoch))]
             self._send(encode_command(words))
         elif self.sync is not None:
             self._send(b"\n")
+
+    def _epoch_to_begin(self) -> int:
+        """Return the epoch of a switchover for which this shard lacks only the seal, or else 0."""
+        site, record = self.site, self.site.record
+        if record is None or record.known.primary != site.name or record.known.is_active:
+            return 0
+        return record.known.epoch if site.is_record_replicated() and not self.slots.missing() else 0
 
     def _send(self, data: bytes) -> None:
         assert self._link is not None
@@ -360,8 +399,7 @@ class Upstream(LinkOwner):
 
     def _close(self) -> None:
         self.complete_ms()
-        if self.stream is not None:
-            self._last_offsets = (self.stream.position.offset, self.stream.written_offset)
+        self.site.stream.upstream_ms = 0
         if self._call is not None:
             self._call.abandon()
         if self._link is not None:

@@ -1,7 +1,10 @@
 """In a cluster: the epoch travels with the data, own writes are kept, a suspicious copy is refused."""
 
+from random import Random
+
+from redoubt.hooks.process import ProcessHook
 from redoubt.persist.rdb.reader import RdbReader
-from redoubt.replication.diverged import DivergedSave
+from redoubt.replication.diverged import DivergedFiles, DivergedSave
 from redoubt.state.server import ClusterRouter
 from tests.redoubt.harness import Harness
 from tests.redoubt.persist.test_snapshot import Contents
@@ -109,16 +112,16 @@ def test_own_writes_are_kept_before_a_full_copy_replaces_them():
     assert sink.databases == {0: {b"shared": (b"1", 0), b"only here": (b"2", 0)}}
 
 
-def test_only_one_such_file_is_kept():
+def test_no_such_file_replaces_another():
     network, old, new, _ = trio()
-    for epoch in (5, 6):
+    for epoch, name in ((5, "5"), (6, "6"), (6, "6-2")):
         replication_of(old).become_master(old.now_ms)
         replication_of(old).set_data_epoch(epoch)
         old.connect().ask("SET", "only here", epoch)
         new.connect().ask("SET", "there", epoch)
         attach(network, old, 2)
-        assert replication_of(old).diverged == f"diverged-{epoch}.rdb"
-    assert [path for path in old.files if "diverged" in path] == ["/data/diverged-6.rdb"]
+        assert replication_of(old).diverged == f"diverged-{name}.rdb"
+    assert len([path for path in old.files if "diverged" in path]) == 3
 
 
 def test_nothing_is_kept_beyond_its_limit():
@@ -175,20 +178,35 @@ def test_a_refused_copy_leaves_everything_as_it_was():
     assert dataset(replica) == dataset(empty) == {}
 
 
-def test_a_kept_file_is_reported_after_a_restart_and_older_ones_go():
+def test_all_kept_files_are_reported_after_a_restart():
     files = {
         f"/data/{name}": b"x" for name in ("diverged-9.rdb", "diverged-10.rdb", "diverged-x.rdb", "dump.txt")
     }
     node = Network().add(1, "--cluster-enabled", "yes", files=files)
     assert replication_of(node).diverged == "diverged-10.rdb"
-    assert {path for path in node.files if "rdb" in path} == {"/data/diverged-10.rdb", "/data/diverged-x.rdb"}
+    assert dict(replication_of(node).copy_status())["diverged-files"] == "diverged-9.rdb,diverged-10.rdb"
+    assert len([path for path in node.files if "rdb" in path]) == 3
 
 
 def test_a_copy_that_was_given_up_tells_nothing():
     state, told = Harness().node.state, []
-    copy = DivergedSave(state, 5, lambda name, now_ms: told.append(name))
+    copy = DivergedSave(DivergedFiles(state), lambda name, now_ms: told.append(name))
     copy.give_up()
     state.effects.clear()
     copy.tick()
     copy.done("", 0)
     assert told == [] and state.effects == []
+
+
+def test_a_file_leaves_room_on_the_disk():
+    class SmallDisk(ProcessHook):
+        def disk_free_bytes(self):
+            return 3_000
+
+    network, old, _, _ = trio()
+    old.node.state.process = SmallDisk()
+    for _ in range(2):
+        replication_of(old).become_master(old.now_ms)
+        old.connect().ask("SET", "only here", Random(0).randbytes(800))
+        attach(network, old, 2)
+    assert [path for path in old.files if "diverged" in path] == ["/data/diverged-0.rdb"]

@@ -9,7 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from redoubt.backup.create.snapshots import start_snapshots
 from redoubt.resp.replies import OK, ErrorReply
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.errors import TransferError
 from testbed.ports import free_port
 from testbed.process_cluster import CLUSTER, HOST, ask
 from testbed.processes import ServerProcess, server_process, until
@@ -133,3 +136,17 @@ def test_only_the_own_ca_of_a_site_can_name_a_user(sites):
         with context.wrap_socket(socket.create_connection((HOST, port), 30)) as link:
             link.sendall(b"ACL WHOAMI\r\n")
             assert link.recv(100).split()[1] == user
+
+
+def test_a_snapshot_of_a_standby_has_the_time_of_the_primarys_last_heartbeat(sites):
+    eu, us = sites
+    address = f"{HOST}:{us.port}"
+    with pytest.raises(TransferError, match="age of its data"):
+        start_snapshots(ConnectionOptions(), address)
+    assert ask(us, "CONFIG", "SET", "site-password", "secret", "repl-diskless-sync-delay", 0) == OK
+    until(lambda: status(us)["site_complete_until_ms"] != "0", "a heartbeat")
+    assert ask(eu, "ACL", "DELUSER", "site") == 1
+    until(lambda: status(us)["site_link"] == "down", "the outage")
+    [snapshot] = start_snapshots(ConnectionOptions(), address)
+    snapshot.close()
+    assert snapshot.taken_at_ms == int(status(us)["site_complete_until_ms"])

@@ -171,3 +171,11 @@ def test_an_invalid_timeout_is_a_usage_error(capsys: pytest.CaptureFixture[str],
 def test_the_shell_completes_the_options() -> None:
     offered = {line.partition("\t")[0] for line in complete(["promote", "cache", "--"])}
     assert {"--force", "--timeout", "--no-wait"} <= offered
+
+
+def test_the_staler_standby_is_promoted_only_on_request(promote: Promote) -> None:
+    api = site(STANDBY | {"newerStandby": "ap"})
+    assert "Promote site ap, or add --accept-stale" in str(promote(api, "--force", "--no-wait"))
+    assert not api.writes
+    promote(api, "--force", "--accept-stale", "--no-wait")
+    assert api.objects[PATH]["metadata"]["annotations"][ANNOTATION_FORCE_PROMOTION].endswith(" accept-stale")

@@ -14,6 +14,7 @@ from redoubt_operator.observe.members import directives_of
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource.sites import DIRECTIVES
 from redoubt_operator.resource.spec import read_spec
+from redoubt_operator.resource.spec_in_effect import spec_in_effect
 from tests.redoubt_operator.world import running
 
 MEMBERS = [{"name": "eu", "addresses": ["eu.example:6379"]}, {"name": "us", "addresses": ["[fd00::1]:6379"]}]
@@ -119,3 +120,12 @@ def test_a_promotion_is_done_only_when_every_shard_serves(has_master, result):
     request = {"request": "1", "result": "Accepted", "at": "2100-01-01T00:00:00Z"}
     status = status_with(fields, {"lastPromotion": request}, has_master=has_master)
     assert status["sites"]["lastPromotion"]["result"] == result
+
+
+def test_a_mistake_in_another_field_does_not_hold_back_the_primary_site():
+    _, origin = spec_in_effect({"spec": {"shards": 1, "sites": SITES}})
+    schedule = {"sleep": "0 20 * * *", "wake": "0 7 * * *", "timeZone": "Europe/Berlinn"}
+    edited = {"shards": 2, "sites": SITES | {"primary": "us"}, "hibernationSchedule": schedule}
+    spec, origin = spec_in_effect({"spec": edited, "status": {"lastValidSpec": origin.text}})
+    assert "timeZone" in origin.faults[0]
+    assert (spec.sites.primary, spec.shards) == ("us", 1)

@@ -10,7 +10,7 @@ from redoubt_operator.kubectl.ages import format_duration
 from redoubt_operator.kubectl.overview.entry import Detail, Entry, Tone, entry, most_urgent
 from redoubt_operator.plan.core.messages import sentences
 
-SITE_CONDITIONS: Final = ("SitesLinked", "PrimarySiteApplied")
+SITE_CONDITIONS: Final = ("SitesLinked", "PrimarySiteApplied", "SwitchoverReady")
 LAG_HIGH_S: Final = 30  # The threshold of the alert RedoubtSiteLags.
 LINK_TONES: Final = {"Up": Tone.GOOD, "Syncing": Tone.WAITING, "Down": Tone.BAD}
 SITE_REQUESTS: Final = {"lastPromotion": "forced promotion", "lastResync": "resync"}

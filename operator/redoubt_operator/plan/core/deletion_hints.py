@@ -4,16 +4,17 @@ An unreachable Pod may hold the only copy of a shard's data. Every hint that men
 comes from this module. A hint shows the command, followed by the member that has all the data or by a warning
 about the loss.
 
-Only reachable members count as holding the data, and only unreachable members are suggested for deletion. A
-user who follows several hints in any order thus never deletes the copy that another hint relied on. Volumes
-do not count, because a killed server leaves only its last save.
+containment.py supplies the proof. Only reachable members count as holding the data, and only unreachable
+members are suggested for deletion. A user who follows several hints in any order thus never deletes the copy
+that another hint relied on. Volumes do not count, because a killed server leaves only its last save.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from redoubt_operator.model.names import LABEL_RETIRED
 from redoubt_operator.model.observation import Claim
+from redoubt_operator.plan.core.containment import diverged_files, is_redundant
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 
 NAMED_MAX: Final = 3  # Commands per hint. Later reconciles name the remaining Pods.
@@ -41,9 +42,9 @@ def deletion_hint(shard: Shard, unreachable: Iterable[Server], unmounted: Iterab
         pod = server.pod
         command = f"`kubectl delete pod {pod.name}{' --force' if pod.is_terminating else ''}`"
         taint = _taint_advice(shard, server)
-        if shard.is_empty:
+        if shard.is_empty and not diverged_files(shard, server.store):
             advice.append(f"If the Pod does not recover, run {command}. The Pod has no data.")
-        elif holder is not None and holder is not server:
+        elif holder is not None and is_redundant(shard, server.store):
             advice.append(
                 f"{taint}If the Pod does not recover, run {command}. Pod {holder.pod.name} has all of its "
                 "data."
@@ -76,6 +77,23 @@ def retirement_hint(server: Server, holder: Server | None, case: str) -> str:
     )
 
 
+def kept_files_hint(pod: str, files: Sequence[str]) -> str:
+    """Return a hint that says how to fetch and delete the diverged files of a running Pod."""
+    paths = " ".join(f"/data/{one}" for one in files)
+    return (
+        f"Fetch each file, as with `kubectl exec {pod} -- cat /data/{files[0]} >{files[0]}`, and delete it. "
+        f"Warning: `kubectl exec {pod} -- rm {paths}` loses any writes that exist only there."
+    )
+
+
+def kept_volume_hint(claim: str) -> str:
+    """Return a hint that says how to give up a kept volume."""
+    return (
+        f"Recover the data that you need from the volume. Warning: `kubectl delete pvc {claim}` loses any "
+        "writes that exist only there."
+    )
+
+
 def unreachable_members_hint(view: ClusterView) -> str:
     """Return a hint about the unreachable members of all shards."""
     unreachable = (
@@ -94,6 +112,8 @@ def _taint_advice(shard: Shard, server: Server) -> str:
     master, node = shard.master, server.pod.node
     if master is None:
         outcome = "a replica takes over" if shard.replicas else ""
+        if outcome and server.pod.claim and not shard.is_synchronous:
+            outcome += f". Writes that it lacks stay on volume {server.pod.claim}, which the operator keeps"
     else:
         is_blocked = master.status is not None and master.status.is_blocked and master.pod.node != node
         outcome = "the operator replaces the member" if is_blocked else ""

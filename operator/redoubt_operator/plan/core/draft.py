@@ -4,7 +4,7 @@ A rule is a function that reads the `ClusterView` and adds to the `Draft`. Rules
 output. The main exception is `is_busy`: only repairs touch a shard that the plan already changes.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -42,6 +42,9 @@ class Draft:
     actions: list[Action] = field(default_factory=list)
     blockers: list[Blocker] = field(default_factory=list)
     losses: dict[int, str] = field(default_factory=dict)  # Maps each shard with new data loss to a message.
+    discards: list[tuple[int, str]] = field(default_factory=list)  # Like `losses`, but a newer copy existed.
+    # Returns the action itself, a harmless substitute, or the reason why it must wait. See copies/guard.py.
+    guard: Callable[[Action], Action | Blocker | None] = lambda action: action
     busy: set[int] = field(default_factory=set)  # Shards that this plan changes. Never iterated.
     can_create_pods: bool = True  # False while an object that Pods mount is foreign or unusable.
     switchover: Mapping[str, Any] | None = None  # status.lastSwitchover, if it changes.
@@ -63,7 +66,13 @@ class Draft:
 
     def do(self, action: Action, requeue_after_s: float = SOON_S) -> None:
         """Add an action, mark its shard as busy, and requeue for when the effect should be visible."""
-        self.actions.append(action)
+        permitted = self.guard(action)
+        if isinstance(permitted, Blocker):
+            self.block(permitted)
+            self.requeue(UNHURRIED_S)
+        if permitted is None or isinstance(permitted, Blocker):
+            return
+        self.actions.append(permitted)
         if action.shard is not None:
             self.busy.add(action.shard)
         if not isinstance(action, RecordEvent):

@@ -9,7 +9,7 @@ matter:
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, Final
 
@@ -91,6 +91,11 @@ class Server:
     @property
     def node_id(self) -> str:
         return self.status.node_id if self.status else self.recorded_id
+
+    @property
+    def store(self) -> str:
+        """The name of the object that holds the member's files: its claim, or else its Pod."""
+        return self.pod.claim or self.pod.name
 
     @property
     def is_staying(self) -> bool:
@@ -228,6 +233,8 @@ class Shard:
     unseen: tuple[str, ...]  # One sentence for each server whose data is unknown.
     unmounted: tuple[Claim, ...]  # Volumes that no running Pod mounts.
     is_synchronous: bool = False  # The spec wants synchronous replication, and the shard has started it.
+    ledger: Mapping[str, Any] = field(default_factory=dict)  # `copies` of the shard in the previous status.
+    kept: tuple[Mapping[str, Any], ...] = ()  # The shard's rows of the previous `status.keptCopies`.
 
     @property
     def is_complete(self) -> bool:
@@ -420,7 +427,10 @@ def matches_storage(spec: ClusterSpec, claim: Claim | None) -> bool:
     """Return whether a member's volume matches `spec.storage`. Without `spec.storage`, any member matches."""
     if spec.storage is None:
         return True
-    return claim is not None and spec.storage.class_name in (None, claim.class_name)
+    # A deleted claim lasts only as long as its Pod.
+    return (
+        claim is not None and not claim.is_terminating and spec.storage.class_name in (None, claim.class_name)
+    )
 
 
 def _config_epoch(server: Server) -> int:

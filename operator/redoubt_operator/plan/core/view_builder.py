@@ -213,6 +213,8 @@ def _shard(
             or owner_ids
             or any(status.slots_at_boot for status in statuses)
         ),
+        ledger=row.get("copies") or {},
+        kept=tuple(one for one in seen.status.get("keptCopies") or () if one.get("shard") == index),
         loss_recorded=bool(row.get("dataLost")),
         losses_reported=tuple(one["pod"] for one in row.get("members", ()) if one.get("resumedEmpty")),
         unseen=tuple(_unseen_copies(servers, foreign, _blank(servers, mine, seen) if recorded else set())),

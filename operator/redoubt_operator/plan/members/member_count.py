@@ -102,13 +102,15 @@ def create_missing_pods(
         if (one.is_staying and not _is_on_unreachable_node(view, one)) or _will_free_volume(one, now_s)
     ]
     missing = members_wanted(spec, view, shard) - len(present) if draft.can_create_pods else 0
+    missing -= sum(bool(pod.claim) for pod in shard.foreign_pods if shard.master is None)
     taken = {one.serial for one in shard.servers} | {
         pod.serial for pod in shard.foreign_pods if pod.serial is not None
     }
     regular = _regular_members(spec, view, shard)
     if fallback := view.fallback_for(shard.index):
         spec = fallback.spec
-    mounted = {one.pod.claim for one in shard.servers}
+    # Two servers on one volume would corrupt its files.
+    mounted = {one.pod.claim for one in shard.servers} | {pod.claim for pod in shard.foreign_pods}
     orphans = sorted(
         (
             claim

@@ -2,11 +2,12 @@
 
 A new Pod on the same volume would fail again, so the shard needs a new member with a new volume:
 
-1. The operator labels the PersistentVolumeClaim as retired, if the master provably has all data. Otherwise
+1. The operator labels the PersistentVolumeClaim as retired, if the shard has an undisputed master. Otherwise
    a blocker tells the user how to set the same label.
 2. The operator deletes a Pod that is not running and has a retired volume.
 3. member_count.py adds a member, and never reuses the retired volume.
-4. With `storage.reclaim: Delete`, the operator deletes the old claim when all replicas are in sync.
+4. With `storage.reclaim: Delete`, the operator deletes the old claim when all replicas are in sync,
+   unless copies/guard.py finds no proof that the master has the volume's writes.
 
 Each step follows from the objects alone, so the operator can crash between any two steps.
 """
@@ -83,7 +84,7 @@ def is_reloading_damaged_files(server: Server, now_s: float) -> bool:
 
 
 def master_with_all_data(shard: Shard) -> Server | None:
-    """Return the master, if a member that is not running cannot have a write that the master lacks.
+    """Return the master, if the shard can continue without the members that are not running.
 
     A synchronous master with a proof still waits for a missing member, in case that member was promoted. The
     operator can rule that out: the other members reply, and none of them knows a newer owner of the slots.

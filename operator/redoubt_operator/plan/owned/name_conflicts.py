@@ -51,6 +51,8 @@ def report_name_conflicts(spec: ClusterSpec, view: ClusterView, draft: Draft) ->
             else f"Rename the cluster, or delete {one.kind} {one.name} if it is unused. The operator does "
             "not modify objects that it does not own."
         )
+        if one.is_orphan:
+            hint = "Keep the object. The operator adopts it, and logs the cause if the API rejects that."
         draft.block(
             Blocker(
                 "NameTaken",

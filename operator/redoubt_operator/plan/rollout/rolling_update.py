@@ -149,7 +149,7 @@ def _remove(view: ClusterView, victim: Server, draft: Draft, *, uses_eviction: b
     if pod.revision != view.revision:
         because = f"Replacing Pod {pod.name} to update it from revision {pod.revision} to {view.revision}."
     elif pod.name in view.pods_with_wrong_volume:
-        because = f"Replacing Pod {pod.name} because its volume does not match spec.storage."
+        because = f"Replacing Pod {pod.name} because its volume is deleted or does not match spec.storage."
     elif pod.name in view.pods_with_old_topology:
         because = f"Replacing Pod {pod.name} because it still runs with the previous topology."
     elif is_resize_refused(view, victim):

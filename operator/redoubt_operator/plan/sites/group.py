@@ -8,13 +8,14 @@ from dataclasses import dataclass
 from typing import Final
 
 from redoubt_operator.model.observation import MemberStatus
-from redoubt_operator.plan.core.view import ClusterView, Shard
+from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.resource.sites import Sites
 from redoubt_operator.resource.spec import ClusterSpec
 
 PRIMARY: Final = "Primary"
 STANDBY: Final = "Standby"
 PROMOTING: Final = "Promoting"
+HELD_EMPTY: Final = "StandbyHasData"
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +54,12 @@ def is_standby(spec: ClusterSpec, view: ClusterView) -> bool:
 def master_status(shard: Shard) -> MemberStatus | None:
     """Return the status of a shard's master."""
     return None if shard.master is None else shard.master.status
+
+
+def held_masters(view: ClusterView) -> list[Server]:
+    """Return the primary masters that restarted empty, and refuse writes because a standby has their data."""
+    masters = (one.master for one in view.shards)
+    return [one for one in masters if one and one.status and one.status.site_problem == HELD_EMPTY]
 
 
 def standby_lags_ms(shard: Shard) -> dict[str, int]:

@@ -18,15 +18,19 @@ from redoubt_operator.plan.core.messages import named, sentences
 from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.failover.switchover import ACCEPTED, DONE
 from redoubt_operator.plan.sites.group import (
+    HELD_EMPTY,
     PRIMARY,
     STANDBY,
     Term,
     current_term,
+    held_masters,
+    is_standby,
     master_status,
     standby_lags_ms,
 )
 from redoubt_operator.plan.sites.requests import OVERRIDABLE, PROMOTION, RESYNC
 from redoubt_operator.plan.sites.settings import unsupported_pods, why_handover_waits
+from redoubt_operator.plan.sites.switchover import STALE_FIELD, newer_standby, stale_request, switchover_ready
 from redoubt_operator.resource.sites import Sites
 from redoubt_operator.resource.spec import ClusterSpec
 
@@ -69,11 +73,20 @@ _BLOCKERS: Final = {
         "",
         f"{_COMPARE} {_OVERRIDE} To keep the data here and replace the other site's data, force a promotion.",
     ),
+    HELD_EMPTY: Blocker(
+        "SiteStandbyHasData",
+        "",
+        "To get the data back, run `kubectl redoubt promote CLUSTER --force` at that site. To continue "
+        "without the data, run that command at this site.",
+    ),
     "WaitingForShard": Blocker(
         "SiteWaitingForShard", "", "Set spec.shards to the value of the primary site."
     ),
     "SaveFailed": Blocker(
-        "SiteSaveFailed", "", f"Raise spec.storage.size or the directive diverged-file-max-size. {_OVERRIDE}"
+        "SiteSaveFailed",
+        "",
+        "Delete the files in status.keptCopies, or raise spec.storage.size or the directive "
+        f"diverged-file-max-size. Warning: a resync loses the writes that only this site has. {_OVERRIDE}",
     ),
     "SyncFailed": Blocker(
         "SiteSyncFailed", "", "Give this site the image, spec.config and memory limit of the primary site."
@@ -102,13 +115,26 @@ def report_site_problems(spec: ClusterSpec, view: ClusterView, draft: Draft, now
     for shard in _with_slots(view):
         status = master_status(shard)
         code = "" if status is None else status.site_problem
-        needs_person = code in OVERRIDABLE
+        needs_person = code in OVERRIDABLE or code == HELD_EMPTY
         if status is not None and code and code not in reported and (is_lasting or needs_person):
             reported.add(code)
             # The rest of a message advises commands, which the operator sends on the user's behalf.
             evidence = f"Shard {shard.index} reports: {status.site_problem_message.partition('. ')[0]}"
             blocker = _BLOCKERS.get(code, _BLOCKERS["SyncFailed"])  # A newer server can have more codes.
-            draft.block(replace(blocker, evidence=evidence, is_stalling=needs_person))
+            hint = blocker.hint
+            if code == "Unreachable" and is_standby(spec, view):
+                hint += f" {_promotion_advice(view)}"
+            hint = hint.replace("CLUSTER", view.seen.meta.name)
+            draft.block(replace(blocker, evidence=evidence, hint=hint, is_stalling=needs_person))
+
+
+def _promotion_advice(view: ClusterView) -> str:
+    better = newer_standby(view)
+    where = f"site {better}, which has more writes than this site" if better else "this site"
+    return (
+        f"If the primary site is lost, run `kubectl redoubt promote CLUSTER --force` at {where}. "
+        "Warning: that loses the writes which the promoted site has not received."
+    )
 
 
 def site_readiness(spec: ClusterSpec, view: ClusterView) -> tuple[Condition, ...]:
@@ -124,6 +150,9 @@ def site_readiness(spec: ClusterSpec, view: ClusterView) -> tuple[Condition, ...
             "because two datasets do not fit in memory. Do not delete the Pods, which keep the old dataset."
         )
         return (Ready.SITE_RESYNCING(message),)
+    if held := [one.shard for one in held_masters(view)]:
+        message = f"This site has lost {named('shard', held)}, whose data a standby site still has."
+        return (Ready.STANDBY_HAS_DATA(message),)
     if role == STANDBY:
         if lacking := [index for index, one in statuses.items() if one is None or not one.site_has_data]:
             message = f"Waiting for the first copy of {named('shard', lacking)} from site {term.primary}."
@@ -137,11 +166,11 @@ def site_readiness(spec: ClusterSpec, view: ClusterView) -> tuple[Condition, ...
 
 
 def site_conditions(spec: ClusterSpec, view: ClusterView, draft: Draft) -> tuple[Condition, ...]:
-    """Return SitesLinked and PrimarySiteApplied, or () for a cluster without sites."""
+    """Return the three conditions of a site, or () for a cluster without sites."""
     if spec.sites is None:
         return ()
     term = current_term(spec.sites, view)
-    return (_linked(spec.sites, term, view), _applied(spec.sites, term, view, draft))
+    return (_linked(spec.sites, term, view), _applied(spec.sites, term, view, draft), switchover_ready(view))
 
 
 def describe_sites(spec: ClusterSpec, view: ClusterView, draft: Draft) -> dict[str, Any]:
@@ -151,6 +180,7 @@ def describe_sites(spec: ClusterSpec, view: ClusterView, draft: Draft) -> dict[s
     term, before = current_term(spec.sites, view), view.seen.status.get("sites") or {}
     links = _links(spec.sites, term, view)
     worst = max((one.state for one in links), key=LINK_STATES.index, default=DOWN)
+    remarks = {"newerStandby": newer_standby(view), STALE_FIELD: stale_request(spec.sites, view)}
     return {
         "role": term.role_of(spec.sites),
         "primary": term.primary,
@@ -161,6 +191,7 @@ def describe_sites(spec: ClusterSpec, view: ClusterView, draft: Draft) -> dict[s
             for one in links
         ],
         **{name: before[name] for name in (PROMOTION, RESYNC) if name in before},
+        **{name: value for name, value in remarks.items() if value},
         **draft.site_requests,
     }
 
@@ -177,7 +208,7 @@ def site_events(spec: ClusterSpec, view: ClusterView, draft: Draft) -> list[Reco
     before = view.seen.status.get("sites") or {}
     if spec.sites is not None and before.get("epoch"):
         term = current_term(spec.sites, view)
-        if term.epoch > before["epoch"]:
+        if term.epoch > before["epoch"] and (term.is_forced or term.primary != before.get("primary")):
             how = "a forced promotion" if term.is_forced else "a switchover"
             because = f"Site {term.primary} becomes the primary by {how}, in site epoch {term.epoch}."
             events.append(
@@ -247,8 +278,16 @@ def _applied(sites: Sites, term: Term, view: ClusterView, draft: Draft) -> Condi
         return PrimarySiteApplied.PROMOTING(message)
     if term.primary == sites.primary:
         return PrimarySiteApplied.APPLIED(f"Site {term.primary} is the primary.")
+    if stale_request(sites, view):
+        return PrimarySiteApplied.STALE_REQUEST(
+            f"Ignoring spec.sites.primary: {sites.primary}, which was set before that site rejoined after a "
+            f"forced promotion. Set it to {sites.self_}. Fail back when SitesLinked is true."
+        )
+    checks = switchover_ready(view)
     if work := why_handover_waits(sites, view, draft):
         message = f"The switchover to site {sites.primary} waits for {work} to complete."
+    elif sites.self_ in (term.primary, sites.primary) and checks.status == "False":
+        message = f"The switchover to site {sites.primary} waits. {checks.message}"
     elif sites.self_ in (term.primary, sites.primary):
         other = sites.primary if sites.self_ == term.primary else term.primary
         message = (

@@ -9,13 +9,20 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from redoubt_operator.model.actions import PromoteSite, ResyncSite
-from redoubt_operator.model.names import ANNOTATION_FORCE_PROMOTION, ANNOTATION_RESYNC
+from redoubt_operator.model.names import ACCEPT_STALE, ANNOTATION_FORCE_PROMOTION, ANNOTATION_RESYNC
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.draft import SOON_S, Draft, target
 from redoubt_operator.plan.core.messages import named, sentences
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.failover.switchover import ACCEPTED, DONE, FAILED, REFUSED, REQUEST_LENGTH_MAX
-from redoubt_operator.plan.sites.group import PRIMARY, Term, current_term, master_status
+from redoubt_operator.plan.sites.group import (
+    PRIMARY,
+    Term,
+    current_term,
+    held_masters,
+    master_status,
+)
+from redoubt_operator.plan.sites.switchover import newer_standby
 from redoubt_operator.resource.sites import Sites
 from redoubt_operator.resource.spec import ClusterSpec
 
@@ -37,7 +44,7 @@ def handle_site_requests(spec: ClusterSpec, view: ClusterView, draft: Draft, now
         if outcome := _promote(spec.sites, term, last, view, draft, now_s):
             draft.site_requests[PROMOTION] = {**last, **outcome, "at": rfc3339(now_s)}
     elif request := _new_request(view, ANNOTATION_FORCE_PROMOTION, last):
-        decision = _decide_promotion(spec.sites, term, request)
+        decision = _decide_promotion(spec.sites, term, request, view)
         draft.site_requests[PROMOTION] = {"request": request, **decision, "at": rfc3339(now_s)}
         draft.requeue(SOON_S)
     if request := _new_request(view, ANNOTATION_RESYNC, before.get(RESYNC) or {}):
@@ -50,15 +57,22 @@ def _new_request(view: ClusterView, annotation: str, last: Row) -> str:
     return "" if request == last.get("request") else request
 
 
-def _decide_promotion(sites: Sites, term: Term, request: str) -> Row:
+def _decide_promotion(sites: Sites, term: Term, request: str, view: ClusterView) -> Row:
     if not term.epoch:
         refusal = "This site has never replicated another site. To use it on its own, remove spec.sites."
-    elif term.role_of(sites) == PRIMARY:
+    elif term.role_of(sites) == PRIMARY and not held_masters(view):
         refusal = f"Site {sites.self_} is already the primary."
     elif sites.primary != sites.self_:
         refusal = f"Set spec.sites.primary to {sites.self_}, and repeat the request with another token."
     elif request.split()[0] != str(term.epoch):
         refusal = f"The annotation must start with status.sites.epoch, which is {term.epoch}."
+    elif (better := newer_standby(view)) and ACCEPT_STALE not in request.split():
+        refusal = (
+            f"Site {better} has writes that this site lacks. Promote site {better} instead. To promote this "
+            f"site anyway, use --{ACCEPT_STALE}, or add the word {ACCEPT_STALE} to the annotation."
+        )
+    elif term.role_of(sites) == PRIMARY:
+        return {"result": ACCEPTED, "message": f"Site {sites.self_} resumes without its standby's data."}
     else:
         return {"result": ACCEPTED, "message": f"Promoting site {sites.self_} without site {term.primary}."}
     return {"result": REFUSED, "message": refusal}
@@ -75,13 +89,18 @@ def _promote(sites: Sites, term: Term, row: Row, view: ClusterView, draft: Draft
     ):
         return {
             "result": DONE,
-            "message": sentences(f"Site {sites.self_} is the primary", _losses(term, view)),
+            "message": sentences(
+                f"Site {sites.self_} is the primary", _losses(term, view) if term.epoch > epoch else ""
+            ),
         }
     if term.epoch > epoch and term.primary != sites.self_:
         return {"result": FAILED, "message": f"Site {term.primary} has become the primary meanwhile."}
     if is_late:
         return {"result": FAILED, "message": f"The promotion did not end within {int(TIMEOUT_S)} s."}
     draft.requeue(SOON_S)
+    for master in held_masters(view):
+        because = f"Pod {master.pod.name} accepts writes without the data of the other sites, as requested."
+        draft.do(PromoteSite(target(master), term.epoch, because, master.shard))
     for shard in view.shards:
         status = master_status(shard)
         if shard.master and status and status.site_epoch == term.epoch == epoch:
@@ -106,6 +125,8 @@ def _losses(term: Term, view: ClusterView) -> str:
 
 
 def _resync(sites: Sites, view: ClusterView, draft: Draft) -> Row:
+    if not view.seen.status.get("sites"):
+        return {"result": REFUSED, "message": "The annotation is older than this resource. Set a new value."}
     if sites.primary == sites.self_:
         return {
             "result": REFUSED,

@@ -19,6 +19,7 @@ from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, 
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server
 from redoubt_operator.plan.sites.group import PRIMARY, current_term, master_status
+from redoubt_operator.plan.sites.switchover import stale_request
 from redoubt_operator.resource.sites import PASSWORD, Sites
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.tls import TlsMode
@@ -42,8 +43,9 @@ def configure_sites(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
     _report_unsupported(view, draft)
     credentials = _credentials(spec, spec.sites, view, draft)
     sites = spec.sites
+    stays_primary = why_handover_waits(sites, view, draft) or stale_request(sites, view)
     wanted = {
-        "site-primary": sites.self_ if why_handover_waits(sites, view, draft) else sites.primary,
+        "site-primary": sites.self_ if stays_primary else sites.primary,
         "site-name": sites.self_,
         "site-compression": "yes" if sites.compression else "no",
         "site-user": SITE_USER,

@@ -35,7 +35,7 @@ from redoubt_operator.plan.core.conditions import (
 )
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.jobs import Phase
-from redoubt_operator.plan.core.messages import counted, named, sentences
+from redoubt_operator.plan.core.messages import abridged, counted, named, sentences
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.durability.report import durability_healthy
 from redoubt_operator.plan.failover.unwritable_master import masters_writable
@@ -49,6 +49,7 @@ from redoubt_operator.plan.status.search_status import search_ready
 from redoubt_operator.resource.spec import ClusterSpec
 
 DIFFERENCES_MAX: Final = 10  # In ConfigApplied. A longer list would hide the first entries.
+LOSSES_LENGTH_MAX: Final = 4000  # Of the earlier losses in DataLost. The Events have each loss.
 ENDPOINTS_LATE: Final = "EndpointsNotReady"
 CONVERGING: Final = frozenset({"ClusterDownSeen", "MembersMeeting", "PodsNotReady", ENDPOINTS_LATE})
 """Reasons of a cluster that is serving and will be Ready within moments."""
@@ -88,7 +89,7 @@ def cluster_conditions(
         persistence_healthy(view),
         _config_applied(spec, view, differences),
         _paused(is_paused),
-        _data_lost(view, draft, now_s),
+        _data_lost(spec, view, draft, now_s),
         *restored,
         *durability,
         *search_ready(view, draft),
@@ -270,12 +271,19 @@ def _config_applied(spec: ClusterSpec, view: ClusterView, differences: tuple[Dif
     return ConfigApplied.APPLIED("Every member runs with the configuration in the spec.")
 
 
-def _data_lost(view: ClusterView, draft: Draft, now_s: float) -> Condition:
+def _data_lost(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> Condition:
     before = previous_condition(view.seen, DataLost.name)
-    losses = [f"{rfc3339(now_s)}: {why}" for _, why in sorted(draft.losses.items())]
+    losses = [f"{rfc3339(now_s)}: {why}" for _, why in (*sorted(draft.losses.items()), *draft.discards)]
     was_lost = before.get("status") == "True"
     if losses:
-        messages = [str(before.get("message"))] if was_lost else []
+        messages = [abridged(str(before.get("message")), LOSSES_LENGTH_MAX)] if was_lost else []
+        if not draft.losses:
+            return DataLost.WRITES_DISCARDED(sentences(*messages, *losses))
+        if spec.sites is not None:
+            elsewhere = (
+                f"The data may still exist at {named('site', [one.name for one in spec.sites.others])}."
+            )
+            return DataLost.LOST_AT_THIS_SITE(sentences(*messages, *losses, elsewhere))
         return DataLost.NO_COPY_LEFT(sentences(*messages, *losses))
     if was_lost and not _is_acknowledged(view, str(before.get("lastTransitionTime"))):
         return DataLost.relay("True", str(before.get("reason")), str(before.get("message")))

@@ -20,6 +20,8 @@ from redoubt_operator.plan.auth.connection_secret import connection_secret_note
 from redoubt_operator.plan.backup.archive import archive_conditions, describe_archive
 from redoubt_operator.plan.config.live_config import Difference, refused_directives, unknown_directives
 from redoubt_operator.plan.config.original_values import original_values
+from redoubt_operator.plan.copies.ledger import ledger_of
+from redoubt_operator.plan.copies.report import copies_kept, copy_events, kept_copies
 from redoubt_operator.plan.core.conditions import (
     INVALID_SPEC,
     previous_condition,
@@ -77,7 +79,7 @@ def build_status(
     now_s: float,
 ) -> tuple[dict[str, Any], tuple[RecordEvent, ...]]:
     """Return the complete status and the Events that report its changes."""
-    seen = view.seen
+    seen, kept = view.seen, kept_copies(spec, view)
     conditions = (
         *with_hibernation_conditions(
             cluster_conditions(spec, view, draft, differences, is_paused, now_s), view, draft
@@ -88,6 +90,7 @@ def build_status(
         *tls_conditions(spec, seen, now_s),
         *archive_conditions(spec, view, draft),
         *site_conditions(spec, view, draft),
+        *copies_kept(view, kept, draft),
     )
     flipped = any(
         one.type in MEASURED and previous_condition(seen, one.type).get("status") not in (None, one.status)
@@ -96,6 +99,9 @@ def build_status(
     changed_s = seconds(str(seen.status.get("figuresChangedAt", "")))
     is_due = changed_s is None or now_s - changed_s >= METRICS_PERIOD_S
     rows, is_newer = shard_rows(view, draft, durability_states(spec, view, draft), flipped, is_due)
+    for shard, row in zip(view.shards, rows, strict=True):
+        if ledger := ledger_of(spec, view, shard, draft, now_s):
+            row["copies"] = ledger
     blockers = _visible_blockers(draft, seen, now_s)
 
     masters = sum(shard.master is not None for shard in view.shards)
@@ -119,9 +125,14 @@ def build_status(
         status["figuresChangedAt"] = rfc3339(now_s)
     elif "figuresChangedAt" in seen.status:
         status["figuresChangedAt"] = seen.status["figuresChangedAt"]
-    status |= _optional_fields(spec, view, draft, rows, now_s)
+    status |= _optional_fields(spec, view, draft, rows, now_s) | ({"keptCopies": kept} if kept else {})
     events = (*status_events(view, conditions, blockers, draft), *durability_events(spec, view, draft))
-    return status, (*events, *site_events(spec, view, draft), *warning_events(view, status))
+    return status, (
+        *events,
+        *copy_events(view, kept),
+        *site_events(spec, view, draft),
+        *warning_events(view, status),
+    )
 
 
 def _optional_fields(

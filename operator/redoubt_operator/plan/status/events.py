@@ -45,7 +45,10 @@ def warning_events(view: ClusterView, status: Mapping[str, Any]) -> list[RecordE
 
 
 def _losses(draft: Draft) -> list[RecordEvent]:
-    return [RecordEvent("Warning", "DataLost", why, shard) for shard, why in sorted(draft.losses.items())]
+    return [
+        RecordEvent("Warning", "DataLost", why, shard)
+        for shard, why in (*sorted(draft.losses.items()), *draft.discards)
+    ]
 
 
 def _transitions(view: ClusterView, conditions: Sequence[Condition], draft: Draft) -> list[RecordEvent]:

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from redoubt_operator.model.observation import Observation, Phase, Role, Unknown
 from redoubt_operator.model.slots import format_slots
+from redoubt_operator.plan.copies.ledger import discarded_at
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.status.search_status import indexed_percent
@@ -152,6 +153,8 @@ def _member(shard: Shard, server: Server, old: Mapping[str, Any]) -> dict[str, A
         member["indexedPercent"] = percent
     if server.status is not None and server.status.diverged:
         member["divergedCopy"] = server.status.diverged
+    if at := discarded_at(server) or old.get("discardedAt"):
+        member["discardedAt"] = at
     return member
 
 

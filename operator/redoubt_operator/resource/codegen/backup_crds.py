@@ -163,7 +163,9 @@ def _backup_status() -> Schema:
             **journal_schema("")["properties"],
             "location": text("Location of the store, in the format of `redoubt-backup --store`."),
             "name": text("Name of the backup in the store."),
-            "createdAt": text("Time of the first shard's snapshot."),
+            "createdAt": text(
+                "Time of the first shard's snapshot. At a standby site, of the primary's last heartbeat."
+            ),
             "spreadMilliseconds": number("Milliseconds between the first and the last shard's snapshot."),
             "shards": number("Number of shards in the backup."),
             "keys": number("Number of keys in the backup."),

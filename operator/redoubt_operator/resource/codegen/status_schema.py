@@ -86,6 +86,7 @@ def status_schema() -> Schema:
             **_remark_schemas(),
             **_stored_spec_schemas(),
             "pausedUpdate": _paused_update_schema(),
+            "keptCopies": _kept_copies_schema(),
             "replacedVolumes": _replaced_volumes_schema(),
             "maintenance": _maintenance_schema(),
             "lastFailover": _last_failover_schema(),
@@ -405,6 +406,46 @@ def _last_override_schema() -> Schema:
     }
 
 
+def _kept_copies_schema() -> Schema:
+    properties = {
+        "shard": number("Index of the shard."),
+        "claim": text("Name of the PersistentVolumeClaim."),
+        "pod": text("Pod that has the file."),
+        "file": text("Diverged file in `/data`. Absent if the whole volume is kept."),
+    }
+    return {
+        "type": "array",
+        "description": "Volumes and files that may have writes which the cluster lacks.",
+        "items": {"type": "object", "properties": properties},
+    }
+
+
+def _ledger_schema() -> Schema:
+    def listed(description: str) -> Schema:
+        return {"type": "array", "description": description, "items": {"type": "string"}}
+
+    write = {
+        "position": text("Replication stream and offset."),
+        "holder": text("Volume or Pod of the master."),
+        "at": text("Time of the observation."),
+    }
+    properties = {
+        "stream": text("The master's current replication stream."),
+        "contained": listed("Volumes, or Pods without a volume, whose data that stream contains."),
+        "released": listed("Retired volumes that have no writes of their own."),
+        "unreplicated": {
+            "type": "object",
+            "description": "A recent write that a replica may lack.",
+            "properties": write,
+        },
+    }
+    return {
+        "type": "object",
+        "description": "Evidence that the operator needs to delete a copy.",
+        "properties": properties,
+    }
+
+
 def _shard_schema() -> Schema:
     member = {
         "type": "object",
@@ -430,6 +471,7 @@ def _shard_schema() -> Schema:
                 "type": "boolean",
                 "description": "Whether the member restarted with missing data.",
             },
+            "discardedAt": text("Time when the member last gave up writes in a full sync."),
             "divergedCopy": text(
                 "File that preserves a former master's data, including writes lost in a failover."
             ),
@@ -448,6 +490,7 @@ def _shard_schema() -> Schema:
                 "Current guarantee: Synchronous, Pending, Asynchronous, Degraded or Blocked. Present only "
                 "with `spec.durability.mode: Synchronous`."
             ),
+            "copies": _ledger_schema(),
             "dataLost": {
                 "type": "boolean",
                 "description": (

@@ -15,7 +15,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from threading import Event
-from typing import Any
+from typing import Any, Final
 from uuid import uuid4
 
 from redoubt.backup.create.rate_limit import BYTES_PER_SHARD_MIN, RateLimiter
@@ -33,6 +33,9 @@ from redoubt.toolkit.transfer.disconnections import describe_change, server_stat
 from redoubt.toolkit.transfer.errors import Reason, TransferError
 from redoubt.toolkit.transfer.progress import Progress
 from redoubt.version import REDOUBT_VERSION
+
+# Starting the snapshots can take a few seconds by itself.
+STANDBY_LAG_S_MAX: Final = 10.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +73,9 @@ def create(
     progress.enter("Connecting")
     sources = start_snapshots(options, address)
     marker = b""
+    known_ms = [one.shard.complete_ms for one in sources if one.shard.complete_ms]
+    if known_ms and (lag_s := time.time() - min(known_ms) / 1000) > STANDBY_LAG_S_MAX:
+        log_line(f"Warning: the source is a standby site whose data is {lag_s:.0f} s old, as is this backup")
     try:
         if request.bytes_per_s and request.bytes_per_s < BYTES_PER_SHARD_MIN * len(sources):
             raise TransferError(

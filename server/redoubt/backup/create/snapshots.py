@@ -9,6 +9,8 @@ be equal before and after the requests, and each snapshot must reach the offset 
 beforehand. The backup then has every write that preceded its start. Otherwise the attempt is discarded and
 repeated.
 
+A standby site's data is only as recent as the primary's last heartbeat, so its snapshots get that time.
+
 A shard may still hold keys of slots that it gave away, so a restore skips keys outside the snapshot's slots.
 """
 
@@ -56,6 +58,8 @@ class Shard:
     replid: str
     offset: int
     members: tuple[Node, ...]  # The master comes first.
+    complete_ms: int = 0
+    """At a standby site: the time before which the shard has every write of the primary site."""
 
 
 class SnapshotStream:
@@ -87,7 +91,8 @@ class SnapshotStream:
             raise TransferError(
                 Reason.SOURCE_UNAVAILABLE, f"{self.address} refused to send a snapshot: {line}"
             )
-        self.taken_at_ms = time.time_ns() // 1_000_000
+        now_ms = time.time_ns() // 1_000_000
+        self.taken_at_ms = min(now_ms, self.shard.complete_ms or now_ms)
         self.replid, self.offset = words[1], int(words[2])
 
     def close(self) -> None:
@@ -181,15 +186,22 @@ def _shards(nodes: list[Node]) -> list[Shard]:
     for master in answering:
         if master.is_master and master.slots:
             replicas = [node for node in answering if node.master_id == master.id]
-            replid, offset = _replication_position(master)
+            replid, offset, complete_ms = _replication_position(master)
             slots = tuple(ranges(master.slots))
-            shards.append(Shard(master.id, epochs[master.id], slots, replid, offset, (master, *replicas)))
+            shards.append(
+                Shard(master.id, epochs[master.id], slots, replid, offset, (master, *replicas), complete_ms)
+            )
     return sorted(shards, key=lambda shard: shard.slots)
 
 
-def _replication_position(node: Node) -> tuple[str, int]:
+def _replication_position(node: Node) -> tuple[str, int, int]:
     fields = info_fields(node, "replication")
-    return fields["master_replid"], int(fields["master_repl_offset"])
+    is_standby = fields.get("site_role") == "standby"
+    complete_ms = int(fields["site_complete_until_ms"]) if is_standby else 0
+    if is_standby and not complete_ms:
+        text = f"{node.address} is a standby that does not know the age of its data. Repair its site link"
+        raise TransferError(Reason.SOURCE_UNAVAILABLE, text)
+    return fields["master_replid"], int(fields["master_repl_offset"]), complete_ms
 
 
 def _choose_source(shard: Shard) -> SnapshotStream:

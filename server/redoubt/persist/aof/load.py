@@ -37,9 +37,11 @@ from redoubt.persist.replay.errors import (
     is_local_fault,
 )
 from redoubt.persist.replay.markers import (
+    ANCESTORS_FIELD,
     SITE_FIELDS,
     SPECIAL,
     TIMESTAMPS_FIELD,
+    WRITTEN_FIELD,
     announced_epoch,
     catalog_records,
     is_timestamp,
@@ -100,6 +102,7 @@ class AofLoader(FileJob):
         self._path = ""
         self._fields: dict[bytes, bytes] = {}
         self._offset = -1  # the replication offset, or -1 if unknown
+        self._written_offset = -1
         self._commands: CommandFile | None = None
         self._snapshot: RdbReader | None = None
         self._loader = DatasetLoader(self.state.keyspaces, 0, self.state)
@@ -115,6 +118,8 @@ class AofLoader(FileJob):
         fields = dict(self._fields)
         if self._offset >= 0:
             fields[b"repl-offset"] = b"%d" % self._offset
+        if self._written_offset >= 0:
+            fields[WRITTEN_FIELD] = b"%d" % self._written_offset
         if self.files.failed_commands:
             fields[OUT_OF_SYNC_FIELD] = b"1"
         return fields
@@ -286,11 +291,14 @@ class AofLoader(FileJob):
             )
 
     def take_annotation(self, line: bytes) -> None:
+        if line.startswith(b"#" + ANCESTORS_FIELD):
+            self._fields[ANCESTORS_FIELD] = line.partition(b":")[2]
         if not line.startswith(MARK):
             return
         fields = read_position(line)
         if fields is not None:
-            self._fields = fields | {name: self._fields[name] for name in SITE_FIELDS if name in self._fields}
+            kept = (*SITE_FIELDS, WRITTEN_FIELD)
+            self._fields = fields | {name: self._fields[name] for name in kept if name in self._fields}
             self._offset = int(fields.get(b"repl-offset", b"-1"))
 
     def take_ping(self, ping: list[bytes]) -> None:
@@ -307,6 +315,10 @@ class AofLoader(FileJob):
         """Advance the replication offset."""
         if self._offset >= 0:
             self._offset += size_bytes
+
+    def note_write(self) -> None:
+        """Record that a write ends at the current offset."""
+        self._written_offset = self._offset
 
     def select(self, database: int) -> None:
         """Record the stream's selected database."""
@@ -466,6 +478,8 @@ class CommandFile:
                 self.load.skip(describe_failure(argv, reply.text), at)
         if is_select:
             self.load.select(self._databases.selected)
+        else:
+            self.load.note_write()
 
     def _run_special(self, argv: list[bytes]) -> bool:
         """Handle PING, REPLCONF, MULTI or EXEC. Return False for a PING that must run as a command."""

@@ -19,6 +19,7 @@ from redoubt.persist.aof.files import ON, RETRY_MS
 from redoubt.persist.aof.manifest import ManifestEntry
 from redoubt.persist.aof.position import position_line
 from redoubt.persist.aof.rewrite import Rewriter
+from redoubt.persist.replay.markers import ANCESTORS_FIELD
 from redoubt.resp.replies import encode_command
 
 if TYPE_CHECKING:
@@ -77,7 +78,10 @@ class AofWriter:
         position = (replication.replid, replication.has_own_writes, replication.origin)
         if position != self._position:
             self._position = position
-            self._put(position_line(dict(replication.dump_fields(True)), replication.offset - len(data)))
+            fields = dict(replication.dump_fields(True))
+            self._put(position_line(fields, replication.offset - len(data)))
+            if ANCESTORS_FIELD in fields:
+                self._put(b"#%b:%b\r\n" % (ANCESTORS_FIELD, fields[ANCESTORS_FIELD]))
         self._put(data)
         self._pending_offset = replication.offset
 

@@ -145,7 +145,7 @@ def test_a_silent_server_is_told_from_a_broken_node_and_a_broken_network():
     assert f"Node {host.pod.node} is not ready" in hints(world)["NotAnswering"]["evidence"]
 
 
-def test_a_silent_master_may_go_when_a_replica_is_in_sync_and_the_hint_names_it():
+def test_the_hint_warns_about_a_silent_master_although_its_replica_has_not_noticed():
     world = running({"shards": 1, "replicasPerShard": 1}, elects=False)
     master = world.master(0)
     master.is_silent = True
@@ -157,12 +157,10 @@ def test_a_silent_master_may_go_when_a_replica_is_in_sync_and_the_hint_names_it(
     assert blocker["evidence"].endswith(
         f"{master.pod.name} is unreachable and may have the newest copy, {other} is in sync."
     )
-    assert (
-        f"run `kubectl delete pod {master.pod.name}`. Pod {other} has all of its data." in (blocker["hint"])
-    )
+    assert f"`kubectl delete pod {master.pod.name}` loses" in blocker["hint"] and not commands(world)
     for _ in range(3):  # its node does not answer either, so it stays until it is deleted by force
-        for command in commands(world):
-            follow(world, command)
+        for kind, name, force, _ in COMMAND.findall(hints(world).get("MasterSilent", {}).get("hint", "")):
+            follow(world, (kind, name, bool(force)))
         world.step()
         world.reconcile()
     assert world.master(0).pod.name == other

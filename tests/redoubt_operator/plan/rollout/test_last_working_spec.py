@@ -137,7 +137,11 @@ def test_no_mistake_keeps_a_shard_from_getting_its_master_back(mistake, delay):
     assert world.condition("Stalled") == "True" and world.replicas_in_sync()
     world.edit(**good)
     world.converge(rounds=120)
-    assert world.images() == ["good", "good"] and len(world.volumes) == 2 and keys_of(world) == 100
+    # In two cases, a member was down during the change of master, and never showed its data again.
+    kept = {one["claim"] for one in world.status.get("keptCopies", ())}
+    assert len(kept) == int(delay == 60 and mistake in ("image", "crash"))
+    assert world.images() == ["good", "good"] and len(world.volumes.keys() - kept) == 2
+    assert keys_of(world) == 100
     assert not {"lastWorkingSpec", "pausedUpdate"} & world.status.keys()
 
 

@@ -1,0 +1,71 @@
+"""Stop any action that would destroy data without a proof that another copy contains it.
+
+`Draft.do` passes every action through `guard`, so no rule can forget the check. A volume without a proof is
+retired instead of deleted, which lets the shard recover. A Pod whose data would end with it keeps running.
+The servers apply the same rule to full syncs.
+"""
+
+from typing import Final
+
+from redoubt_operator.model import names
+from redoubt_operator.model.actions import Action, DeleteClaim, DeletePod, PatchClaim
+from redoubt_operator.model.timestamps import rfc3339
+from redoubt_operator.plan.core.conditions import CACHE_POLICIES
+from redoubt_operator.plan.core.containment import contained_stores, diverged_files, is_redundant
+from redoubt_operator.plan.core.deletion_hints import deletion_hint, kept_files_hint
+from redoubt_operator.plan.core.draft import Blocker
+from redoubt_operator.plan.core.messages import named
+from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
+from redoubt_operator.resource.spec import ClusterSpec
+
+UNPROVEN: Final = "Unproven"
+
+
+def guard(spec: ClusterSpec, view: ClusterView, now_s: float, action: Action) -> Action | Blocker | None:
+    """Return the action if it is safe. Otherwise return a substitute, a blocker or nothing."""
+    if not isinstance(action, DeleteClaim | DeletePod) or action.shard is None:
+        return action
+    shard = view.shards[action.shard]
+    if isinstance(action, DeleteClaim):
+        return action if is_redundant(shard, action.claim) else _retirement(shard, action, now_s)
+    server = next(one for one in shard.servers if one.pod.uid == action.uid)
+    return _objection(spec, shard, server) or action
+
+
+def _retirement(shard: Shard, action: DeleteClaim, now_s: float) -> PatchClaim | None:
+    if any(one.name == action.claim for one in shard.retired):
+        return None
+    metadata = {
+        "labels": {names.LABEL_RETIRED: "true"},
+        "annotations": {names.ANNOTATION_REPLACED: f"{UNPROVEN} {rfc3339(now_s)}"},
+    }
+    because = f"Keeping volume {action.claim}, which may have writes that shard {shard.index} lacks."
+    patch = {"metadata": metadata}
+    return PatchClaim(action.claim, action.uid, action.resource_version, patch, because, shard.index)
+
+
+def _objection(spec: ClusterSpec, shard: Shard, server: Server) -> Blocker | None:
+    pod = server.pod
+    is_claim_deleted = any(one.name == pod.claim and one.is_terminating for one in shard.claims)
+    if (pod.claim and not is_claim_deleted) or server.state in (ServerState.LOST, ServerState.STARTING):
+        return None
+    files = diverged_files(shard, server.store)
+    # A cache may drop any key, and a synchronous shard never acknowledged what a failover has left behind.
+    is_disposable = spec.memory.eviction_policy in CACHE_POLICIES or (shard.is_synchronous and not spec.sites)
+    if files and not is_disposable:
+        what = named("file", files)
+        hint = kept_files_hint(pod.name, files) if server.status else deletion_hint(shard, [server])
+    elif _may_have_own_writes(shard, server):
+        what, hint = "its dataset", deletion_hint(shard, [server])
+    else:
+        return None
+    evidence = f"Deleting Pod {pod.name} would destroy {what}, which may have writes that exist nowhere else."
+    return Blocker("LastCopy", evidence, hint, shard.index, is_transient=not files, is_stalling=bool(files))
+
+
+def _may_have_own_writes(shard: Shard, server: Server) -> bool:
+    if server.state is ServerState.DEAD and not server.pod.claim:
+        return False  # The data has ended with the process.
+    if not server.node_id or not shard.was_formed:
+        return False
+    return server.store not in contained_stores(shard) and not is_redundant(shard, server.store)

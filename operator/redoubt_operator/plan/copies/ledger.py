@@ -1,0 +1,107 @@
+"""Remember what each shard's copies held, and notice writes that a failover or a full sync has discarded.
+
+The planner has no memory, so `status.shards[].copies` keeps the facts that a lost member can no longer tell.
+Losing the status only makes the operator keep more volumes.
+"""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from redoubt_operator.model.actions import (
+    CreateClaim,
+    CreatePod,
+)
+from redoubt_operator.model.timestamps import rfc3339, seconds
+from redoubt_operator.plan.core.containment import contained_stores, is_redundant, stream_of
+from redoubt_operator.plan.core.draft import Draft
+from redoubt_operator.plan.core.view import ClusterView, Server, Shard
+from redoubt_operator.plan.sites.group import is_standby, master_status
+from redoubt_operator.resource.spec import ClusterSpec
+
+# Each newer write in the ledger costs a write of the status.
+WITNESS_PERIOD_S: Final = 10.0
+
+
+def ledger_of(
+    spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft, now_s: float
+) -> dict[str, Any]:
+    """Return the `copies` field of a shard."""
+    stream = stream_of(shard)
+    if not stream and not shard.is_empty:
+        return dict(shard.ledger)
+    existing = {one.name for one in (*shard.claims, *shard.retired)} | {one.store for one in shard.servers}
+    created = {
+        one.manifest["metadata"]["name"]
+        for one in draft.actions
+        if isinstance(one, CreatePod if spec.storage is None else CreateClaim) and one.shard == shard.index
+    }
+    fields = {
+        "stream": stream,
+        "contained": sorted(contained_stores(shard) & existing | created),
+        "released": released_volumes(spec, shard),
+        "unreplicated": None if is_standby(spec, view) else _unreplicated_write(spec, shard, now_s),
+    }
+    return {name: value for name, value in fields.items() if value}
+
+
+def released_volumes(spec: ClusterSpec, shard: Shard) -> list[str]:
+    """Return the retired volumes that nobody needs to look at, whatever happens to the shard later."""
+    is_replicated = len(shard.healthy_replicas) >= spec.replicas_per_shard
+    kept = {one.get("claim") for one in shard.kept}
+    return [
+        one.name
+        for one in shard.retired
+        if one.name in (shard.ledger.get("released") or ())
+        or (is_replicated and is_redundant(shard, one.name))
+        # The volume of an earlier shard with this index was empty when it was retired.
+        or (not one.replaced and one.name not in kept and (shard.is_empty or not shard.ledger))
+    ]
+
+
+def record_discarded_writes(view: ClusterView, draft: Draft) -> None:
+    """Report each loss that the ledger proves, or that a member has noticed in a full sync."""
+    rows = view.seen.status.get("shards") or ()
+    reported = {one.get("pod"): one.get("discardedAt") for row in rows for one in row.get("members") or ()}
+    for shard in view.shards:
+        status, write = master_status(shard), shard.ledger.get("unreplicated")
+        is_known = shard.loss_recorded or shard.index in draft.losses
+        if (
+            write
+            and status
+            and stream_of(shard)
+            and status.has_write(write["position"]) is False
+            and not is_known
+        ):
+            text = (
+                f"The new master of shard {shard.index} lacks writes that {write['holder']} had at "
+                f"{write['at']}. status.keptCopies names any copy that remains."
+            )
+            draft.discards.append((shard.index, text))
+        for server in shard.servers:
+            if server.status and discarded_at(server) not in ("", reported.get(server.pod.name)):
+                file = server.status.discarded_file
+                text = f"Pod {server.pod.name} had writes that shard {shard.index} no longer serves."
+                where = f"They are in its file {file}." if file else "There was no room for a diverged file."
+                draft.discards.append((shard.index, f"{text} {where}"))
+
+
+def discarded_at(server: Server) -> str:
+    """Return when a member last gave up writes in a full sync, or ""."""
+    return rfc3339(server.status.discarded_ms / 1000) if server.status and server.status.discarded_ms else ""
+
+
+def _unreplicated_write(spec: ClusterSpec, shard: Shard, now_s: float) -> Mapping[str, str] | None:
+    """Return a recent write of the master, while a member that could be promoted does not receive writes."""
+    master, status = shard.master, master_status(shard)
+    if master is None or status is None or not status.last_write or shard.is_synchronous or shard.is_empty:
+        return None
+    others = max(spec.replicas_per_shard, len(shard.servers) - 1, len(shard.claims) - 1)
+    if not status.keys or (len(shard.healthy_replicas) >= others and not status.silent_replicas):
+        return None
+    before: Mapping[str, str] = shard.ledger.get("unreplicated") or {}
+    if before and shard.ledger.get("stream") == stream_of(shard):
+        is_recent = now_s - (seconds(before["at"]) or 0.0) < WITNESS_PERIOD_S
+        if is_recent or before["position"] == status.last_write:
+            return before
+    holder = f"volume {master.pod.claim}" if master.pod.claim else f"Pod {master.pod.name}"
+    return {"position": status.last_write, "holder": holder, "at": rfc3339(now_s)}

@@ -1,0 +1,231 @@
+"""The newest copy survives, one case at a time. `copy_schedules.py` combines the faults at random."""
+
+import pytest
+
+from redoubt.replication import diverged
+from redoubt.replication.history import STREAMS_MAX, History, Verdict
+from redoubt_operator.plan import planner
+from tests.marks import SLOW_MODULE
+from tests.sim.copies import Audited, on_disk
+from tests.sim.copy_schedules import NOTICE_MS, Schedule
+from tests.sim.seeds import seeds
+
+pytestmark = SLOW_MODULE
+
+AOF = {"persistence": {"mode": "aof"}, "storage": {"size": "1Gi", "reclaim": "Delete"}}
+RDB = {**AOF, "persistence": {"mode": "rdb"}}
+
+
+def kept(site):
+    return [one.get("file") or one["claim"] for one in site.kubernetes.status.get("keptCopies", ())]
+
+
+def events(site):
+    return [one.reason for one in site.kubernetes.events]
+
+
+def lose_newest_member(fault="shut_down_node", **spec):
+    stage = Audited(count=1, is_local=True, topology="Replicated", **spec)
+    eu = stage.primary
+    master, replica = stage.members(eu)
+    stage.isolate_member(eu, replica)
+    stage.witnessed = stage.write()
+    stage.run(NOTICE_MS)
+    stage.strike(eu, fault, [master])
+    stage.settle()
+    stage.check_reported()
+    return stage, eu
+
+
+def split_and_force(stage, site):
+    stage.isolate(stage.primary)
+    stage.witnessed |= stage.write()
+    assert stage.force(site)["result"] == "Done"
+    stage.name_primary(site)
+
+
+@pytest.mark.parametrize("seed", seeds(1000, 4))
+def test_random_schedules_keep_the_newest_copy(seed):
+    Schedule(seed).run()
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "broken", "fault", "invariant"),
+    [
+        (planner, "guard", lambda spec, view, now_s, action: action, "lose_node", "newest-copy-is-kept"),
+        (History, "judge", lambda self, write: Verdict.CONTAINS, "kill", "newest-copy-is-kept"),
+        (planner, "record_discarded_writes", lambda view, draft: None, "lose_node", "known-loss-is-reported"),
+    ],
+)
+def test_the_audit_notices_a_broken_rule(monkeypatch, owner, name, broken, fault, invariant):
+    monkeypatch.setattr(owner, name, broken)
+    with pytest.raises(AssertionError, match=invariant):
+        lose_newest_member(fault, **AOF)
+
+
+@pytest.mark.parametrize("reclaim", ["Delete", "Retain"])
+def test_the_volume_of_a_lost_master_is_kept_and_named_until_a_person_deletes_it(reclaim):
+    stage, eu = lose_newest_member(**AOF | {"storage": {"size": "1Gi", "reclaim": reclaim}})
+    assert any("kubectl taint" in one for one in stage.story)
+    [claim] = kept(eu)
+    assert on_disk(eu.kubernetes.volumes[claim][1]) == stage.acknowledged
+    assert eu.condition("DataLost") == ("True", "WritesDiscarded")
+    assert (events(eu).count("DataLost"), events(eu).count("CopyKept")) == (1, 1)
+    with stage.excused("a person deletes the claim"):
+        eu.kubernetes.delete_claim(claim)
+    stage.wait(lambda: eu.condition("CopiesKept")[0] == "False", "the condition clears")
+
+
+@pytest.mark.parametrize(("fault", "member"), [("lose_node", 1), ("kill", 0)])
+def test_a_contained_copy_is_neither_kept_nor_reported(fault, member):
+    stage = Audited(count=1, is_local=True, **AOF)
+    eu = stage.primary
+    stage.strike(eu, fault, [stage.members(eu)[member]])
+    stage.settle()
+    assert (len(eu.kubernetes.volumes), kept(eu), eu.condition("DataLost")[0]) == (2, [], "False")
+
+
+@pytest.mark.parametrize("replicas", [0, 1])
+def test_the_data_moves_off_deleted_claims_before_hibernation(replicas):
+    stage = Audited(count=1, replicasPerShard=replicas, **RDB)
+    eu = stage.primary
+    for name in list(eu.kubernetes.volumes):
+        eu.kubernetes.delete_claim(name)
+    eu.edit(hibernate=True)
+    stage.wait(lambda: eu.condition("Hibernated")[0] == "True", "the hibernation")
+    eu.edit(hibernate=False)
+    stage.settle()
+    assert stage.served(eu) == stage.acknowledged
+    assert "VolumeDeleted" in events(eu)
+
+
+def test_a_refusal_outlasts_restarts_at_both_sites_and_the_primarys_history():
+    stage = Audited(replicasPerShard=0, **RDB)
+    eu, us = stage.sites.values()
+    stage.client.ask(eu.masters()[0], "SAVE")
+    precious = stage.write()
+    stage.run(500)
+    stage.strike(eu, "kill", stage.members(eu))
+    stage.wait(lambda: "SiteDifferentData" in us.blockers(), "the refusal")
+    for site in [eu] * (STREAMS_MAX + 1) + [us]:
+        stage.write(size=1_000)
+        stage.client.ask(site.masters()[0], "SAVE")
+        stage.strike(site, "kill", stage.members(site))
+        stage.wait(site.masters, "the restart")
+    stage.run(8_000)
+    assert precious <= stage.served(us) and "SiteDifferentData" in us.blockers()
+
+
+def test_each_failback_keeps_its_own_file_and_reports_its_loss_up_to_the_bound(monkeypatch):
+    monkeypatch.setattr(diverged, "FILES_MAX", 2)
+    stage = Audited(replicasPerShard=0, **AOF)
+    eu, us = stage.sites.values()
+    for count in (1, 2):
+        split_and_force(stage, us)
+        stage.settle()
+        stage.check_reported()
+        assert len(kept(eu)) == events(eu).count("DataLost") == count
+        stage.name_primary(eu)
+        stage.settle()
+    assert eu.condition("CopiesKept") == ("True", "LimitReached")
+    split_and_force(stage, us)
+    stage.heal()
+    stage.wait(lambda: "SiteSaveFailed" in eu.blockers(), "eu keeps its dataset")
+
+
+def test_a_forced_promotion_that_lost_nothing_reports_nothing():
+    stage = Audited(**AOF)
+    eu, us = stage.sites.values()
+    stage.isolate(eu)
+    stage.strike(eu, "kill", stage.members(eu))
+    stage.force(us)
+    stage.name_primary(us)
+    stage.settle()
+    assert (kept(eu), eu.condition("DataLost")[0]) == ([], "False")
+
+
+def test_an_update_waits_for_a_diverged_file_that_has_no_volume():
+    stage = Audited(replicasPerShard=0)
+    eu, us = stage.sites.values()
+    split_and_force(stage, us)
+    stage.settle()
+    eu.edit(image="redoubt-server:next")
+    stage.wait(lambda: "LastCopy" in eu.blockers(), "the blocker")
+    stage.settle()
+    assert kept(eu) == []
+
+
+def test_the_newer_standby_is_named_and_keeps_its_writes_if_it_is_passed_over():
+    stage = Audited(count=3, replicasPerShard=0, **AOF)
+    eu, us, ap = stage.sites.values()
+    stage.world.cut(eu.masters()[0], us.masters()[0])
+    newer = stage.write()
+    stage.run(500)
+    stage.isolate(eu)
+    stage.wait(lambda: "SiteUnreachable" in us.blockers(), "the hint")
+    assert "promote demo --force` at site ap" in us.kubernetes.status["blockers"][0]["hint"]
+    assert (us.sites["newerStandby"], ap.sites.get("newerStandby")) == ("ap", None)
+    assert "Promote site ap instead" in stage.force(us)["message"]
+    assert stage.force(us, "accept-stale")["result"] == "Done"
+    stage.wait(lambda: ap.condition("DataLost")[0] == "True", "ap reports its loss")
+    assert newer <= on_disk(stage.members(ap)[0].disk, *kept(ap))
+
+
+@pytest.mark.parametrize(
+    ("fault", "replicas", "chosen"), [("kill", 0, "us"), ("delete", 1, "us"), ("kill", 1, "eu")]
+)
+def test_an_empty_primary_accepts_no_write_until_a_person_chooses_a_site(fault, replicas, chosen):
+    stage = Audited(replicasPerShard=replicas)
+    eu, site, before = stage.primary, stage.sites[chosen], set(stage.acknowledged)
+    stage.strike(eu, fault, stage.members(eu))
+    stage.world.watchers.append(lambda _: eu.accepts_writes() and pytest.fail("eu accepts writes"))
+    stage.wait(lambda: "SiteStandbyHasData" in eu.blockers(), "the blocker")
+    assert eu.condition("DataLost") == ("True", "LostAtThisSite")
+    stage.world.watchers.clear()
+    assert stage.force(site)["result"] == "Done"
+    stage.name_primary(site)
+    stage.settle()
+    assert stage.served(eu) == (before if chosen == "us" else set())
+
+
+def test_a_reverted_manifest_causes_no_failback_but_a_later_request_does():
+    stage = Audited(replicasPerShard=0)
+    eu, us = stage.sites.values()
+    split_and_force(stage, us)
+    for site in (eu, us):
+        site.edit(primary="eu")
+    stage.run(2_000)
+    stage.settle()
+    stage.run(10_000)
+    assert us.accepts_writes() and us.condition("PrimarySiteApplied") == ("False", "StaleRequest")
+    for site in (us, eu):
+        stage.name_primary(site)
+        stage.settle()
+
+
+def test_a_standby_drops_the_shards_that_were_removed_during_an_outage():
+    stage = Audited(shards=3, **AOF)
+    eu, us = stage.sites.values()
+    stage.isolate(us)
+    for site in (eu, us):
+        site.edit(shards=1)
+    stage.wait(lambda: len(eu.kubernetes.pods) == 2, "eu scales in")
+    stage.settle()
+    assert (len(us.kubernetes.pods), len(us.kubernetes.volumes), kept(us)) == (2, 2, [])
+    for site in (eu, us):
+        site.edit(shards=2)
+    stage.settle()
+    assert stage.served(us) == stage.acknowledged
+
+
+def test_a_standby_that_is_only_behind_needs_no_file_after_failovers():
+    stage = Audited(config={"repl-backlog-size": "16384", "diverged-file-max-size": "10"}, **AOF)
+    eu, us = stage.sites.values()
+    stage.isolate(us)
+    for _ in range(2):
+        stage.write(size=100_000)
+        stage.strike(eu, "kill", stage.members(eu)[:1])
+        stage.run(5_000)
+    stage.settle()
+    assert "lastResync" not in us.sites
+    assert (stage.served(us), kept(us)) == (stage.acknowledged, [])
