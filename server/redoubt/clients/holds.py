@@ -66,7 +66,7 @@ def release(ctx: Session, reason: Reason) -> None:
     """End a hold, if the session has it. The session continues unless another hold remains."""
     if ctx.holds & reason.bit and take_back(ctx, reason) and reason.bit & STOPPING:
         wait = ctx.wait
-        if wait.postponed is not None or wait.ended_ms or ctx.input_bytes():  # most workers only wait
+        if wait.postponed is not None or wait.has_all_input or ctx.input_bytes():  # most workers only wait
             hold(ctx, RESUMING)
 
 
@@ -206,16 +206,14 @@ def exceeds_query_limit(ctx: Session, size_bytes: int) -> bool:
 def hung_up(ctx: Session) -> None:
     """Note that no input follows what is buffered or still in the socket."""
     ctx.set_own_gate(GATE_HUNG_UP, True)
-    if ctx.holds & ABANDONING:
-        close_after_replies(ctx, "it has closed its connection")
+    ctx.wait.ended_ms = ctx.wait.ended_ms or ctx.state.now_ms
+    end_turn(ctx, has_progressed=False)
 
 
 def input_ended(ctx: Session) -> None:
     """Note that all input has been received."""
-    if not ctx.wait.ended_ms:
-        ctx.wait.ended_ms = ctx.state.now_ms
-        ctx.set_own_gate(GATE_HUNG_UP, True)
-        end_turn(ctx, has_progressed=False)
+    ctx.wait.has_all_input = True
+    hung_up(ctx)
 
 
 def end_turn(ctx: Session, has_progressed: bool) -> None:
@@ -226,7 +224,7 @@ def end_turn(ctx: Session, has_progressed: bool) -> None:
     if wait.ended_ms:
         if has_progressed:
             wait.ended_ms = ctx.state.now_ms
-        if ctx.holds & ABANDONING or not ctx.holds & STOPPING:
+        if ctx.holds & ABANDONING or (wait.has_all_input and not ctx.holds & STOPPING):
             close_after_replies(ctx, "it has closed its connection")
 
 

@@ -385,7 +385,8 @@ class Wait:
         self.waiter: Waiter | None = None
         self.reason = PAUSE  # of the postponed or blocked command, if there is one
         self.backlog: InputBacklog | None = None  # follows the input in the parser
-        self.ended_ms = 0  # when the input ended, or when a command last ran after that; 0 until then
+        self.ended_ms = 0  # when the client hung up, or when a command last ran after that; 0 until then
+        self.has_all_input = False  # nothing is left in the socket either
         self.output_bytes_at_yield = 0
         self.is_dropped = False
 

@@ -247,6 +247,17 @@ def test_the_idle_timeout_counts_from_the_end_of_a_wait(new_case, reason):
     assert case.client.is_closed
 
 
+@pytest.mark.parametrize("reason", [one for one in REASONS if one.end is End.GRACE], ids=lambda one: one.name)
+def test_a_departed_client_is_freed_although_its_input_is_unread(new_case, reason):
+    case = new_case()
+    case.request(reason)
+    case.node.hung_up(case.ctx)
+    case.harness.advance(holds.GRACE_MS - 100)
+    assert not case.client.is_closed
+    case.harness.advance(200)
+    assert case.client.is_closed
+
+
 @EACH_REASON
 def test_the_manual_explains_each_reason(reason):
     assert f"| `{reason.name}` |" in (ROOT / "docs/concepts/waiting.md").read_text()

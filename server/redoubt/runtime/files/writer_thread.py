@@ -7,12 +7,15 @@ requests, because a new file can reuse the temporary name of a cancelled one. Sn
 
 from __future__ import annotations
 
+import logging
 import threading
 from collections.abc import Callable
 from functools import partial
 from queue import SimpleQueue
 
 from redoubt.runtime.files import disk
+
+log = logging.getLogger("redoubt")
 
 
 class QueuedFile:
@@ -56,7 +59,7 @@ class WriterThread:
         self.submit(file.remove)
 
     def submit(self, task: Callable[[], None]) -> None:
-        """Queue a task that raises no exception."""
+        """Queue any other work on a file."""
         if not self._is_started:
             # A daemon, because a stalled disk must not keep the process from exiting.
             threading.Thread(target=self._serve, name="snapshot-writer", daemon=True).start()
@@ -72,7 +75,10 @@ class WriterThread:
 
     def _serve(self) -> None:
         while True:
-            self._tasks.get()()
+            try:
+                self._tasks.get()()
+            except Exception:  # Otherwise every later snapshot would wait forever.
+                log.exception("Unexpected error in the thread that writes snapshots")
 
     def _append(self, file: QueuedFile, chunks: list[bytes], size_bytes: int, is_last: bool) -> None:
         try:
