@@ -173,6 +173,7 @@ class Node(LifecycleHook):
             ("statistics", self._tick_rates),
             ("the shutdown", self._tick_shutdown),
         ]
+        self.sleep_until_ms = 0  # see redoubt.maintenance.rest
         self._rest = Rest(state)
         self._is_housekeeping = True  # in the current tick
         self.shutdown: Shutdown | None = None
@@ -202,6 +203,7 @@ class Node(LifecycleHook):
         """Create the link for an accepted connection. A refused client gets an error and is closed."""
         state = self.state
         state.now_ms = now_ms
+        self.sleep_until_ms = 0
         if kind == LISTEN_BUS:
             assert state.cluster is not None
             return state.cluster.accepted(peer, local, now_ms)
@@ -236,6 +238,7 @@ class Node(LifecycleHook):
 
     def received(self, link: Link, data: bytes, now_ms: int) -> None:
         self.state.now_ms = now_ms
+        self.sleep_until_ms = 0
         if not link.is_closed and not link.closes_after_flush:
             link.owner.received(link, data, now_ms)
             if isinstance(link, Session):
@@ -291,6 +294,7 @@ class Node(LifecycleHook):
 
     def closed(self, link: Link, now_ms: int) -> None:
         self.state.now_ms = now_ms
+        self.sleep_until_ms = 0
         link.is_closed = True
         if isinstance(link, Session):
             self.clients.reserve.forget(link)
@@ -316,6 +320,16 @@ class Node(LifecycleHook):
                     state.faults.report(f"running the periodic work of {name}")
         if 0 < state.scheduler.due_ms <= state.now_ms:
             state.scheduler.run(now_ms, self.dispatcher.clock_us)
+        if not is_between_ticks:
+            self._plan_sleep(now_ms)
+
+    def _plan_sleep(self, now_ms: int) -> None:
+        self.sleep_until_ms = 0
+        until_ms = self._rest.sleep_until_ms(now_ms)
+        if until_ms > now_ms + TICK_MS and self.shutdown is None:
+            self.sleep_until_ms = self.maintenance.expire_before_sleep(
+                until_ms, (until_ms - now_ms - 1) // TICK_MS
+            )
 
     def _tick_waits(self, now_ms: int) -> None:
         state = self.state
@@ -382,7 +396,7 @@ class Node(LifecycleHook):
                 self.shutdown = None
 
     def next_tick_ms(self) -> int:
-        """Return the time of the next tick: in 100 ms, or sooner if a component needs that."""
+        """Return the time of the next tick: normally in 100 ms, or sooner if a component needs that."""
         wanted_ms = sooner(self._due_ms(), self.state.blocking.deadlines.earliest_ms)
         return sooner(sooner(wanted_ms, self.connections.queue.due_ms), self.state.scheduler.due_ms)
 
@@ -396,7 +410,7 @@ class Node(LifecycleHook):
 
     def _due_ms(self) -> int:
         state = self.state
-        wanted_ms = self.ticked_ms + TICK_MS
+        wanted_ms = max(self.ticked_ms + TICK_MS, self.sleep_until_ms)
         wanted_ms = sooner(wanted_ms, state.blocking.earliest_ms)
         wanted_ms = sooner(wanted_ms, tracking.next_tick_ms(state))
         wanted_ms = sooner(wanted_ms, state.transfers.next_tick_ms())
@@ -440,6 +454,7 @@ class Node(LifecycleHook):
         if state.gates & GATE_LOADING:
             saves = False  # a partly loaded dataset must not overwrite its own file
         deadline_ms = now_ms if is_now else now_ms + state.config.shutdown_timeout * 1000
+        self.sleep_until_ms = 0
         self.shutdown = Shutdown(state, saves, is_forced, deadline_ms)
         if isinstance(caller, Session):
             self.shutdown.wait(caller)

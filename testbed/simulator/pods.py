@@ -39,8 +39,8 @@ from testbed.simulator.world import World
 MIB: Final = 1 << 20
 LIMIT_BYTES: Final = 256 * MIB
 SETTLED_BYTES: Final = 190 * MIB
-# A pass returns this much in one time slice.
-RELEASED_BYTES: Final = 3 * MIB
+# A pass returns this much in one time slice while memory is short. The rest takes one slice.
+RELEASED_BYTES: Final = MIB
 GAPS_EVERY_MS: Final = 10_000
 GAPS_REQUEST_SHARE: Final = 0.02
 CLOCK_STEP_EVERY_MS: Final = 10_000
@@ -83,7 +83,8 @@ class PodProcess(ProcessHook):
         return SETTLED_BYTES + self.gap_bytes + (0 if node is None else used_memory(node.state.keyspaces))
 
     def release_memory_slice(self) -> bool:
-        self.gap_bytes = max(self.gap_bytes - RELEASED_BYTES, 0)
+        is_short = SETTLED_BYTES + self.gap_bytes > Levels(LIMIT_BYTES).work
+        self.gap_bytes = self.gap_bytes - RELEASED_BYTES if is_short else 0
         self.now_us += SLICE_US
         return self.gap_bytes > 0
 

@@ -45,7 +45,7 @@ from redoubt.interfaces import (
     SyncFile,
     WriteFile,
 )
-from redoubt.node import TICK_MS, Node
+from redoubt.node import Node
 from testbed.simulator.hosts import End, Host, Stream
 
 CLIENT_PORT = 6379
@@ -55,6 +55,7 @@ LATENCY_MS_MAX = 2
 LATENCY_BITS = LATENCY_MS_MAX.bit_length()
 # The time between two slices of a file, if files are read in slices.
 READ_SLICE_MS = 10
+DAY_MS = 86_400_000
 # The time until a job of the worker thread reports its result.
 THREAD_JOB_MS = 10
 
@@ -273,7 +274,7 @@ class World:
             if host.tickers != ticker:
                 return
             host.node.tick(self.now_ms)
-            host.tick_due_ms = self.now_ms + TICK_MS + 1
+            host.tick_due_ms = host.node.next_tick_ms() + DAY_MS  # `_turn` schedules the next tick.
             self._turn(host)
 
         self.after(host.tick_due_ms - self.now_ms, tick)

@@ -303,9 +303,8 @@ def _end_holds(ctx: Session) -> None:
 def _log_lost_commands(ctx: Session, cause: str) -> None:
     has_unrun = ctx.holds & STOPPING != 0 and (ctx.wait.postponed is not None or ctx.input_bytes() > 0)
     if (has_unrun or ctx.is_blocked) and not ctx.wait.is_dropped:
-        level = (
-            logging.INFO if has_unrun else logging.DEBUG
-        )  # Workers routinely leave in the middle of BLPOP.
+        # Workers routinely leave in the middle of BLPOP.
+        level = logging.INFO if has_unrun else logging.DEBUG
         if log.isEnabledFor(level):
             reasons = ", ".join([reason.name for reason in REASONS if ctx.holds & reason.bit])
             line = client_line(ctx).decode("latin-1")

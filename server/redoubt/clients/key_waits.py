@@ -22,7 +22,7 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.clients import blocking, holds
 from redoubt.data.keyspace.listener import KeyListener
-from redoubt.resp.replies import NO_REPLY, QUEUED
+from redoubt.resp.replies import NO_REPLY, QUEUED, Reply
 from redoubt.state import wait_reasons
 from redoubt.state.server import ServerState, Session, Waiter
 from redoubt.state.waits import KeyWaits, Place, WaitQueue
@@ -192,10 +192,21 @@ def _serve_queue(state: ServerState, database: int, queue: WaitQueue) -> None:
         # A client that is disconnecting would lose the element.
         if ctx.is_closed or ctx.closes_after_flush or (is_missing and not waiter.wakes_on_deletion):
             continue
+        out_count = len(ctx.out)
         reply = state.dispatcher.serve_waiter(ctx, waiter, key)
         if reply is QUEUED:
             state.blocking.deferred_keys[(database, key)] = None
         elif reply is not NO_REPLY:
-            blocking.unblock(ctx, reply)
+            _reply_before_pushes(ctx, reply, out_count)
         elif queue.name:
             return
+
+
+def _reply_before_pushes(ctx: Session, reply: Reply, out_count: int) -> None:
+    """Unblock a client. The messages that its command caused, from `out_count` on, follow the reply."""
+    if len(ctx.out) > out_count:
+        ctx.pushes.extend(ctx.out[out_count:])
+        del ctx.out[out_count:]
+    blocking.unblock(ctx, reply)
+    if ctx.pushes:
+        ctx.release_pushes()

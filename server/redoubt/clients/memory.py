@@ -122,9 +122,8 @@ def is_stalled(session: Session) -> bool:
     """Return whether a client has stopped in the middle of reading its output or of sending a request."""
     since_ms = session.state.now_ms - STALLED_MS
     if session.unsent_bytes and session.wait.backlog is not None and not is_listener(session):
-        return (
-            session.idle_ms() > STALLED_MS
-        )  # The client may read only after it has sent its whole pipeline.
+        # The client may read only after it has sent its whole pipeline.
+        return session.idle_ms() > STALLED_MS
     if session.unsent_bytes:
         return session.sent_ms < since_ms
     is_awaited = session.parser.arguments_missing > 0 and not session.is_paused

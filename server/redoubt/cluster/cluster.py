@@ -25,7 +25,7 @@ from redoubt.cluster.failover.election import Election
 from redoubt.cluster.failover.manual_failover import ManualFailover
 from redoubt.cluster.failover.roles import Roles
 from redoubt.cluster.failover.voting import Voter
-from redoubt.cluster.failover.write_fence import WriteFence
+from redoubt.cluster.failover.write_fence import PROBE_DIVISOR, STALL_DIVISOR, WriteFence
 from redoubt.cluster.managed.role import ManagedRole
 from redoubt.cluster.migration.context import MigrationContext
 from redoubt.cluster.migration.manager import Migrations
@@ -290,6 +290,20 @@ class Cluster(ClusterRouter):
         self.availability.update(now_ms)
         self.migrations.tick(now_ms)
         self.settle(now_ms)
+
+    def calm_until_ms(self, now_ms: int) -> int:
+        is_moving = bool(self.migrations.exports or self.migrations.imports or self.role.switchovers)
+        if (
+            is_moving
+            or not self.role.is_assigned
+            or not self.availability.is_ok
+            or self.state.blocking.pauses
+        ):
+            return 0
+        timeout_ms = self.state.config.cluster_node_timeout
+        probe_ms = timeout_ms // PROBE_DIVISOR if self.fence.needs_quorum() else timeout_ms // 2
+        # A sleep must be far shorter than what the write fence takes for a stall.
+        return min(self.gossip.next_ping_ms(probe_ms, now_ms), now_ms + timeout_ms // STALL_DIVISOR // 4)
 
     def next_tick_ms(self) -> int:
         earliest_ms = 0

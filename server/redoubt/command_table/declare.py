@@ -38,6 +38,7 @@ from redoubt.command_table.keyspecs import (
     KeySpec,
 )
 from redoubt.command_table.type_catalog import acl_categories, acl_category_of
+from redoubt.command_table.unknown import QUOTED_BYTES_MAX, unknown_command, unknown_subcommand
 from redoubt.resp.replies import CommandError, ErrorReply, Reply, SimpleString
 
 # The public names, including the key flags, so that a command module needs only one import.
@@ -194,7 +195,6 @@ DURATION_BITS_MAX: Final = 20
 # This many calls of each command are timed before sampling begins, also after CONFIG RESETSTAT.
 FIRST_CALLS_TIMED: Final = 64
 WRONG_ARITY: Final = b"ERR wrong number of arguments for '%s' command"
-_QUOTED_BYTES_MAX: Final = 128  # Redis quotes at most this many bytes of client input in an error
 
 # The first argument is the `Session`, which belongs to a higher layer and cannot be imported here.
 Handler = Callable[[Any, list[bytes]], Reply]
@@ -522,7 +522,7 @@ def find(argv: list[bytes]) -> Row | ErrorReply:
         return ORIGINALS.get(key) or unknown_command(argv)
     if len(argv) == 1:
         return parent.row if parent.is_runnable else wrong_arity(parent.row)
-    return parent.subcommands.get(argv[1].lower()) or _unknown_subcommand(parent.row.name, argv[1])
+    return parent.subcommands.get(argv[1].lower()) or unknown_subcommand(parent.row.name, argv[1])
 
 
 def wrong_arity(row: Row) -> ErrorReply:
@@ -534,7 +534,7 @@ def wrong_arity(row: Row) -> ErrorReply:
 def wrong_subcommand_arity(argv: list[bytes]) -> CommandError:
     """Build the error for a variadic subcommand that got the wrong number of arguments."""
     text = b"ERR unknown subcommand or wrong number of arguments for '%s'. Try %s HELP."
-    return CommandError(text % (argv[1][:_QUOTED_BYTES_MAX], argv[0].upper()))
+    return CommandError(text % (argv[1][:QUOTED_BYTES_MAX], argv[0].upper()))
 
 
 def keys_of(row: Row, argv: list[bytes], has_channels: bool = False) -> list[bytes] | None:
@@ -564,27 +564,6 @@ def keys_of(row: Row, argv: list[bytes], has_channels: bool = False) -> list[byt
 def flags_of(ctx: object, row: Row, argv: list[bytes]) -> int:
     """Return the flags of one call. A script can declare its own flags."""
     return row.flags if row.find_flags is None else row.find_flags(ctx, row, argv)
-
-
-def unknown_command(argv: list[bytes]) -> ErrorReply:
-    """Build the error for an unknown command, quoting the first arguments."""
-    arguments = b""
-    for word in argv[1:]:
-        if len(arguments) >= _QUOTED_BYTES_MAX:
-            break
-        arguments += b"'%s' " % _quoted(word, _QUOTED_BYTES_MAX - len(arguments))
-    name = _quoted(argv[0], _QUOTED_BYTES_MAX)
-    return ErrorReply(b"ERR unknown command '%s', with args beginning with: %s" % (name, arguments))
-
-
-def _unknown_subcommand(name: str, word: bytes) -> ErrorReply:
-    quoted = _quoted(word, _QUOTED_BYTES_MAX)
-    return ErrorReply(b"ERR unknown subcommand '%s'. Try %s HELP." % (quoted, name.upper().encode()))
-
-
-def _quoted(word: bytes, length_max: int) -> bytes:
-    """Truncate like C's %.*s, and replace line breaks, which would end the error reply."""
-    return word[:length_max].split(b"\0", 1)[0].replace(b"\r", b" ").replace(b"\n", b" ")
 
 
 def run_container(ctx: object, argv: list[bytes]) -> Reply:

@@ -268,7 +268,7 @@ def write_refusal(ctx: Session, gates: int, flags: int) -> ErrorReply | None:
 def memory_refusal(state: ServerState) -> ErrorReply:
     """Return the error for a write to a full dataset. Clients match on its beginning, which is Redis's."""
     limit = state.memory.dataset_limit_bytes
-    if not limit:
+    if not limit or 0 < state.config.dataset_bytes_max() <= limit:
         return OOM
     state.statistics.limit_refusals += 1
     return ErrorReply(OOM.text + OOM_BELOW_MAXMEMORY % limit)

@@ -44,6 +44,10 @@ class ClusterHook:
     def tick(self, now_ms: int) -> None:
         """Run gossip, failure detection and elections."""
 
+    def calm_until_ms(self, now_ms: int) -> int:
+        """Return until when the cluster needs no tick unless a message arrives, or 0."""
+        return 0
+
     def next_tick_ms(self) -> int:
         """Return the time of the next early tick, or 0 if none is needed."""
         return 0

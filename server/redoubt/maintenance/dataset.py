@@ -192,6 +192,21 @@ class Maintenance(MaintenanceHook):
         if self._has_ttls:
             self.state.wake(self._expiring)
 
+    def expire_before_sleep(self, until_ms: int, skipped_ticks: int) -> int:
+        """Take the samples of the ticks that a sleep skips. Return its end, or an earlier expiry time."""
+        state = self.state
+        if not self._has_ttls or not state.may_expire():
+            return until_ms
+        self.expiry.earliest_ms = state.unix_of(until_ms)
+        for _ in range(skipped_ticks):
+            if self.expire() is not Backlog.NONE:
+                return 0
+        if any(
+            one.field_deadlines.due(state.unix_of(until_ms), 1) for one in state.keyspaces if one.key_count
+        ):
+            return 0
+        return self.expiry.earliest_ms + 1 - state.clock_offset_ms
+
     def absorb(self) -> Backlog:
         """Settle the keys of imported slots."""
         for keyspace in self.state.keyspaces:

@@ -146,9 +146,8 @@ class ScriptEngine:
         if state.memory.holds_writes and is_writer and not caller.is_atomic:
             assert caller.row is not None
             caller.row.calls -= 1
-            holds.postpone(
-                caller, run.argv, wait_reasons.MEMORY
-            )  # Once it has begun, a script cannot wait like other writers.
+            # Once it has begun, a script cannot wait like other writers.
+            holds.postpone(caller, run.argv, wait_reasons.MEMORY)
             return NO_REPLY
         if key_count and self.is_cluster_mode and not flags & FLAG_COMPATIBLE:
             run.slot = caller.db.slot_of(run.argv[3])

@@ -42,6 +42,7 @@ from redoubt.sites.probes import different_group
 from redoubt.sites.replica_stream import ReplicaStream
 from redoubt.sites.site import Problem, Reason, Site
 from redoubt.sites.slots import SlotFollower
+from redoubt.state.scheduler import Backlog
 
 log = logging.getLogger("redoubt")
 
@@ -78,6 +79,7 @@ class Upstream(LinkOwner):
         self._start: Position | None = None
         self._frames = FrameReader()
         self._line = b""
+        self._job = self.state.scheduler.register("site_sync", self._load_slice)
         self._complete_ms = 0
         self.obstacle: Obstacle | None = None
         self._prepared_epoch = 0
@@ -131,7 +133,7 @@ class Upstream(LinkOwner):
         if self._call is not None:
             self._call.tick(now_ms)
         if self._link is not None and self.sync is not None:
-            self._load()
+            self.state.wake(self._job)
         if self._link is None:
             self._give_up_if_abandoned(now_ms)
             return
@@ -140,6 +142,15 @@ class Upstream(LinkOwner):
             self._fail(Reason.UNREACHABLE, f"site {self._source_site} has sent nothing for {limit_ms} ms")
         elif now_ms - self._sent_ms >= ACKNOWLEDGE_MS:
             self._acknowledge()
+
+    def _load_slice(self) -> Backlog:
+        """Load buffered input of a full sync. The next tick wakes the job again after a wait for memory."""
+        link, sync = self._link, self.sync
+        if link is None or sync is None:
+            return Backlog.NONE
+        offset = sync.receiver.reader.offset()
+        self._load()
+        return Backlog.GROWING if link.is_paused and sync.receiver.reader.offset() > offset else Backlog.NONE
 
     def is_busy(self) -> bool:
         """Return whether frequent ticks are needed."""

@@ -26,8 +26,9 @@ def test_a_read_only_script_tracks_only_the_keys_that_it_reads():
 
 def test_the_first_call_of_a_command_has_a_latency():
     client = Harness().connect()
-    client.pipeline("CONFIG RESETSTAT", "STRLEN k")
+    client.pipeline("CONFIG RESETSTAT", "STRLEN k", "CLIENT ID")
     assert "latency_percentiles_usec_strlen" in client.info("latencystats")
+    assert client.ask("LATENCY", "HISTOGRAM", "client")[0] == b"client|id"
 
 
 def test_replicaof_does_not_split_a_transaction():
@@ -43,6 +44,17 @@ def test_the_last_replicaof_of_a_transaction_decides():
 
 
 def test_maxmemory_1_refuses_writes_to_an_empty_server_under_a_hard_limit():
-    client = Harness("--memory-limit", "256mb", "--maxmemory", "1").connect()
-    assert client.ask("SET", "k", "v").text.startswith(b"OOM")
+    client = Harness("--memory-limit", "256mb").connect()
+    client.harness.advance(100)
+    client.ask("CONFIG", "SET", "maxmemory", 1)
+    assert client.ask("SET", "k", "v").text == b"OOM command not allowed when used memory > 'maxmemory'."
     assert client.ask("PING") == PONG
+
+
+def test_a_served_command_is_answered_before_the_invalidation_that_it_causes():
+    harness = Harness()
+    worker = harness.connect()
+    worker.pipeline("HELLO 3", "CLIENT TRACKING ON", "LLEN done", "BLMOVE jobs done LEFT LEFT 0")
+    harness.connect().ask("RPUSH", "jobs", "job")
+    reply, push = worker.replies()
+    assert (reply, push.items) == (b"job", [b"invalidate", [b"done"]])

@@ -7,7 +7,7 @@ from redoubt.hooks.process import ProcessHook
 from redoubt.state.scheduler import PAUSE_MS, ROUND_US_MAX, Backlog, Scheduler
 from redoubt.statistics.counters import Statistics
 from redoubt.statistics.faults import Faults
-from tests.redoubt.harness import Harness
+from tests.redoubt.harness import START_MS, Harness
 
 
 class Bench:
@@ -86,7 +86,7 @@ def test_expiry_keeps_up_with_writers_that_outrun_one_slice():
     assert client.ask("DBSIZE") < 6 * 900
 
 
-def test_a_quiet_server_measures_once_a_second_and_still_expires_keys_on_time():
+def test_a_quiet_server_sleeps_and_still_expires_keys_on_time():
     measurements = []
 
     class Process(ProcessHook):
@@ -98,5 +98,10 @@ def test_a_quiet_server_measures_once_a_second_and_still_expires_keys_on_time():
     harness.connect().ask("SET", "k", "v", "PX", 8_250)
     harness.advance(6_000)
     harness.node.state.process = Process()
-    harness.advance(2_300)
-    assert (len(measurements), harness.node.state.statistics.expired_keys) == (2, 1)
+    ticks_ms = []
+    while not harness.node.state.statistics.expired_keys:
+        harness.advance(harness.node.next_tick_ms() - harness.now_ms)
+        ticks_ms.append(harness.now_ms - START_MS)
+    assert len(measurements) <= 2 and len(ticks_ms) <= 7 and ticks_ms[-1] == 8_251
+    harness.connect()
+    assert harness.node.next_tick_ms() == harness.now_ms + 100

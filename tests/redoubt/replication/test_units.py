@@ -123,7 +123,7 @@ def test_half_a_unit_of_a_master_that_died_is_not_there_when_its_replica_leads(c
     assert reader.ask("INCR", "a") == 1
 
 
-def test_becoming_a_replica_inside_a_transaction_ends_the_unit_there() -> None:
+def test_becoming_a_replica_inside_a_transaction_propagates_the_whole_unit() -> None:
     network = Network()
     master, replica = network.add(7001), network.add(7002)
     follow(network, replica, 7001)
@@ -133,7 +133,7 @@ def test_becoming_a_replica_inside_a_transaction_ends_the_unit_there() -> None:
     client.ask("MULTI")
     run(client, "SET b 1", "SET c 1", "REPLICAOF 127.0.0.1 7002", "SET d 1")
     client.ask("EXEC")
-    assert history(master, start)[:4] == ["MULTI", "SET b 1", "SET c 1", "EXEC"]
+    assert history(master, start)[:5] == ["MULTI", "SET b 1", "SET c 1", "SET d 1", "EXEC"]
 
 
 @pytest.mark.process

@@ -96,6 +96,18 @@ class Gossip:
             ):
                 self.ping(node, now_ms)
 
+    def next_ping_ms(self, silence_ms: int, now_ms: int) -> int:
+        """Return when a PING is due or a node has been silent for this long. Return 0 unless all is well."""
+        if self.topology.is_large or self.selector.is_discovering(now_ms):
+            return 0
+        due_ms, period_ms = self._random_ping_ms + RANDOM_PING_MS, self.state.config.cluster_node_timeout // 2
+        for node in self.watchlist.watched:
+            if not node.flags & MYSELF:
+                if node.is_suspected or node.is_failed or not self._may_be_pinged(node):
+                    return 0
+                due_ms = min(due_ms, min(node.pong_received_ms + period_ms, node.heard_ms + silence_ms) + 1)
+        return due_ms
+
     def _announce_changes(self, now_ms: int) -> None:
         """Announce any change of this node's state, because the next regular PING may be far off."""
         if self._announced and self._own_state() != self._announced:

@@ -22,7 +22,6 @@ from redoubt.command_table.declare import (
     container,
 )
 from redoubt.command_table.tips import OF_ALL_NODES
-from redoubt.commands.administration.introspection import find_row
 from redoubt.commands.arguments import Arguments
 from redoubt.resp.replies import ErrorReply, MapReply, Reply, Verbatim
 from redoubt.statistics.latency import COMMAND, EVICTION_CYCLE, EXPIRE_CYCLE, FAST_COMMAND, LatencyEvent
@@ -196,10 +195,13 @@ def latency_doctor(ctx: Session, argv: list[bytes]) -> Reply:
     tips=OF_ALL_NODES,
 )
 def latency_histogram(ctx: Session, argv: list[bytes]) -> Reply:
-    """Omit commands that have no samples."""
+    """Omit commands that have no samples. A container, such as CLIENT, stands for its subcommands."""
     arguments = Arguments(argv, 2)
-    rows = [find_row(word) for word in arguments.rest()] if arguments.has_more() else list(all_rows())
-    return MapReply([(row.name.encode(), _histogram(row)) for row in rows if row and row.durations])
+    rows = all_rows()
+    if arguments.has_more():
+        names = dict.fromkeys([word.lower().decode("latin-1") for word in arguments.rest()])
+        rows = [row for name in names for row in rows if name in (row.name, row.name.partition("|")[0])]
+    return MapReply([(row.name.encode(), _histogram(row)) for row in rows if row.durations])
 
 
 def _histogram(row: Row) -> MapReply:

@@ -43,6 +43,8 @@ class ActiveExpiry:
         self.is_behind = False
         # Moving average of the percentage of sampled keys that had expired.
         self.stale_percent = 0.0
+        # The earliest expiry time among the live keys that the cycle has seen. The caller resets it.
+        self.earliest_ms = 0
         self._cursors = [0] * len(keyspaces)
         self._first = 0
         self._deleted = 0
@@ -108,6 +110,8 @@ class ActiveExpiry:
                 due.append(key)
             else:
                 left_ms += due_ms - now_ms
+                if due_ms < self.earliest_ms:
+                    self.earliest_ms = due_ms
         alive = len(expiries) - len(due)
         if alive:
             self._average(keyspace, left_ms // alive)
