@@ -270,7 +270,15 @@ spec:
                     maximum: 100000000
                     description: Eviction rate threshold per member. The operator adds memory, and then
                       shards, when a member exceeds the threshold. With an `allkeys-*` eviction policy,
-                      only this field and `commandsPerSecond` trigger a scale-up.
+                      memory usage does not trigger a scale-up. For a cache, prefer `targetHitRatioPercent`.
+                  targetHitRatioPercent:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 99
+                    description: Hit ratio that a cache should reach. The operator chooses the smallest
+                      size within the bounds that reaches the target, and evicts keys to shrink an oversized
+                      cache. Requires an `allkeys-*` eviction policy, and excludes `evictionsPerSecond`.
                   scaleDownDelay:
                     anyOf:
                     - type: integer
@@ -2792,6 +2800,30 @@ spec:
                     type: string
                     description: Size that the spec requests. When the requested size changes, autoscaling
                       restarts from the new size.
+              cache:
+                type: object
+                description: Hit ratio of a cluster that has an eviction policy.
+                properties:
+                  message:
+                    type: string
+                    description: Human-readable summary, or a note that there is no estimate yet.
+                  memory: &id001
+                    type: string
+                    description: Memory limit of each member.
+                  hitRatioPercent: &id002
+                    type: integer
+                    description: Percentage of key lookups that hit at this size.
+                  curve:
+                    type: array
+                    description: Estimated hit ratio at smaller and larger sizes.
+                    items:
+                      type: object
+                      properties:
+                        memory: *id001
+                        hitRatioPercent: *id002
+                  changedAt:
+                    type: string
+                    description: Time when the curve was last updated.
               sites:
                 type: object
                 description: State of `spec.sites`.
@@ -3511,7 +3543,15 @@ spec:
                     maximum: 100000000
                     description: Eviction rate threshold per member. The operator adds memory, and then
                       shards, when a member exceeds the threshold. With an `allkeys-*` eviction policy,
-                      only this field and `commandsPerSecond` trigger a scale-up.
+                      memory usage does not trigger a scale-up. For a cache, prefer `targetHitRatioPercent`.
+                  targetHitRatioPercent:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 99
+                    description: Hit ratio that a cache should reach. The operator chooses the smallest
+                      size within the bounds that reaches the target, and evicts keys to shrink an oversized
+                      cache. Requires an `allkeys-*` eviction policy, and excludes `evictionsPerSecond`.
                   scaleDownDelay:
                     anyOf:
                     - type: integer
@@ -6033,6 +6073,30 @@ spec:
                     type: string
                     description: Size that the spec requests. When the requested size changes, autoscaling
                       restarts from the new size.
+              cache:
+                type: object
+                description: Hit ratio of a cluster that has an eviction policy.
+                properties:
+                  message:
+                    type: string
+                    description: Human-readable summary, or a note that there is no estimate yet.
+                  memory: &id003
+                    type: string
+                    description: Memory limit of each member.
+                  hitRatioPercent: &id004
+                    type: integer
+                    description: Percentage of key lookups that hit at this size.
+                  curve:
+                    type: array
+                    description: Estimated hit ratio at smaller and larger sizes.
+                    items:
+                      type: object
+                      properties:
+                        memory: *id003
+                        hitRatioPercent: *id004
+                  changedAt:
+                    type: string
+                    description: Time when the curve was last updated.
               sites:
                 type: object
                 description: State of `spec.sites`.

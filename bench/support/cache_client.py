@@ -74,7 +74,7 @@ class CacheClient:
         return len(missed)
 
     def store(self, keys: list[Key]) -> None:
-        self._ask(keys, [_set_command(name, *self.shape(name)) for _, name in keys])
+        self._ask(keys, [set_command(name, *self.shape(name)) for _, name in keys])
 
     def key_count(self) -> int:
         rows = self.member.client.info("keyspace").values()
@@ -108,7 +108,7 @@ class CacheClient:
         return received.replace(b"+OK", b"").split()
 
 
-def _set_command(name: bytes, length: int, ttl_ms: int) -> bytes:
+def set_command(name: bytes, length: int, ttl_ms: int) -> bytes:
     words = b"$3\r\nSET\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n" % (len(name), name, length, NOISE[:length])
     if not ttl_ms:
         return b"*3\r\n" + words

@@ -52,6 +52,7 @@ HOLD_S: Final = {
     "Evicting": 60.0,
     "MemoryHealthy": 60.0,
     "RedoubtEvicting": 60.0,
+    "RedoubtEvictionsCostHits": 300.0,
     "RedoubtMemoryLimitReached": 60.0,
     "RedoubtWritesThrottled": 60.0,
     "RedoubtPodsNotScraped": 300.0,

@@ -260,6 +260,12 @@ CASES = {
     "keys were evicted for a moment": Case(
         "RedoubtEvicting", {f"redoubt_pod_evicted_per_second{{{POD}}}": "3 3 0x20"}, 17, False
     ),
+    "evicted keys are read again": Case(
+        "RedoubtEvictionsCostHits", {f"redoubt_pod_avoidable_miss_ratio{{{POD}}}": "0.2x20"}, 17, True
+    ),
+    "evicted keys are rarely read again": Case(
+        "RedoubtEvictionsCostHits", {f"redoubt_pod_avoidable_miss_ratio{{{POD}}}": "0.02x20"}, 17, False
+    ),
     "a replica lags": Case(
         "RedoubtReplicaLags", {f"redoubt_pod_replica_lag_bytes{{{POD}}}": "40000000x9"}, 4, True
     ),

@@ -28,6 +28,7 @@ from redoubt_operator.telemetry.metrics import BackupHealth, Metrics, PodSample
 from testbed.utilities import program
 from tests.charts.installation import OPERATOR_CHART, Json
 from tests.redoubt.harness import Harness
+from tests.redoubt.maintenance.test_cache_estimate import cache_with_estimate
 from tests.sim.sites import Group
 
 BOARDS = {
@@ -61,6 +62,12 @@ def of_server(pod: str, *words: str) -> Iterator[Series]:
     client.ask("FT.CREATE", "products", "SCHEMA", "name", "TEXT")
     harness.connect().send(b"PSYNC ? -1\r\n")
     return of_member(pod, harness.node.state)
+
+
+def of_cache() -> Iterator[Series]:
+    """Scrape a cache that has an estimate of its hit ratio."""
+    harness, _ = cache_with_estimate()
+    return of_member("cache-1-0", harness.node.state)
 
 
 def of_sites() -> Iterator[Series]:
@@ -103,6 +110,7 @@ def series() -> list[Series]:
         ("ALERTS", alert | labels, "1x20"),
         *of_operator(),
         *of_sites(),
+        *of_cache(),
         *of_server("cache-0-0", "--cluster-enabled", "yes"),
         *of_server("cache-0-1", "--replicaof", "127.0.0.1", "1"),
     ]

@@ -48,6 +48,7 @@ nav:
           - how-to/service-mesh.md
           - how-to/resharding.md
           - how-to/autoscaling.md
+          - how-to/size-a-cache.md
       - Secure:
           - how-to/passwords.md
           - how-to/users.md

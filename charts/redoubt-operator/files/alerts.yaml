@@ -233,7 +233,15 @@
     severity: info
   annotations:
     summary: '{{ $labels.namespace }}/{{ $labels.pod }} is evicting {{ $value | humanize }} keys per second'
-    description: Eviction is normal for a cache. Otherwise, raise resources.limits.memory, or add shards.
+    description: Eviction is normal for a cache, so use RedoubtEvictionsCostHits for a cache. Otherwise, raise resources.limits.memory, or add shards.
+- alert: RedoubtEvictionsCostHits
+  expr: redoubt_pod_avoidable_miss_ratio > 0.1
+  for: 15m
+  labels:
+    severity: warning
+  annotations:
+    summary: '{{ $labels.namespace }}/{{ $labels.pod }} misses {{ $value | humanizePercentage }} of its lookups for lack of memory'
+    description: Clients read keys again that the server has evicted. The field status.cache shows the hit ratio at each size. Raise resources.limits.memory, or add shards.
 - alert: RedoubtConnectionsNearLimit
   expr: redoubt_pod_connected_clients / redoubt_pod_max_clients > 0.9
   for: 2m

@@ -6,6 +6,7 @@ metrics, which the chart's PodMonitor scrapes. Each member's series links to the
 
 from typing import Final
 
+from redoubt_operator.dashboards.cache import cache_row
 from redoubt_operator.dashboards.panels import (
     Json,
     dashboard,
@@ -46,6 +47,7 @@ def cluster() -> Json:
             _stats(),
             _timelines(),
             _memory(),
+            cache_row(POD_LABELS),
             _speed(),
             _replication(),
             _clients(),

@@ -80,6 +80,21 @@ def graph(
     return found
 
 
+def bars(title: str, text: str, queries: Mapping[str, str]) -> Json:
+    """Build a panel with a vertical bar for the current value of each query, from 0 to 100%."""
+    found = _panel("bargauge", title, text, queries)
+    for target in found["targets"]:
+        target |= {"instant": True, "range": False}
+    scale = {"unit": "percentunit", "min": 0, "max": 1, "thresholds": _thresholds([(0, "blue")])}
+    found["fieldConfig"]["defaults"] |= scale
+    found["options"] = {
+        "reduceOptions": {"calcs": ["lastNotNull"]},
+        "orientation": "vertical",
+        "displayMode": "basic",
+    }
+    return found
+
+
 def link_to(title: str, uid: str, **variables: str) -> Json:
     """Link a series to another dashboard, and pass the series' labels as variables."""
     words = [f"var-{variable}=${{{value}}}" for variable, value in variables.items()]

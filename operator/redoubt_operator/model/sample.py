@@ -6,6 +6,8 @@
 from dataclasses import dataclass
 from typing import Final
 
+from redoubt_operator.model.hit_ratio_estimate import HitRatioEstimate
+
 NOTABLE_WAIT_SHARE: Final = 0.05
 """Writes wait briefly whenever a full server compacts its heap. That is not a fault."""
 
@@ -40,6 +42,8 @@ class Sample:
     limit_refusals_per_s: float = 0.0  # Reads and writes.
     limit_wait_share: float = 0.0  # The share of time in which writes wait for memory.
     throttled_share: float = 0.0  # The share of time in which writes wait for a replica.
+    lookups_per_s: float = 0.0
+    estimate: HitRatioEstimate | None = None
 
     @property
     def is_at_hard_limit(self) -> bool:

@@ -9,9 +9,11 @@ from __future__ import annotations
 import re
 from array import array
 from collections import deque
+from math import inf
 from operator import lt, sub
 from typing import Final
 
+from redoubt_operator.model.hit_ratio_estimate import FACTORS, HitRatioEstimate
 from redoubt_operator.model.sample import Sample
 
 # With a scrape every 5 s, rates cover the last minute.
@@ -52,13 +54,17 @@ LIMIT_REFUSED: Final = "redoubt_memory_limit_refusals_total"
 LIMIT_WAITED: Final = "redoubt_memory_limit_wait_seconds_total"
 THROTTLED: Final = "redoubt_replication_write_throttle_seconds_total"
 USER_CLIENTS: Final = "redoubt_user_connections"
+ESTIMATE: Final = "redoubt_cache_estimated_hit_ratio"  # Its series are kept apart, under their labels.
+ESTIMATE_LABELS: Final = tuple(f'memory_factor="{factor:g}"' for factor in FACTORS)
+ESTIMATE_READS: Final = "redoubt_cache_estimate_reads_per_second"
+ESTIMATE_SETTLED: Final = "redoubt_cache_estimate_settled"
 # Derived here. The name of the user with the most connections follows this prefix.
 TOP_USER: Final = "connections of "
 SERIES: Final = (
     *(USED, LIMIT, KEYS, EVICTED, EXPIRED, COMMANDS, HITS, MISSES, CLIENTS, OFFSET, SLOTS, SYNCED),
     *(SAVED, LOGGED, REWRITTEN, ERRORS, DEGRADED, BLOCKED, CLIENTS_MAX, REPLICAS, BUSY, WRITES_REFUSED),
     *(HARD_LIMIT, UNRECLAIMABLE, PRESSURE, LIMIT_EVICTED, LIMIT_REFUSED, LIMIT_WAITED, THROTTLED),
-    USER_CLIENTS,
+    *(USER_CLIENTS, ESTIMATE, ESTIMATE_READS, ESTIMATE_SETTLED),
 )
 _COUNTERS: Final = (
     *(EVICTED, EXPIRED, COMMANDS, HITS, MISSES, ERRORS),
@@ -90,6 +96,8 @@ def read_series(text: str) -> dict[str, float]:
         values[name] = values.get(name, 0.0) + value
         if name == KEYS and FIRST_DATABASE not in line:
             values[KEYS_OUTSIDE_DB0] = values.get(KEYS_OUTSIDE_DB0, 0.0) + value
+        elif name == ESTIMATE:
+            values |= {label: value for label in ESTIMATE_LABELS if label in line}
         elif name == USER_CLIENTS:
             top_user = max(top_user, (value, line[name_end:labels_end].partition('"')[2][:-1]))
     if top_user[0]:
@@ -157,8 +165,18 @@ class History:
             limit_refusals_per_s=rate(LIMIT_REFUSED),
             limit_wait_share=rate(LIMIT_WAITED),
             throttled_share=rate(THROTTLED),
+            lookups_per_s=rate(HITS) + rate(MISSES),
+            estimate=_estimate(last),
         )
 
     def newest(self, name: str) -> float | None:
         """Return the newest value of a series."""
         return self._newest.get(name)
+
+
+def _estimate(values: dict[str, float]) -> HitRatioEstimate | None:
+    ratios = tuple(values.get(label, -1.0) for label in ESTIMATE_LABELS)
+    reads_per_s = values.get(ESTIMATE_READS, 0.0)
+    if not (0 < reads_per_s < inf and all(0 <= ratio <= 1 for ratio in ratios)):
+        return None
+    return HitRatioEstimate(ratios, reads_per_s, is_settled=bool(values.get(ESTIMATE_SETTLED)))

@@ -19,6 +19,7 @@ import random
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from statistics import fmean
 from typing import Final
 
 import aiohttp
@@ -95,12 +96,15 @@ class SampleSummary:
     refuses_writes: bool = False
     lacks_synchronous_replicas: bool = False
     has_keys_outside_db0: bool = False
+    hit_ratio_steps: int | None = None  # The mean of the estimated curve.
+    is_estimate_settled: bool = False
 
 
 def summarize(sample: Seen[Sample], history: History | None) -> SampleSummary:
     """Reduce a sample to its notable properties."""
     if isinstance(sample, Unknown) or history is None:
         return SampleSummary(is_seen=False)
+    estimate = sample.estimate
     return SampleSummary(
         is_seen=True,
         memory_steps=int((sample.memory_share or 0.0) * NOTABLE_STEPS),
@@ -115,6 +119,8 @@ def summarize(sample: Seen[Sample], history: History | None) -> SampleSummary:
         refuses_writes=bool(history.newest(WRITES_REFUSED)),
         lacks_synchronous_replicas=bool(history.newest(DEGRADED) or history.newest(BLOCKED)),
         has_keys_outside_db0=sample.keys_outside_db0 > 0,
+        hit_ratio_steps=None if estimate is None else round(fmean(estimate.ratios) * NOTABLE_STEPS),
+        is_estimate_settled=estimate is not None and estimate.is_settled,
     )
 
 

@@ -89,10 +89,20 @@ class Autoscaling:
         default=None,
         metadata=about(
             "Eviction rate threshold per member. The operator adds memory, and then shards, when a member "
-            "exceeds the threshold. With an `allkeys-*` eviction policy, only this field and "
-            "`commandsPerSecond` trigger a scale-up.",
+            "exceeds the threshold. With an `allkeys-*` eviction policy, memory usage does not trigger a "
+            "scale-up. For a cache, prefer `targetHitRatioPercent`.",
             minimum=1,
             maximum=100_000_000,
+        ),
+    )
+    target_hit_ratio_percent: int | None = field(
+        default=None,
+        metadata=about(
+            "Hit ratio that a cache should reach. The operator chooses the smallest size within the bounds "
+            "that reaches the target, and evicts keys to shrink an oversized cache. Requires an `allkeys-*` "
+            "eviction policy, and excludes `evictionsPerSecond`.",
+            minimum=1,
+            maximum=99,
         ),
     )
     calm_for: str = field(
@@ -135,3 +145,19 @@ def check_autoscaling(scaling: Autoscaling, raw: Mapping[str, Any], faults: list
             )
         if raw.get("topology") == "Replicated":
             faults.append(f"{where}.shards: not allowed in the Replicated topology, which has one shard")
+    if scaling.target_hit_ratio_percent is not None:
+        faults += [f"{where}.targetHitRatioPercent: {one}" for one in _target_conflicts(scaling, raw)]
+
+
+def _target_conflicts(scaling: Autoscaling, raw: Mapping[str, Any]) -> list[str]:
+    window = str((raw.get("config") or {}).get("hit-ratio-window"))
+    policy = str((raw.get("memory") or {}).get("evictionPolicy"))
+    resources = (raw.get("resources"), (raw.get("podTemplate") or {}).get("resources"))
+    has_limit = any(((one or {}).get("limits") or {}).get("memory") for one in resources)
+    conflicts = {
+        "requires an allkeys-* policy in memory.evictionPolicy": not policy.startswith("allkeys-"),
+        "requires resources.limits.memory": not has_limit,
+        "remove evictionsPerSecond, which would undo each scale-down": scaling.evictions_per_second,
+        "remove config.hit-ratio-window, because 0 disables the estimate": window == "0",
+    }
+    return [text for text, applies in conflicts.items() if applies]

@@ -4,6 +4,7 @@ The dataset gets the memory that the process, its buffers and a snapshot do not 
 autoscaler use the same formula.
 """
 
+from bisect import bisect_left
 from typing import Final
 
 from redoubt_operator.resource import quantity
@@ -34,6 +35,11 @@ def maxmemory_for(spec: ClusterSpec, limit: int) -> int:
     buffers = max(BUFFERS_BYTES, int(limit * BUFFERS_SHARE))
     for_data = int((limit - PROCESS_BYTES - buffers) / (1 + SNAPSHOT_OVERHEAD))
     return max(for_data, MAXMEMORY_SMALLEST_BYTES)
+
+
+def limit_for(spec: ClusterSpec, maxmemory: int) -> int:
+    """Return the smallest memory limit, in whole MiB, that gives at least this maxmemory."""
+    return MIB * bisect_left(range(2**32), maxmemory, key=lambda count: maxmemory_for(spec, count * MIB))
 
 
 def memory_limit_bytes(spec: ClusterSpec) -> int | None:

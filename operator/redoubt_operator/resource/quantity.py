@@ -54,3 +54,11 @@ def bytes_of(text: str) -> int | None:
     """Return a quantity in whole bytes, or None if the text is not a quantity."""
     number = parse(text)
     return None if number is None else int(number)
+
+
+def format_bytes(size_bytes: int) -> str:
+    """Format bytes as a quantity, in the largest unit that divides the number."""
+    for name, unit in (("Gi", 2**30), ("Mi", 2**20)):
+        if size_bytes % unit == 0:
+            return f"{size_bytes // unit}{name}"
+    return str(size_bytes)

@@ -304,6 +304,11 @@ _POD_GAUGES: Final[tuple[tuple[str, str, Callable[[Sample], float | None]], ...]
     ("expired_per_second", "Expired keys per second.", lambda sample: sample.expired_per_s),
     ("commands_per_second", "Commands per second.", lambda sample: sample.commands_per_s),
     ("hit_ratio", "Keyspace hits as a fraction of lookups.", lambda sample: sample.hit_ratio),
+    (
+        "avoidable_miss_ratio",
+        "Estimated fraction of lookups that miss now and would hit with four times the maxmemory.",
+        lambda sample: sample.estimate.avoidable_miss_ratio if sample.estimate else None,
+    ),
     ("replica_lag_bytes", "Replication lag of the replica.", lambda sample: sample.replica_lag_bytes),
     ("connected_clients", "Number of client connections.", lambda sample: sample.connected_clients),
     ("max_clients", "Value of maxclients.", lambda sample: sample.max_clients or None),

@@ -46,6 +46,7 @@ class CacheEstimate:
         self.curve = curve
         self._started_ms = 0
         self._limit_bytes = 0
+        self._maxmemory_bytes = 0
         self._was_full = False
         # The next bucket of the walk.
         self._database = 0
@@ -81,6 +82,7 @@ class CacheEstimate:
         assert miniatures is not None
         return (
             tracking.is_disturbed
+            or self.state.config.maxmemory != self._maxmemory_bytes
             or abs(self.evictor.limit_bytes - self._limit_bytes) * LIMIT_DRIFT_SHARE > self._limit_bytes
             or abs(now_ms - self._started_ms) > LIFETIME_MS
             or (not self._is_walking() and miniatures.count < RECORDS_MIN and miniatures.rate() < 1.0)
@@ -105,6 +107,7 @@ class CacheEstimate:
         tracking.is_disturbed = self._was_full = False
         self._started_ms = now_ms
         self._limit_bytes = self.evictor.limit_bytes
+        self._maxmemory_bytes = self.state.config.maxmemory
         self._database = self._position = 0
         return miniatures
 

@@ -17,6 +17,14 @@ def cache(policy: str = "allkeys-lru", maxmemory: int = 1_000_000) -> tuple[Harn
     return harness, harness.connect()
 
 
+def cache_with_estimate() -> tuple[Harness, Client]:
+    harness, client = cache()
+    for _ in range(2):
+        client.ask("MGET", *range(600))
+        harness.advance(1000)
+    return harness, client
+
+
 def replay(harness: Harness, client: Client, ticks: int) -> dict[str, str]:
     """Read and fill keys with mixed sizes and TTLs, and return INFO cache."""
     random = Random(2)
@@ -87,10 +95,7 @@ def test_each_miss_has_its_cause(read: str) -> None:
     ],
 )
 def test_an_outdated_estimate_is_withdrawn(command: str, wait_ms: int, status: str) -> None:
-    harness, client = cache()
-    for _ in range(2):
-        client.ask("MGET", *range(600))
-        harness.advance(1000)
+    harness, client = cache_with_estimate()
     client.pipeline(command)
     harness.advance(wait_ms)
     found = client.info("cache")

@@ -70,6 +70,7 @@ def test_rates_are_over_the_kept_scrapes_and_hits_over_the_lookups() -> None:
         evicted_per_s=2.0,
         commands_per_s=200.0,
         hit_ratio=0.75,
+        lookups_per_s=8.0,
     )
 
 

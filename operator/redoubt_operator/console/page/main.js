@@ -3,6 +3,7 @@
 import { answers } from "./summary.js";
 import { showDetails } from "./details.js";
 import { Cluster } from "./cluster.js";
+import { showCurve } from "./curve.js";
 import { h } from "./dom.js";
 import { pastHour } from "./history.js";
 import { memberTable, nodeView } from "./members.js";
@@ -46,7 +47,7 @@ class Page {
     this.parts = {
       answers: h("div"), nodes: h("div", { hidden: true }), members: h("div", { class: "wide", tabindex: 0, role: "region", "aria-label": "Members" }),
       hour: h("div", { class: "hour" }), closer: h("div", { class: "wide", tabindex: 0, role: "region", "aria-label": "Latency and memory" }), timeline: h("ol", { class: "timeline", tabindex: 0, "aria-label": "Events" }),
-      orders: h("span"), result: h("p", { role: "status", class: "result" }),
+      curve: h("section", { hidden: true }), orders: h("span"), result: h("p", { role: "status", class: "result" }),
     };
     const { parts } = this;
     const view = h("button", { type: "button", "aria-pressed": "false", onclick: () => this.#toggleView(view) }, "By node");
@@ -59,6 +60,7 @@ class Page {
         h("section", { "aria-label": "Slot map" }, this.ring.element, parts.nodes, h("p", {}, view, " ", parts.orders), parts.result),
         h("section", { "aria-label": "Summary" }, parts.answers)),
       h("section", {}, h("h2", {}, "Members"), parts.members),
+      parts.curve,
       ...this.tables.map((table) => table.element),
       h("section", {}, closer),
       h("section", {}, h("h2", {}, "Last hour"), parts.hour),
@@ -103,6 +105,7 @@ class Page {
     const { cluster, parts } = this;
     const onResult = (text) => { parts.result.textContent = text; };
     parts.nodes.replaceChildren(nodeView(cluster));
+    showCurve(parts.curve, cluster.status.cache);
     for (const table of this.tables) table.update(cluster);
     // Do not replace a button that is in use.
     if (!parts.members.contains(document.activeElement)) {

@@ -22,10 +22,12 @@ RECENT_S: Final = 86_400.0  # The next person on call still learns about a repla
 
 
 def status_entries(status: Json, now_s: float) -> list[Entry]:
-    """Return the entries for an invalid spec, sites, an index rebuild, replaced volumes and the archive."""
+    """Return the entries for the spec, sites, the size, an index rebuild, volumes and the archive."""
     found = (
         _spec(status),
         sites_entry(status),
+        _message("Cache", status.get("cache")),
+        _message("Autoscaling", status.get("autoscaling")),
         _search(status),
         _volumes(status, now_s),
         archive_entry(status, now_s),
@@ -46,6 +48,10 @@ def _spec(status: Json) -> Entry | None:
         summary = "Invalid. The operator neither repairs the cluster nor updates the rest of this status."
         return entry("Spec", Tone.BAD, summary)
     return None
+
+
+def _message(title: str, part: Json | None) -> Entry | None:
+    return entry(title, Tone.NEUTRAL, part["message"]) if part and part.get("message") else None
 
 
 def _search(status: Json) -> Entry | None:

@@ -21,7 +21,7 @@ from redoubt_operator.plan.core.conditions import age_s, previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Server
 from redoubt_operator.resource import directives
-from redoubt_operator.resource.maxmemory import maxmemory_for
+from redoubt_operator.resource.maxmemory import maxmemory_for, memory_limit_bytes
 from redoubt_operator.resource.reserved_directives import WITHHELD
 from redoubt_operator.resource.spec import ClusterSpec
 
@@ -182,13 +182,16 @@ def _wanted(spec: ClusterSpec, server: Server, meta: ClusterMeta) -> dict[str, s
     """Return the live directives of one member, including its hostname and its maxmemory.
 
     maxmemory follows the limit of the member's own container. During a rolling update, a Pod with the old
-    limit must not use more memory.
+    limit must not use more memory. A cache that shrinks to its target hit ratio evicts first, so that its
+    keys fit the smaller Pods.
     """
     wanted = directives.live_directives(spec)
     if directives.advertises_hostnames(spec):  # Newer Pods also get the hostname as an argument.
         wanted[directives.HOST_NAME] = member_host(server.pod.name, meta.name, meta.namespace)
     limit = server.pod.memory_limit_bytes
     if limit is not None and "maxmemory" not in spec.config:
+        if spec.autoscaling is not None and spec.autoscaling.target_hit_ratio_percent is not None:
+            limit = min(limit, memory_limit_bytes(spec) or limit)
         wanted["maxmemory"] = str(maxmemory_for(spec, limit))
     return wanted
 

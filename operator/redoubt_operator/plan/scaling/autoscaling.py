@@ -2,7 +2,8 @@
 
 The operator's regular scrapes provide memory usage, eviction rates and command rates. A cluster grows by 50%
 as soon as the previous change has settled. A cluster shrinks by one step after a smaller size has been
-sufficient for `scaleDownDelay`, and only if it would not soon grow again.
+sufficient for `scaleDownDelay`, and only if it would not soon grow again. A cache with a target hit ratio
+takes its size from `hit_ratio_target.py` instead.
 
 The status stores the chosen size, and `with_autoscaled_size` merges that size into the spec. Other rules then
 handle the change like a user's edit. If a user, `kubectl scale` or an HPA changes `shards` or the memory
@@ -19,33 +20,25 @@ from redoubt_operator.model.conditions import Reconciling
 from redoubt_operator.model.observation import Observation, Unknown
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.model.timestamps import rfc3339, seconds
+from redoubt_operator.plan.core.cache_curve import cache_curve
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, previous_condition
 from redoubt_operator.plan.core.draft import SOON_S, Draft
 from redoubt_operator.plan.core.messages import counted
 from redoubt_operator.plan.core.view import ClusterView, Server
+from redoubt_operator.plan.scaling.hit_ratio_target import HitRatioTarget
+from redoubt_operator.plan.scaling.size import STEP_BYTES, Size, memory_bounds
 from redoubt_operator.resource import quantity
 from redoubt_operator.resource.autoscaling import Autoscaling, ScalingMode
-from redoubt_operator.resource.maxmemory import MIB, maxmemory_for, memory_limit_bytes
+from redoubt_operator.resource.maxmemory import maxmemory_for, memory_limit_bytes
+from redoubt_operator.resource.quantity import format_bytes
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
 
 GROWS_AT: Final = 0.80  # Of maxmemory. Leaves room for writes while the cluster scales.
 GROWS_BY: Final = 1.5
 SHRINKS_TO: Final = 0.60  # Maximum usage after a scale-down, so that a small rise does not undo it.
-STEP_BYTES: Final = 64 * MIB
+FILLS_WITHIN_S: Final = 6 * 3600  # After a resize, the free memory of a cache is not yet a surplus.
 SCRAPES_PER_RATE: Final = 12  # Scrape intervals over which a rate is computed.
 RESHARDING_REASONS: Final = ("SlotsMove", "ShardsChange")  # Of the condition Reconciling.
-
-
-@dataclass(frozen=True, slots=True)
-class Size:
-    """A shard count and a container memory limit. A limit of 0 means unlimited."""
-
-    shards: int
-    memory_bytes: int
-
-    def __str__(self) -> str:
-        shards = f"{self.shards} shard{'s' if self.shards > 1 else ''}"
-        return f"{shards} of {_quantity(self.memory_bytes)}" if self.memory_bytes else shards
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +79,7 @@ def _resized(spec: ClusterSpec, status: Mapping[str, Any]) -> ClusterSpec:
     size = _current_size(spec, status.get("autoscaling") or {})
     if size.memory_bytes == _spec_size(spec).memory_bytes:
         return replace(spec, shards=size.shards)
-    text = _quantity(size.memory_bytes)
+    text = format_bytes(size.memory_bytes)
     requests = dict(spec.resources.requests)
     if asked := quantity.bytes_of(requests.get("memory", "")):
         requests["memory"] = str(asked * size.memory_bytes // _spec_size(spec).memory_bytes)
@@ -109,22 +102,56 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     if load is None or not _is_settled(asked, size, view, draft) or _has_stale_scrape(asked, size, view):
         return
     wanted, why = _larger(asked, scaling, size, load)
-    if wanted == size:
-        wanted, why = _smaller(asked, scaling, size, load)
+    target = _target(asked, scaling, size, view)
+    if wanted == size and target is not None:
+        wanted, why = target.larger()
+    if wanted != size:
+        row.pop("calmSince", None)
+    else:
+        if target is not None:
+            wanted, why = target.smaller(_shards_for_commands(scaling, load))
+        if wanted == size and not _may_be_filling(scaling, row, now_s):
+            wanted, why = _smaller(asked, scaling, size, load)
         if not _is_scale_down_due(scaling, row, draft, now_s, less=wanted != size):
             wanted = size
         if view.is_window_closed and scaling.mode is not ScalingMode.RECOMMEND:
             wanted = size  # Scaling down is planned work.
     if scaling.mode is ScalingMode.RECOMMEND:
-        row.pop("message", None)
+        previous, advice = row.pop("message", ""), f"Recommended size: {wanted} instead of {size}."
         if wanted != size:
-            row["message"] = f"Recommended size: {wanted} instead of {size}. {why}"
+            # The numbers of an estimate change all the time, and each change would be an API write.
+            is_same = (
+                target is not None and previous.startswith(advice) and previous.endswith(why.split()[-1])
+            )
+            row["message"] = previous if is_same else f"{advice} {why}"
     elif wanted != size:
         row.pop("calmSince", None)
         message = f"Scaling from {size} to {wanted}. {why}"
         row |= {**_status_fields(wanted), "changedAt": rfc3339(now_s), "message": message}
         draft.actions.append(RecordEvent("Normal", "Autoscaled", message))
         draft.requeue(SOON_S)
+
+
+def _target(spec: ClusterSpec, scaling: Autoscaling, size: Size, view: ClusterView) -> HitRatioTarget | None:
+    """Return the target hit ratio, if there is one and the masters have a settled estimate for this size."""
+    curve = cache_curve(view)
+    if scaling.target_hit_ratio_percent is None or curve is None or not curve.is_settled:
+        return None
+    if curve.maxmemory_bytes != maxmemory_for(spec, size.memory_bytes):
+        return None
+    return HitRatioTarget(spec, scaling, size, curve, scaling.target_hit_ratio_percent / 100)
+
+
+def _shards_for_commands(scaling: Autoscaling, load: Load) -> int:
+    """Return the number of shards that a scale-down must leave for the command rate."""
+    most = scaling.commands_per_second
+    return 1 if most is None else ceil(load.commands_total / (SHRINKS_TO * most))
+
+
+def _may_be_filling(scaling: Autoscaling, row: Mapping[str, Any], now_s: float) -> bool:
+    changed_s = seconds(row.get("changedAt"))
+    has_target = scaling.target_hit_ratio_percent is not None
+    return has_target and changed_s is not None and now_s - changed_s < FILLS_WITHIN_S
 
 
 def _is_scale_down_due(
@@ -142,7 +169,7 @@ def _is_scale_down_due(
 
 
 def _status_fields(size: Size) -> dict[str, Any]:
-    memory = {"memory": _quantity(size.memory_bytes)} if size.memory_bytes else {}
+    memory = {"memory": format_bytes(size.memory_bytes)} if size.memory_bytes else {}
     return {"shards": size.shards, **memory}
 
 
@@ -159,7 +186,7 @@ def _current_size(spec: ClusterSpec, row: Mapping[str, Any]) -> Size:
     chosen_bytes = quantity.bytes_of(str(row.get("memory", ""))) or 0
     if asked_before == str(asked):
         size = Size(int(row["shards"]), chosen_bytes)
-    elif scaling.memory is not None and asked_before.endswith(f" of {_quantity(asked.memory_bytes)}"):
+    elif scaling.memory is not None and asked_before.endswith(f" of {format_bytes(asked.memory_bytes)}"):
         size = Size(asked.shards, chosen_bytes)  # The data may no longer fit the limit in the spec.
     if scaling.mode is ScalingMode.RECOMMEND:
         return asked
@@ -167,14 +194,9 @@ def _current_size(spec: ClusterSpec, row: Mapping[str, Any]) -> Size:
     if scaling.shards is not None:
         shards = min(max(shards, scaling.shards.min), scaling.shards.max)
     if scaling.memory is not None:
-        lowest, highest = _bounds(scaling)
+        lowest, highest = memory_bounds(scaling)
         memory = min(max(memory, lowest), highest)
     return Size(shards, memory)
-
-
-def _bounds(scaling: Autoscaling) -> tuple[int, int]:
-    assert scaling.memory is not None
-    return quantity.bytes_of(scaling.memory.min) or 0, quantity.bytes_of(scaling.memory.max) or 0
 
 
 def _load(view: ClusterView, changed_at_s: float, interval_s: float) -> Load | None:
@@ -261,9 +283,9 @@ def _larger(spec: ClusterSpec, scaling: Autoscaling, size: Size, load: Load) -> 
         why = f"Pod {load.fullest.pod.name} uses {100 * load.share:.0f}% of maxmemory."
     if not why:
         return size, ""
-    if scaling.memory is not None and size.memory_bytes < _bounds(scaling)[1]:
+    if scaling.memory is not None and size.memory_bytes < memory_bounds(scaling)[1]:
         return replace(
-            size, memory_bytes=min(_rounded(size.memory_bytes * GROWS_BY), _bounds(scaling)[1])
+            size, memory_bytes=min(_rounded(size.memory_bytes * GROWS_BY), memory_bounds(scaling)[1])
         ), why
     return more_shards, why
 
@@ -278,23 +300,15 @@ def _smaller(spec: ClusterSpec, scaling: Autoscaling, size: Size, load: Load) ->
             return replace(
                 size, shards=left
             ), f"{counted(left, 'shard')} would use {100 * share:.0f}% of maxmemory."
-    if scaling.memory is not None and size.memory_bytes > _bounds(scaling)[0]:
-        less = max(_rounded(size.memory_bytes / GROWS_BY), _bounds(scaling)[0])
+    if scaling.memory is not None and size.memory_bytes > memory_bounds(scaling)[0]:
+        less = max(_rounded(size.memory_bytes / GROWS_BY), memory_bounds(scaling)[0])
         share = load.used_bytes_max / maxmemory_for(spec, less)
         if less < size.memory_bytes and share <= SHRINKS_TO:
             pod = load.fullest.pod.name
-            why = f"With {_quantity(less)}, Pod {pod} would use {100 * share:.0f}% of maxmemory."
+            why = f"With {format_bytes(less)}, Pod {pod} would use {100 * share:.0f}% of maxmemory."
             return replace(size, memory_bytes=less), why
     return size, ""
 
 
 def _rounded(size_bytes: float) -> int:
     return ceil(size_bytes / STEP_BYTES) * STEP_BYTES
-
-
-def _quantity(size_bytes: int) -> str:
-    """Format bytes as a quantity, in the largest unit that divides the number."""
-    for name, unit in (("Gi", 1024 * MIB), ("Mi", MIB)):
-        if size_bytes % unit == 0:
-            return f"{size_bytes // unit}{name}"
-    return str(size_bytes)

@@ -47,6 +47,7 @@ from redoubt_operator.plan.scaling.hibernation import (
     with_hibernation_conditions,
 )
 from redoubt_operator.plan.sites.report import describe_sites, site_conditions, site_events
+from redoubt_operator.plan.status.cache_status import describe_cache
 from redoubt_operator.plan.status.cluster_conditions import cluster_conditions
 from redoubt_operator.plan.status.events import status_events, warning_events
 from redoubt_operator.plan.status.password_status import describe_auth, password_applied
@@ -149,6 +150,7 @@ def _optional_fields(
         "auth": describe_auth(spec, view, now_s),
         "users": describe_users(spec, view, now_s),
         "autoscaling": draft.autoscaling or (seen.status.get("autoscaling") if spec.autoscaling else None),
+        "cache": describe_cache(spec, view, now_s),
         "externalAddress": external_address(spec, view),
         "sites": describe_sites(spec, view, draft),
         "notes": _notes(spec, view),

@@ -52,6 +52,7 @@ def status_schema() -> Schema:
             "openSlots": _open_slots_schema(),
             "lastRebalance": _last_rebalance_schema(),
             "autoscaling": _autoscaling_schema(),
+            "cache": _cache_schema(),
             "sites": sites_status_schema(),
             "externalAddress": text(
                 "`HOST:PORT` seed address for external clients. Present only with `spec.expose`."
@@ -327,6 +328,27 @@ def condition_schema() -> Schema:
             "message": text("Human-readable details."),
             "observedGeneration": number("`metadata.generation` on which the condition is based."),
             "lastTransitionTime": {**text("Time when `status` last changed."), "format": "date-time"},
+        },
+    }
+
+
+def _cache_schema() -> Schema:
+    point = {
+        "memory": text("Memory limit of each member."),
+        "hitRatioPercent": number("Percentage of key lookups that hit at this size."),
+    }
+    return {
+        "type": "object",
+        "description": "Hit ratio of a cluster that has an eviction policy.",
+        "properties": {
+            "message": text("Human-readable summary, or a note that there is no estimate yet."),
+            **point,
+            "curve": {
+                "type": "array",
+                "description": "Estimated hit ratio at smaller and larger sizes.",
+                "items": {"type": "object", "properties": point},
+            },
+            "changedAt": text("Time when the curve was last updated."),
         },
     }
 

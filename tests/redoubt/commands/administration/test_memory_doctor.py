@@ -64,11 +64,12 @@ def test_findings_of_redis_are_told_in_its_words() -> None:
 
 def test_a_full_server_with_few_keys_that_may_go_says_so() -> None:
     client = Harness("--maxmemory", "8mb", "--maxmemory-policy", "volatile-lru").connect()
-    fill(client, 500, 13_800 if PACKED else 13_000)
+    count = 13_800 if PACKED else 11_500
+    fill(client, 500, count)
     text = told(client)
     assert text.startswith(OPENING) and text.endswith(CLOSING)
     assert " * Nearly full: 7." in text and " of maxmemory 8.00M is in use" in text
-    assert " * Few evictable keys: Only 0 of 13" in text
+    assert f" * Few evictable keys: Only 0 of {count // 1000}" in text
 
 
 def test_small_and_long_values_are_named_with_figures() -> None:

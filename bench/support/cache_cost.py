@@ -1,0 +1,111 @@
+"""The CPU time of a cache with and without the hit ratio estimate, in pairs of short measurements.
+
+Two processes of the same program can differ by a few percent. The estimate therefore runs in one server for
+the first half, and in the other server for the second half. Pipelines make its share as large as it can be.
+"""
+
+from __future__ import annotations
+
+import itertools
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass
+from random import Random
+from statistics import geometric_mean, median
+from typing import Final
+
+from bench.support.cache_client import MIB, CacheClient, cache_profile, running_cache, set_command
+from bench.support.cache_traces import layout_of
+from bench.support.report import table_of
+from bench.support.servers import cpu_time_us
+
+POD_BYTES: Final = 128 * MIB
+PIPELINE: Final = 100
+
+
+@dataclass(frozen=True, slots=True)
+class Workload:
+    """GET of `keys` existing keys, or SET of new keys in a cache that `keys` keys overfill."""
+
+    command: str
+    policy: str
+    layout: str
+    keys: int
+    value_bytes: int
+
+
+WORKLOADS: Final = (
+    Workload("GET", "allkeys-lru", "shard", 10_000, 100),
+    Workload("GET", "allkeys-lru", "shard", 300_000, 100),
+    Workload("GET", "allkeys-lfu", "shard", 300_000, 100),
+    Workload("SET", "allkeys-lru", "standalone", 500_000, 100),
+    Workload("SET", "allkeys-lru", "shard", 500_000, 100),
+    Workload("SET", "allkeys-lfu", "shard", 500_000, 100),
+    Workload("SET", "allkeys-lru", "shard", 30_000, 10_000),
+)
+
+
+def cost_table(program: str, before: str, rounds: int) -> list[str]:
+    """Measure all workloads. `before` is the program of an earlier commit, or empty."""
+    head = "| Command | Policy | Layout | CPU time | Cost of the estimate | Against the earlier build |"
+    return table_of(head, [_row(workload, program, before, rounds) for workload in WORKLOADS])
+
+
+def _row(workload: Workload, program: str, before: str, rounds: int) -> str:
+    layout, random = layout_of(workload.layout, workload.keys), Random(1)
+    writes = (set_command(layout(number)[1], workload.value_bytes, 0) for number in itertools.count())
+    names = (layout(random.randrange(workload.keys))[1] for _ in itertools.count())
+    reads = (b"*2\r\n$3\r\nGET\r\n$%d\r\n%b\r\n" % (len(name), name) for name in names)
+    commands, reply_bytes = writes, len(b"+OK\r\n")
+    if workload.command == "GET":
+        commands, reply_bytes = reads, len(b"$%d\r\n\r\n" % workload.value_bytes) + workload.value_bytes
+    count = 3000 if workload.value_bytes < 1000 else 500
+    costs, changes, times = [], [], []
+    with ExitStack() as stack:
+        clients = []
+        for one in filter(None, (program, program, before)):
+            profile = cache_profile(one, workload.policy, workload.layout == "shard", POD_BYTES)
+            clients.append(stack.enter_context(running_cache(profile, lambda _: (0, 0))))
+        _round(clients, writes, workload.keys, len(b"+OK\r\n"), random)
+        for on, off in ((0, 1), (1, 0)):
+            clients[on].configure("hit-ratio-window", 300)
+            clients[off].configure("hit-ratio-window", 0)
+            time.sleep(0.2 + workload.keys / 60_000)  # The estimate first walks over the existing keys.
+            results = [_round(clients, commands, count, reply_bytes, random) for _ in range(rounds)]
+            costs.append(median(one[on] / one[off] for one in results))
+            changes.append(median(one[on] / one[-1] for one in results))
+            times.append(median(one[on] for one in results))
+    title = (
+        f"`GET` of {workload.keys:,} keys"
+        if commands is reads
+        else f"`SET` of {workload.value_bytes:,} B, full"
+    )
+    change = f"{geometric_mean(changes) - 1:+.0%}" if before else "n/a"
+    cells = [f"{geometric_mean(times):.2f} µs", f"{geometric_mean(costs) - 1:+.1%}", change]
+    line = f"| {title} | `{workload.policy}` | {workload.layout} | {' | '.join(cells)} |"
+    print(line, file=sys.stderr, flush=True)
+    return line
+
+
+def _round(
+    clients: list[CacheClient], commands: Iterator[bytes], count: int, reply_bytes: int, random: Random
+) -> list[float]:
+    """Send the same commands to each server in a random order. Return the CPU microseconds per command."""
+    pipelines = [b"".join(itertools.islice(commands, PIPELINE)) for _ in range(count // PIPELINE)]
+    times = [0.0] * len(clients)
+    for at in random.sample(range(len(clients)), len(clients)):
+        member = clients[at].member
+        started_us = cpu_time_us(member.process.pid)
+        for pipeline in pipelines:
+            member.client.socket.sendall(pipeline)
+            left = PIPELINE * reply_bytes
+            while left:
+                data = member.client.socket.recv(left)
+                if not data or b"-OOM" in data or b"$-1\r\n" in data:
+                    raise SystemExit(f"{member.profile.command[0]} answered {data[:200]!r}")
+                left -= len(data)
+        time.sleep(0.001)  # The kernel updates a process's CPU time when the process sleeps.
+        times[at] = (cpu_time_us(member.process.pid) - started_us) / count
+    return times
