@@ -22,7 +22,7 @@ pytestmark = pytest.mark.cluster
 # A Pod of 128Mi holds about 1,000 values, and a Pod of 192Mi about 2,100.
 VALUE = Random(1).randbytes(50_000)
 LARGE_WORKING_SET = 2200
-SMALL_WORKING_SET = 200
+SMALL_WORKING_SET = 100
 WINDOW_S = 3
 DELAY_S = 2
 
@@ -42,7 +42,7 @@ class Application:
     def read(self) -> None:
         try:
             with self.deployment.client(self.deployment.master_of(0)["status"]["podIP"]) as client:
-                keys, pipeline = [self.next_key() for _ in range(100)], client.pipeline(transaction=False)
+                keys, pipeline = [self.next_key() for _ in range(200)], client.pipeline(transaction=False)
                 for key in keys:
                     pipeline.strlen(key)
                 for key, length in zip(keys, pipeline.execute(), strict=True):
@@ -64,7 +64,9 @@ class Application:
         """Run until the status has a size and a hit ratio, and the operator could have taken another step."""
 
         def is_reached() -> bool:
-            cache = self.deployment.status("cache")
+            status = self.deployment.resource()["status"]
+            assert status["autoscaling"]["memory"] in ("128Mi", "192Mi"), status["autoscaling"]
+            cache = status["cache"]
             is_shown = cache.get("memory") == memory and low <= cache["hitRatioPercent"] <= high
             return is_shown and self.info.get("hit_ratio_estimate") == "settled"
 
@@ -106,7 +108,7 @@ def test_a_cache_follows_its_target(deployment: Deployment) -> None:
     application = Application(deployment)
     application.run_until(lambda: application.info.get("hit_ratio_estimate") != "off", "the policy applies")
     application.use(LARGE_WORKING_SET)
-    for _ in range(60):
+    for _ in range(35):
         application.read()
     application.run_until(
         lambda: application.info.get("hit_ratio_at_200_percent", 0) > 0.9, "the cache is warm"

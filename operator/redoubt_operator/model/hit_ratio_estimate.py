@@ -17,7 +17,7 @@ class HitRatioEstimate:
 
     ratios: tuple[float, ...]  # For each of FACTORS.
     reads_per_s: float
-    is_settled: bool  # The server has seen a whole window since it started, was resized or became full.
+    is_settled: bool  # The curve has held for a whole window, so a decision can rely on it.
 
     def at(self, factor: float) -> float:
         """Interpolate the hit ratio. Nothing is known about a gain beyond the largest factor."""

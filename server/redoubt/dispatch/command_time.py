@@ -73,6 +73,7 @@ class CommandTime:
             now_ms = state.unix_ms()
             self.refresh_at_us = now_us + READING_US_MAX
             if now_ms - state.keyspaces[0].clock_ms >= COARSE_MS:
+                state.keyspaces[0].tracking.set_clock(state.now_ms, state.clock_offset_ms)
                 for keyspace in state.keyspaces:
                     keyspace.clock_ms = now_ms
         return state.unix_ms()

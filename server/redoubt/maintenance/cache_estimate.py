@@ -84,7 +84,7 @@ class CacheEstimate:
             tracking.is_disturbed
             or self.state.config.maxmemory != self._maxmemory_bytes
             or abs(self.evictor.limit_bytes - self._limit_bytes) * LIMIT_DRIFT_SHARE > self._limit_bytes
-            or abs(now_ms - self._started_ms) > LIFETIME_MS
+            or now_ms - self._started_ms > LIFETIME_MS
             or (not self._is_walking() and miniatures.count < RECORDS_MIN and miniatures.rate() < 1.0)
         )
 

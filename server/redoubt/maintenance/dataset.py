@@ -84,6 +84,7 @@ class Maintenance(MaintenanceHook):
         self._unchecked_writes = 0
         for keyspace in state.keyspaces:
             keyspace.clock_ms = state.unix_ms()
+        self.evictor.tracking.set_clock(state.now_ms, state.clock_offset_ms)
         for name in _DIRECTIVES:
             state.config.on_change(name, self.apply_config)
         self.apply_config()
@@ -173,6 +174,7 @@ class Maintenance(MaintenanceHook):
 
     def tick(self, now_ms: int) -> None:
         self._has_ttls = False
+        self.evictor.tracking.set_clock(now_ms, self.state.clock_offset_ms)
         for keyspace in self.state.keyspaces:
             keyspace.clock_ms = self.state.unix_ms()
             if keyspace.key_count:

@@ -57,14 +57,14 @@ class PopularityWalk:
         keyspaces = self.state.keyspaces
         tracking = keyspaces[0].tracking
         now_ms = tracking.now_ms
-        if not tracking.has_stamps or tracking.ignores_reads or 0 <= now_ms - self._stepped_ms < STEP_MS:
+        if not tracking.has_stamps or tracking.ignores_reads or now_ms - self._stepped_ms < STEP_MS:
             return b""
         self._stepped_ms = now_ms
         if self._database == len(keyspaces):
             hits = self.state.statistics.keyspace_hits
-            if hits == self._hits or 0 <= now_ms - self._started_ms < WALK_MS_MIN:
+            if hits == self._hits or now_ms - self._started_ms < WALK_MS_MIN:
                 return b""
-            self._since_ms = min(self._started_ms, now_ms) // STAMP_MS * STAMP_MS
+            self._since_ms = self._started_ms // STAMP_MS * STAMP_MS
             self._started_ms, self._hits, self._database = now_ms, hits, 0
         messages = [
             [b"REPLCONF", OPTION, b"%d" % number, b"".join(records)]

@@ -29,7 +29,7 @@ READS: Final = gauge(
 )
 SETTLED: Final = gauge(
     "redoubt_cache_estimate_settled",
-    "1 if a whole hit-ratio-window has passed since the estimate started and since the cache became full.",
+    "1 if the estimate has held for a whole hit-ratio-window, also since the cache became full.",
 )
 MISSES: Final = counter(
     "redoubt_cache_misses_total",

@@ -20,6 +20,10 @@ SAMPLED_READS_MIN: Final = 1000
 # A sample with slightly too many or too few misses is rescaled. A larger deviation comes from a single key,
 # such as a missing key that clients poll, and says nothing about the other keys.
 RESCALED_MAX: Final = 0.15
+# When a scan begins or ends, the window mixes the scan's misses with a gain that is over. That is no reason
+# to grow. A notable gain is lasting if the latest interval and this share of the reads have seen half of it.
+LASTING_SHARE: Final = 0.7
+NOTABLE_GAIN: Final = 0.005
 
 
 class Interval:
@@ -33,6 +37,10 @@ class Interval:
         self.sampled_misses = 0.0
         self.miniature_misses = [0.0] * len(FACTORS)
 
+    def gain(self) -> float:
+        """Return the hit ratio that the largest size would add."""
+        return (self.miniature_misses[CURRENT] - self.miniature_misses[-1]) / self.reads
+
 
 class HitRatioCurve:
     """The window of one server."""
@@ -44,10 +52,11 @@ class HitRatioCurve:
         self.current = Interval(0)
         self._closed: list[Interval] = []
         self._steady_intervals = 0
+        self._is_lasting = False
 
     def is_settled(self) -> bool:
-        """Return whether a whole window has passed since the start and since the cache became full."""
-        return self._steady_intervals >= INTERVALS
+        """Return whether the curve has held for a window since the start and since the cache became full."""
+        return self._steady_intervals >= INTERVALS and self._is_lasting
 
     def unsettle(self) -> None:
         self._steady_intervals = 0
@@ -70,7 +79,7 @@ class HitRatioCurve:
             self.current = Interval(now_ms)
             self._steady_intervals += 1
             self._estimate(now_ms)
-        elif not 0 <= elapsed_ms <= window_ms:
+        elif elapsed_ms > window_ms:
             self.clear(now_ms)
 
     def _estimate(self, now_ms: int) -> None:
@@ -82,9 +91,16 @@ class HitRatioCurve:
             total.sampled_misses += interval.sampled_misses
             for index, misses in enumerate(interval.miniature_misses):
                 total.miniature_misses[index] += misses
+        self._is_lasting = _is_lasting(self._closed, total)
         if len(self._closed) >= INTERVALS_MIN and total.sampled_reads >= SAMPLED_READS_MIN:
             self.ratios = _ratios(total)
             self.reads_per_s = total.reads * 1000 / (now_ms - total.started_ms)
+
+
+def _is_lasting(intervals: list[Interval], total: Interval) -> bool:
+    gaining = [interval for interval in intervals if 2 * interval.gain() >= total.gain()]
+    is_common = sum([interval.reads for interval in gaining]) >= LASTING_SHARE * total.reads
+    return total.gain() < NOTABLE_GAIN or (is_common and intervals[-1] in gaining)
 
 
 def _ratios(total: Interval) -> list[float]:

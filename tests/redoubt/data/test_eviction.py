@@ -112,7 +112,7 @@ def test_lru_keeps_what_is_used() -> None:
     evictor = evictor_of("allkeys-lru", [keyspace])
     fill(keyspace, 3000)
     used = [b"key:%d" % number for number in range(0, 3000, 10)]
-    keyspace.clock_ms += 100
+    evictor.tracking.set_clock(100)
     for key in used:
         keyspace.lookup(key, NOW_MS)
     evictor.limit_bytes = used_memory([keyspace]) * 3 // 4
@@ -131,7 +131,7 @@ def test_lru_hit_rate_is_that_of_true_lru_within_a_point() -> None:
     true_lru: dict[bytes, None] = {}
     hits = true_hits = 0
     for key in asked:
-        keyspace.clock_ms += 1
+        evictor.tracking.set_clock(evictor.tracking.now_ms + 1)
         if key in true_lru:
             true_hits += 1
             del true_lru[key]
@@ -361,3 +361,13 @@ def test_keys_have_no_stamps_under_noeviction() -> None:
     harness.connect().pipeline("SET key v", "GET key", "RPUSH list a", "RPUSH list b")
     keyspace = harness.node.state.keyspaces[0]
     assert (len(keyspace.buckets[0].stamps), keyspace.stamp_bytes) == (0, 0)
+
+
+@pytest.mark.parametrize("step_ms", [-3_600_000, 3_600_000])
+def test_a_step_of_the_system_clock_changes_no_idle_time(step_ms: int) -> None:
+    harness = Harness("--maxmemory-policy", "allkeys-lru")
+    client = harness.connect()
+    client.ask("SET", "key", "v")
+    harness.node.state.clock_offset_ms += step_ms
+    harness.advance(3000)
+    assert client.ask("OBJECT", "IDLETIME", "key") == 3

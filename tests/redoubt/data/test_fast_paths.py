@@ -230,6 +230,7 @@ def test_a_change_is_seen_by_whoever_must_know() -> None:
         Evictor([db]).set_policy(0, policy, 10, 1)
         db.set(KEY, model)
         db.clock_ms += 5000
+        db.tracking.set_clock(db.clock_ms)
         fast_paths.push(db, KEY, b"second", True, LIMITS, 0)
         bucket = db.bucket_of(KEY)
         assert bucket is not None

@@ -291,9 +291,9 @@ def test_lru_records_the_use_of_each_key() -> None:
     Evictor([keyspace]).set_policy(0, "allkeys-lru", 10, 1)
     for key in (b"a", b"b", b"c"):
         keyspace.set(key, b"v")
-    keyspace.clock_ms = 3000
+    keyspace.tracking.set_clock(3000)
     keyspace.lookup(b"a", NOW_MS)
-    keyspace.clock_ms = 5000
+    keyspace.tracking.set_clock(5000)
     keyspace.set(b"b", b"w")
     keyspace.peek(b"c", NOW_MS)
     assert [idle_seconds(keyspace, keyspace.buckets[0], key) for key in (b"a", b"b", b"c")] == [2, 0, 5]

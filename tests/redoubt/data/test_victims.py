@@ -67,7 +67,7 @@ def test_a_candidate_that_is_used_or_loses_its_ttl_stays() -> None:
     evictor = evictor_of("volatile-lru", False)
     keyspace = evictor.keyspaces[0]
     for number in range(100):
-        keyspace.clock_ms = NOW_MS + 100 * number
+        evictor.tracking.set_clock(NOW_MS + 100 * number)
         keyspace.set_until(b"%d" % number, b"v", 2 * NOW_MS)
     assert evict_one(evictor) == b"0"
     keyspace.lookup(b"1", NOW_MS)

@@ -64,6 +64,28 @@ def test_memory_does_not_help_a_scan() -> None:
     assert int(found["evicted_key_idle_ms_avg"]) == pytest.approx(10 * client.ask("DBSIZE"), rel=0.2)
 
 
+def test_the_start_of_a_scan_unsettles_the_estimate() -> None:
+    harness, client = cache(maxmemory=300_000)
+    assert replay(harness, client, 130)["hit_ratio_estimate"] == "settled"
+    for first in range(10_000, 10_500, 25):
+        client.ask("MGET", *range(first, first + 25))
+        harness.advance(100)
+    assert client.info("cache")["hit_ratio_estimate"] == "preliminary"
+
+
+def test_the_brief_gain_after_a_scan_does_not_settle() -> None:
+    harness, client = cache(maxmemory=300_000)
+    seen = set()
+    for number in [*range(1500), *list(range(1000, 1100)) * 13]:
+        if not client.ask("EXISTS", number):
+            client.ask("SET", number, VALUE[:1000])
+        harness.advance(10)
+        if number % 100 == 0 and "hit_ratio_at_100_percent" in (found := client.info("cache")):
+            gain = float(found["hit_ratio_at_400_percent"]) - float(found["hit_ratio_at_100_percent"])
+            seen.add((found["hit_ratio_estimate"], gain > 0.01))
+    assert seen - {("preliminary", False)} == {("settled", False), ("preliminary", True)}
+
+
 @pytest.mark.parametrize("read", ["GET {}", "EXISTS {}", "HGET {} f", "TTL {}", "TYPE {}"])
 def test_each_miss_has_its_cause(read: str) -> None:
     harness, client = cache(maxmemory=100_000)

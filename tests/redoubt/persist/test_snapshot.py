@@ -270,7 +270,7 @@ def test_a_key_is_saved_at_its_first_change_with_its_expiry_and_access_hints(pol
         keyspace.set(b"key:%d" % i * (1 + i), b"old" * 20 * i)
         keyspace.lookup(b"key:0", 0)
     keyspace.set_expire(b"key:0", 1234)
-    keyspace.clock_ms = 7000
+    keyspace.tracking.set_clock(7000)
     undisturbed = b"".join(drained(begin([keyspace])))
     snapshot = begin([keyspace])
     for key in keyspace.all_keys():

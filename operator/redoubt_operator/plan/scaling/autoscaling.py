@@ -102,8 +102,8 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     if load is None or not _is_settled(asked, size, view, draft) or _has_stale_scrape(asked, size, view):
         return
     wanted, why = _larger(asked, scaling, size, load)
-    target = _target(asked, scaling, size, view)
-    if wanted == size and target is not None:
+    target = _target(asked, scaling, size, view) if wanted == size else None
+    if target is not None:
         wanted, why = target.larger()
     if wanted != size:
         row.pop("calmSince", None)
@@ -116,6 +116,8 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
             wanted = size
         if view.is_window_closed and scaling.mode is not ScalingMode.RECOMMEND:
             wanted = size  # Scaling down is planned work.
+    if wanted != size and target is not None and not target.curve.is_settled:
+        return
     if scaling.mode is ScalingMode.RECOMMEND:
         previous, advice = row.pop("message", ""), f"Recommended size: {wanted} instead of {size}."
         if wanted != size:
@@ -133,9 +135,9 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
 
 
 def _target(spec: ClusterSpec, scaling: Autoscaling, size: Size, view: ClusterView) -> HitRatioTarget | None:
-    """Return the target hit ratio, if there is one and the masters have a settled estimate for this size."""
+    """Return the target hit ratio, if there is one and the masters have an estimate for this size."""
     curve = cache_curve(view)
-    if scaling.target_hit_ratio_percent is None or curve is None or not curve.is_settled:
+    if scaling.target_hit_ratio_percent is None or curve is None:
         return None
     if curve.maxmemory_bytes != maxmemory_for(spec, size.memory_bytes):
         return None

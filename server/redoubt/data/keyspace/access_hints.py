@@ -23,12 +23,12 @@ _stamp_of: Final = entries.stamp_of  # Bound once, to avoid a global lookup per 
 
 
 def accessed_ms(keyspace: Keyspace, bucket: Bucket, key: bytes) -> int:
-    """Return when a key was last used. Without a stamp, the result can be too late."""
+    """Return the Unix time of a key's last use. Without a stamp, the result can be too late."""
     tracking = keyspace.tracking
     if not tracking.has_stamps:
         return bucket.touched_ms
     stamp = _stamp_of(bucket.values, key)
-    time_ms = tracking.policy.accessed_ms(stamp)
+    time_ms = tracking.policy.accessed_ms(stamp) + tracking.unix_offset_ms
     return time_ms if stamp >= 0 else min(time_ms, bucket.touched_ms)
 
 
@@ -36,7 +36,8 @@ def idle_seconds(keyspace: Keyspace, bucket: Bucket, key: bytes) -> int:
     """Return the seconds since a key was used, or -1 without an LRU or LRM policy."""
     if keyspace.tracking.rank != RANK_RECENCY:
         return -1
-    return max(0, keyspace.tracking.now_ms - accessed_ms(keyspace, bucket, key)) // 1000
+    unix_ms = keyspace.tracking.now_ms + keyspace.tracking.unix_offset_ms
+    return max(0, unix_ms - accessed_ms(keyspace, bucket, key)) // 1000
 
 
 def frequency_of(keyspace: Keyspace, bucket: Bucket, key: bytes) -> int:

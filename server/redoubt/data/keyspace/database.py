@@ -82,7 +82,8 @@ class Keyspace(KeyTables):
         self.changes = 0
         # Notified of every changed key. The list is replaced, so a listener may unsubscribe during a call.
         self.listeners: list[KeyListener] = []
-        self._clock_ms = 0
+        # The time of the latest tick. This is precise enough for idle times and costs nothing to read.
+        self.clock_ms = 0
         self.tracking = NO_TRACKING
         self.accesses = NO_ACCESSES
         # The number of buckets that may still hold stamps from a previous policy.
@@ -98,16 +99,6 @@ class Keyspace(KeyTables):
         self._now_ms = 0
         self._boxed_now_ms: object = 0
         self.start_empty()
-
-    @property
-    def clock_ms(self) -> int:
-        """The time of the latest tick. This is precise enough for idle times and costs nothing to read."""
-        return self._clock_ms
-
-    @clock_ms.setter
-    def clock_ms(self, now_ms: int) -> None:
-        self._clock_ms = now_ms
-        self.tracking.set_clock(now_ms)
 
     def read(self, key: bytes, now_ms: int) -> Value | None:
         """Like `lookup`, for a command that counts a hit or a miss."""
@@ -127,7 +118,7 @@ class Keyspace(KeyTables):
         access = self.accesses.read if is_read else self.accesses.use
         if not self._is_live(key, _probe(bucket.values, key, self._boxed(now_ms), access)):
             return False
-        bucket.touched_ms = self._clock_ms
+        bucket.touched_ms = self.clock_ms
         return True
 
     def exists(self, key: bytes, now_ms: int, is_read: bool = False) -> bool:
@@ -141,7 +132,7 @@ class Keyspace(KeyTables):
         if not self._is_live(key, found):
             return None
         if touches:
-            bucket.touched_ms = self._clock_ms
+            bucket.touched_ms = self.clock_ms
         return cast(Value, found)
 
     def _searched_bucket(self, key: bytes) -> Bucket:
@@ -185,7 +176,7 @@ class Keyspace(KeyTables):
 
     def note_access(self, bucket: Bucket, key: bytes, access: Access | None) -> None:
         """Record an access to an existing key that the caller has found in its bucket."""
-        bucket.touched_ms = self._clock_ms
+        bucket.touched_ms = self.clock_ms
         if access is not None:
             _probe(bucket.values, key, 0, access)
 
@@ -213,7 +204,7 @@ class Keyspace(KeyTables):
         table = self.located_table
         if self.snapshots:
             self.save_key(table, bucket, key)
-        bucket.touched_ms = self._clock_ms
+        bucket.touched_ms = self.clock_ms
         growth = size_of(value)
         old = _put(
             bucket.values, key, value, due_ms, self.accesses.change if due_ms is None else self.accesses.write
@@ -467,7 +458,7 @@ class Keyspace(KeyTables):
             self.stamped_buckets = 0 if self.has_stamps else len(self.buckets)
             self.stamp_bytes = STAMP_BYTES if self.has_stamps and not self.key_count else 0
         self.tracking = tracking
-        self._clock_ms = tracking.now_ms
+        self.clock_ms = tracking.now_ms + tracking.unix_offset_ms
         miniatures = None if is_staging else tracking.miniatures
         is_tracked = tracking.has_stamps or miniatures is not None
         self.accesses = Accesses(tracking, self.database, miniatures) if is_tracked else NO_ACCESSES

@@ -22,6 +22,7 @@ from redoubt.data.keyspace.memory import used_memory
 from redoubt.data.keyspace.tracking import Tracking
 from redoubt.data.keyspace.victims import Victims
 from redoubt.data.native.buckets.ranks import RANK_NONE
+from redoubt.data.time_slice import TimeSlice
 
 # maxmemory-eviction-tenacity, as in Redis. Each step adds 50 us up to 10, and 15% above 10. 100 is unlimited.
 TENACITY_LINEAR_MAX: Final = 10
@@ -113,7 +114,7 @@ class Evictor:
             return False
         keeps_pace = is_for_command and self.ceiling_bytes > 0
         self.ceiling_bytes = self._ceiling(used)
-        begun_us = 0 if self.clock_us is None else self.clock_us()
+        time_slice: TimeSlice | None = None
         victims = 0
         while self._evict_one():
             victims += 1
@@ -121,7 +122,9 @@ class Evictor:
             if used <= limit:
                 self.ceiling_bytes = 0
                 return True
-            if used <= self.ceiling_bytes and self._should_pause(begun_us, victims, keeps_pace):
+            if time_slice is None and self.clock_us is not None:  # Most writes need only one victim.
+                time_slice = TimeSlice(self.clock_us, int(self.time_limit_us))
+            if used <= self.ceiling_bytes and self._should_pause(time_slice, victims, keeps_pace):
                 self.ceiling_bytes = self._ceiling(used)
                 self.is_behind = True
                 return True
@@ -137,14 +140,14 @@ class Evictor:
         highest = self.limit_bytes + max(self.limit_bytes // OVERSHOOT_SHARE, OVERSHOOT_BYTES_MIN)
         return max(highest, min(used, self.ceiling_bytes) if self.ceiling_bytes else used)
 
-    def _should_pause(self, begun_us: int, victims: int, keeps_pace: bool) -> bool:
+    def _should_pause(self, time_slice: TimeSlice | None, victims: int, keeps_pace: bool) -> bool:
         if self.tenacity >= TENACITY_ENDLESS:
             return False
         if keeps_pace:
             return victims >= VICTIMS_KEEPING_PACE
-        if self.clock_us is None:
+        if time_slice is None:
             return victims >= self.victims_max
-        return victims % VICTIMS_PER_READING == 0 and self.clock_us() - begun_us > self.time_limit_us
+        return victims % VICTIMS_PER_READING == 0 and time_slice.is_over()
 
     def _evict_one(self) -> bool:
         key = self.victims.next_key()

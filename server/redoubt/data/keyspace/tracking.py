@@ -44,7 +44,9 @@ class Tracking:
         self.has_stamps = False
         # LRM ranks keys by their last change.
         self.ignores_reads = False
+        # Stamps use the monotonic clock, so that a step of the system clock changes no key's age.
         self.now_ms = 0
+        self.unix_offset_ms = 0
         self.miniatures: Miniatures | None = None
         # The policy has changed, or keys came or went in bulk. The miniatures must start again.
         self.is_disturbed = False
@@ -63,10 +65,11 @@ class Tracking:
         self.ignores_reads = word == "lrm"
         self.is_disturbed = True
 
-    def set_clock(self, now_ms: int) -> None:
-        if now_ms != self.now_ms:
-            self.now_ms = now_ms
-            self.policy.now_ms = now_ms
+    def set_clock(self, now_ms: int, unix_offset_ms: int = 0) -> None:
+        self.now_ms = now_ms = max(now_ms, self.now_ms)  # A stamp from the future would look very old.
+        self.unix_offset_ms = unix_offset_ms
+        self.policy.now_ms = now_ms
+        self.policy.unix_offset_ms = unix_offset_ms
 
 
 class Accesses:

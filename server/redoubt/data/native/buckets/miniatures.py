@@ -200,7 +200,8 @@ class Miniatures:
         return record.held
 
     def _update(self, record: _Record, size: int, due_ms: int, counter: int) -> None:
-        size, due = min(size, _UINT32_MAX), self._step(due_ms) if due_ms else 0
+        size = min(size, _UINT32_MAX)
+        due = self._step(due_ms - self._policy.unix_offset_ms) if due_ms else 0
         has_grown = size > record.size
         for cache in _BITS[record.held]:
             self._bytes[cache] += size - record.size

@@ -221,7 +221,7 @@ cdef inline int _expire(Miniatures self, Record *record) noexcept:
 
 
 cdef void _update(Miniatures self, Record *record, int64_t size, int64_t due_ms, int counter) noexcept:
-    cdef int64_t due = _step(self, due_ms) if due_ms else 0
+    cdef int64_t due = _step(self, min(due_ms, 1LL << 62) - self.policy.unix_offset_ms) if due_ms else 0
     cdef int cache, grown
     size = min(size, <int64_t>UINT32_MAX)
     grown = record.held if size > record.size else 0

@@ -31,6 +31,7 @@ cdef class Policy:
     cdef public int64_t decay_minutes
     cdef public int samples
     cdef public int64_t now_ms
+    cdef public int64_t unix_offset_ms
     cdef public int64_t started_ms
     cdef public bint is_untouched
     cdef uint64_t random
@@ -42,8 +43,7 @@ cdef inline uint32_t encode_time(Policy policy, int64_t idle_ms, int64_t step_ms
 
 cdef inline int64_t decode_time(Policy policy, int64_t time, int64_t step_ms, int64_t mask) noexcept:
     cdef int64_t now = policy.now_ms // step_ms
-    cdef int64_t age = (now - time) & mask
-    return max(now - age if age < mask - (mask >> 5) else now, 0) * step_ms
+    return max(now - ((now - time) & mask), 0) * step_ms
 
 
 cdef inline uint32_t make_stamp(Policy policy, int64_t idle_ms, uint32_t counter) noexcept:

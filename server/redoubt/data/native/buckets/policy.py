@@ -5,7 +5,7 @@ A stamp takes 4 bytes. Its lowest bit gives its kind, so stamps stay valid when 
     LRU and LRM   31 bits of time in steps of 10 ms, and the bit 0
     LFU           23 bits of time in steps of 500 ms, a counter of 8 bits, and the bit 1
 
-The times wrap after 248 and 48 days. A time slightly in the future means that the clock was set back.
+The times wrap after 248 and 48 days.
 
 The probability of an increment falls as the LFU counter rises, so 255 represents about a million accesses.
 The counter decreases by one for every `decay_minutes`. Source: "Key eviction" in the Redis documentation.
@@ -36,7 +36,9 @@ class Policy:
         self.decay_minutes = 1
         # The keys to examine for each victim.
         self.samples = 1
+        # The monotonic time, and its distance from the Unix time that expiry uses.
         self.now_ms = 0
+        self.unix_offset_ms = 0
         # A key without a stamp was last used before this time.
         self.started_ms = 0
         # Set during the commands of a CLIENT NO-TOUCH client.
@@ -98,5 +100,4 @@ class Policy:
 
     def _decoded(self, time: int, step_ms: int, mask: int) -> int:
         now = self.now_ms // step_ms
-        age = (now - time) & mask
-        return max(now - age if age < mask - (mask >> 5) else now, 0) * step_ms
+        return max(now - ((now - time) & mask), 0) * step_ms

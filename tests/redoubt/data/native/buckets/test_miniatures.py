@@ -19,7 +19,7 @@ from tests.redoubt.twins import needs_kernels, twin_of
 
 def random_history(module, seed: int, rank: int, is_volatile: bool) -> list[object]:
     random, policy = Random(seed), policy_of(rank)
-    policy.is_volatile, policy.samples = is_volatile, 3
+    policy.is_volatile, policy.samples, policy.unix_offset_ms = is_volatile, 3, -5000
     caches = module.Miniatures(policy, 1.0, random.choice([20, 70]))
     caches.set_limits([1000 * factor for factor in FACTORS], 7.5)
     identities = [random.getrandbits(48) << 16 | random.getrandbits(1) for _ in range(90)]

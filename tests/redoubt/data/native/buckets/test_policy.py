@@ -63,13 +63,6 @@ def test_a_stamp_survives_a_change_of_the_policy() -> None:
     assert lfu.stored_counter(lru.stamp(7000, 0)) == 5
 
 
-def test_a_clock_that_is_set_back_does_not_age_the_newest_keys() -> None:
-    lru = policy_of(RANK_RECENCY)
-    stamp = lru.stamp(0, 0)
-    lru.now_ms -= DAY_MS
-    assert lru.accessed_ms(stamp) == lru.now_ms
-
-
 def test_an_idle_time_beyond_the_range_stays_old() -> None:
     lru = policy_of(RANK_RECENCY)
     stamp = lru.stamp(1000 * DAY_MS, 0)
