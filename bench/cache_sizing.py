@@ -22,6 +22,7 @@ from bench.support.cache_cost import cost_table
 from bench.support.cache_traces import layout_of, real_trace, synthetic_trace
 from bench.support.report import MEASURED_WITH, WRITE_HELP, describe_run, machine, publish, table_of
 from bench.support.servers import BUILDS
+from redoubt.statistics.hit_ratio_curve import INTERVALS
 from testbed.pods.shard import running_shard
 
 TITLES: Final = {
@@ -32,7 +33,7 @@ TITLES: Final = {
 ERRORS_MAX: Final = {"allkeys-lru": 2.0, "allkeys-lfu": 4.0}  # In percentage points.
 PERCENTS: Final = (100, 25, 50, 200, 400)
 # The trace, and about how many keys the middle server holds.
-ACCURACY_ROWS: Final = (("web12", 2000), ("orm-night", 2000), ("zipf", 30_000), ("scans", 10_000))
+ACCURACY_ROWS: Final = (("web12", 2000), ("orm-night", 2000), ("zipf", 20_000), ("scans", 10_000))
 REPLAY_S: Final = 90
 WINDOW_S: Final = 40
 MEAN_VALUE_BYTES: Final = 1500
@@ -48,7 +49,7 @@ def mixed_shape(name: bytes) -> tuple[int, int]:
 def accuracy_row(options: argparse.Namespace, policy: str, name: str, keys: int) -> tuple[str, bool]:
     """Return a line of the table, and whether all predictions meet the goal."""
     if name in ("zipf", "scans"):
-        trace = synthetic_trace(name, keys, 30 * keys)
+        trace = synthetic_trace(name, keys, 20 * keys)
     else:
         trace = real_trace(options.traces, name, 200_000)
     layout, profile = layout_of("shard", keys), cache_profile(options.server, policy, True, 512 * MIB)
@@ -59,15 +60,16 @@ def accuracy_row(options: argparse.Namespace, policy: str, name: str, keys: int)
             client.configure("hit-ratio-window", WINDOW_S)
         # The time, the reads, and each server's misses as the client has counted them.
         batches: list[tuple[float, int, list[int]]] = []
-        predicted, predicted_s = list[float](), 0.0
+        predicted, changes_s = list[float](), [0.0] * INTERVALS
         for _, numbers in paced(trace, keys // 40, REPLAY_S):
-            names = list(map(layout, numbers))
+            names = list(map(layout, dict.fromkeys(numbers)))  # A client asks once for each key of a batch.
             batches.append((time.monotonic(), len(names), [client.read(names) for client in clients]))
             info = clients[0].member.client.info("cache")
             latest = [100 * float(info.get(f"hit_ratio_at_{percent}_percent", 0)) for percent in PERCENTS]
             if latest != predicted:
-                predicted, predicted_s = latest, time.monotonic()
-    window = [batch for batch in batches if predicted_s - WINDOW_S <= batch[0] <= predicted_s]
+                predicted = latest
+                changes_s.append(time.monotonic())
+    window = [batch for batch in batches if changes_s[-1 - INTERVALS] <= batch[0] < changes_s[-1]]
     reads = sum(count for _, count, _ in window)
     measured = [100 - 100 * sum(misses[at] for _, _, misses in window) / reads for at in range(len(PERCENTS))]
     errors = [one - other for one, other in zip(predicted, measured, strict=True)]
@@ -80,7 +82,7 @@ def accuracy_row(options: argparse.Namespace, policy: str, name: str, keys: int)
 
 def accuracy_table(options: argparse.Namespace) -> tuple[list[str], bool]:
     traces = ACCURACY_ROWS if options.traces else ACCURACY_ROWS[2:]
-    with ThreadPoolExecutor(len(ACCURACY_ROWS)) as pool:
+    with ThreadPoolExecutor(2 * len(traces)) as pool:
         jobs = [
             pool.submit(accuracy_row, options, policy, *trace) for policy in ERRORS_MAX for trace in traces
         ]

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.data.keyspace.eviction import Evictor
+from redoubt.data.keyspace.memory import used_memory
 from redoubt.data.native.buckets.entries import adopt_keys
 from redoubt.data.native.buckets.miniatures import RECORDS_MAX, Miniatures
 from redoubt.data.storage.sizes import EXPIRY_BYTES, size_of_name
@@ -29,8 +30,12 @@ ADOPTION_WORK: Final = 8
 RECORDS_SWEPT: Final = RECORDS_MAX // 10
 # The miniatures follow a change of the limit up to this fraction (1/N), as a hard limit causes all the time.
 LIMIT_DRIFT_SHARE: Final = 8
-# The sampling rate can only fall. A sample that has shrunk to this size is replaced.
-RECORDS_MIN: Final = RECORDS_MAX // 16
+# A sample of this many keys of a full cache is accurate enough. A quiet server samples more keys, to get
+# enough reads. A server that would sample more commands per second than this saves the CPU time instead.
+SUFFICIENT_KEYS: Final = 2000
+SAMPLED_PER_S_MAX: Final = 200
+# The sampling rate can only fall. A sample starts again at this fraction (1/N) of the sufficient rate.
+SPARSE_SHARE: Final = 4
 # The times in the records last longer than this.
 LIFETIME_MS: Final = 200 * 86_400_000
 # Sampled misses that wait for real misses to explain. More would blame later misses on an old cause.
@@ -48,6 +53,10 @@ class CacheEstimate:
         self._limit_bytes = 0
         self._maxmemory_bytes = 0
         self._was_full = False
+        self._sufficient_rate = 0.0
+        # The time and the number of commands at the last check of the load.
+        self._checked_ms = 0
+        self._commands = 0
         # The next bucket of the walk.
         self._database = 0
         self._position = 0
@@ -85,12 +94,17 @@ class CacheEstimate:
             or self.state.config.maxmemory != self._maxmemory_bytes
             or abs(self.evictor.limit_bytes - self._limit_bytes) * LIMIT_DRIFT_SHARE > self._limit_bytes
             or now_ms - self._started_ms > LIFETIME_MS
-            or (not self._is_walking() and miniatures.count < RECORDS_MIN and miniatures.rate() < 1.0)
+            or (
+                miniatures.count < SUFFICIENT_KEYS // 2
+                and miniatures.rate() * SPARSE_SHARE < self._sufficient_rate
+            )
         )
 
     def _run(self, now_ms: int) -> None:
         miniatures = self.evictor.tracking.miniatures or self._start(now_ms)
         self._set_limits(miniatures)
+        if now_ms - self._checked_ms >= 1000:
+            self._adapt_rate(miniatures, now_ms)
         if self._is_walking():
             self._walk()
             miniatures.take_misses()
@@ -106,6 +120,7 @@ class CacheEstimate:
         self._install(miniatures)
         tracking.is_disturbed = self._was_full = False
         self._started_ms = now_ms
+        self._sufficient_rate = 0.0
         self._limit_bytes = self.evictor.limit_bytes
         self._maxmemory_bytes = self.state.config.maxmemory
         self._database = self._position = 0
@@ -127,6 +142,17 @@ class CacheEstimate:
                 )
         limits = [self.evictor.limit_bytes * factor - self.evictor.buffer_bytes for factor in FACTORS]
         miniatures.set_limits(limits, size_of_name(0) + overhead / max(keys, 1))
+
+    def _adapt_rate(self, miniatures: Miniatures, now_ms: int) -> None:
+        keys = sum([keyspace.key_count for keyspace in self.state.keyspaces])
+        fullness = min(used_memory(self.state.keyspaces) / self.evictor.limit_bytes, 1.0)
+        self._sufficient_rate = min(SUFFICIENT_KEYS * fullness / keys, 1.0) if keys else 1.0
+        commands, rate = self.state.statistics.commands_processed, miniatures.rate()
+        per_s = (commands - self._commands) * 1000 / (now_ms - self._checked_ms)
+        self._checked_ms, self._commands = now_ms, commands
+        wanted = max(self._sufficient_rate, SAMPLED_PER_S_MAX / max(per_s, 1.0))
+        if wanted < rate * 7 / 8:  # A change visits all records.
+            miniatures.lower_rate(wanted)
 
     def _is_walking(self) -> bool:
         return self._database < len(self.state.keyspaces)

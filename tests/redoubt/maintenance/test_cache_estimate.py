@@ -53,6 +53,18 @@ def test_a_server_of_another_size_measures_what_was_predicted(policy: str, toler
         assert float(predicted[f"hit_ratio_at_{percent}_percent"]) == pytest.approx(measured, abs=tolerance)
 
 
+def test_a_busy_server_samples_fewer_keys_until_its_values_grow() -> None:
+    harness, client = cache(maxmemory=10_000_000)
+    tracking = harness.node.maintenance.evictor.tracking
+    client.pipeline(*[f"SET {number % 100} v" for number in range(3000)])
+    harness.advance(1000)
+    assert tracking.miniatures.rate() < 0.1
+    for number in range(100):
+        client.ask("SET", number, VALUE)
+    harness.advance(2000)
+    assert tracking.miniatures.rate() == 1.0
+
+
 def test_memory_does_not_help_a_scan() -> None:
     harness, client = cache(maxmemory=300_000)
     for number in range(1500):

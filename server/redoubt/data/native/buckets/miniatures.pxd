@@ -8,7 +8,7 @@ from redoubt.data.native.buckets.policy cimport Policy
 
 cdef enum:
     CACHES = 8
-    # With the tables below, the object takes 900 KiB.
+    # With the tables below, the object takes 860 KiB.
     CAPACITY = 11264
     WORDS = 176  # CAPACITY / 64
     CHAINS = 16384
@@ -18,9 +18,8 @@ cdef enum:
 
 
 cdef struct Record:
-    # A hit needs only the first 32 bytes, unless the key has a TTL.
+    # One cache line.
     uint64_t identity
-    uint32_t accessed
     uint32_t ttl
     # The next slot of the hash chain or the free list, plus 1.
     uint16_t next
@@ -62,6 +61,8 @@ cdef class Miniatures:
     cdef Cache caches[CACHES]
     cdef uint16_t chains[CHAINS]
     cdef uint16_t fingerprints[FINGERPRINTS]
+    # Apart from the records, so that the search for an LRU victim stays in the CPU's cache.
+    cdef uint32_t accessed[CAPACITY]
     cdef Record records[CAPACITY]
 
     cpdef bint access(self, uint64_t identity, bint is_hit, bint reads, bint touches) noexcept

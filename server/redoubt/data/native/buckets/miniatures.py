@@ -19,13 +19,22 @@ from bisect import insort
 from typing import Final
 
 from redoubt.data.native.buckets.policy import Policy
-from redoubt.data.native.buckets.ranks import CACHES, COUNTER_INITIAL, RANK_FREQUENCY, RANK_RANDOM, RANK_TTL
+from redoubt.data.native.buckets.ranks import (
+    CACHES,
+    COUNTER_INITIAL,
+    RANK_FREQUENCY,
+    RANK_RANDOM,
+    RANK_RECENCY,
+    RANK_TTL,
+)
 
 # The kernel has 11,264 records. Those of the twin are several times larger. Not Final, see `entries.py`.
 RECORDS_MAX = 4096
 _SAMPLE_RANGE: Final = 1 << 24
 _FINGERPRINTS: Final = 1 << 15
 _POOL_SIZE: Final = 16
+# A prime above any number of records. Neighbouring records must not have similar ages.
+_SCATTER: Final = 18_223
 # A record's times count steps from an origin that lies this far before the start.
 _STEP_MS: Final = 10
 _PAST_MS: Final = 100 * 86_400_000
@@ -60,7 +69,7 @@ class Miniatures:
         self._origin_ms = max(policy.now_ms - _PAST_MS, 0)
         self._records: dict[int, _Record] = {}
         self._slots: list[_Record | None] = [None] * records_max
-        self._free = list(range(records_max - 1, -1, -1))
+        self._free = [at * _SCATTER % records_max for at in range(records_max - 1, -1, -1)]
         self._fingerprints: dict[int, int] = {}
         self._misses = [0.0] * (CACHES + 3)
         self._swept = 0
@@ -76,6 +85,13 @@ class Miniatures:
     def rate(self) -> float:
         """Return the fraction of the keys that are sampled."""
         return self._threshold / _SAMPLE_RANGE
+
+    def lower_rate(self, rate: float) -> None:
+        """Sample at most this fraction of the keys, and release the records of the others."""
+        self._threshold = max(1, min(self._threshold, int(rate * _SAMPLE_RANGE)))
+        for record in self._slots:
+            if record is not None and not self.samples(record.identity):
+                self._release(record)
 
     def samples(self, identity: int) -> bool:
         return identity >> 16 & _SAMPLE_RANGE - 1 < self._threshold
@@ -129,7 +145,7 @@ class Miniatures:
         if identity in self._records:
             return
         if not self._free:
-            self._lower_threshold()
+            self.lower_rate(self.rate() * 7 / 8)
         if not self._free or not self.samples(identity):
             return
         record = self._records[identity] = _Record(identity, self._free.pop())
@@ -256,7 +272,8 @@ class Miniatures:
             record = self._slots[slot]
             assert record is not None
             insort(pool, (self._score(record, cache), slot))
-        del pool[_POOL_SIZE:]
+        # LRU is accurate without a pool, and the kernel finds a minimum much faster.
+        del pool[1 if self._policy.rank == RANK_RECENCY else _POOL_SIZE :]
         return True
 
     def _score(self, record: _Record, cache: int) -> int:
@@ -285,12 +302,6 @@ class Miniatures:
         self._slots[record.slot] = None
         self._free.append(record.slot)
         self.count -= 1
-
-    def _lower_threshold(self) -> None:
-        self._threshold = max(1, self._threshold * 7 // 8)
-        for record in self._slots:
-            if record is not None and not self.samples(record.identity):
-                self._release(record)
 
 
 def _fingerprint(identity: int) -> tuple[int, int]:

@@ -6,13 +6,14 @@ Between two calls, a record is in use exactly if a miniature holds its key.
 """
 
 cimport cython
-from libc.stdint cimport UINT32_MAX
+from libc.stdint cimport INT64_MAX, UINT32_MAX
 from libc.string cimport memmove, memset
 
 from redoubt.data.native.buckets.policy cimport (
     COUNTER_INITIAL,
     RANK_FREQUENCY,
     RANK_RANDOM,
+    RANK_RECENCY,
     RANK_TTL,
     decay_since,
     draw_bits,
@@ -26,6 +27,7 @@ cdef extern from *:
 cdef enum:
     STEP_MS = 10
     ALL = 255
+    SCATTER = 18223
     EVICTED = CACHES
     NEVER_STORED = CACHES + 2
 
@@ -45,10 +47,13 @@ cdef class Miniatures:
         self.records_max = records_max
         self.free = 1
         for slot in range(records_max - 1):
-            self.records[slot].next = slot + 2
+            self.records[slot * SCATTER % records_max].next = (slot + 1) * SCATTER % records_max + 1
 
     def rate(self):
         return self.threshold / <double>SAMPLE_RANGE
+
+    def lower_rate(self, double rate):
+        _lower_threshold(self, <uint32_t>(min(rate, 1.0) * <double>SAMPLE_RANGE))
 
     def samples(self, uint64_t identity):
         return is_sampled(self, identity)
@@ -94,7 +99,7 @@ cdef class Miniatures:
         _expire(self, record)
         if touches:
             _touch(self, record)
-        record.accessed = _step(self, self.policy.now_ms)
+        self.accessed[record - self.records] = _step(self, self.policy.now_ms)
         if size != record.size or record.held != ALL or due_ms or record.ttl:
             _update(self, record, size, due_ms, COUNTER_INITIAL)
 
@@ -106,7 +111,7 @@ cdef class Miniatures:
         if _find(self, identity) != NULL:
             return
         if not self.free:
-            _lower_threshold(self)
+            _lower_threshold(self, self.threshold * 7 // 8)
         if not self.free or not is_sampled(self, identity):
             return
         record = self.records + self.free - 1
@@ -116,7 +121,7 @@ cdef class Miniatures:
         record.next = chain[0]
         chain[0] = record - self.records + 1
         self.count += 1
-        record.accessed = _step(self, accessed_ms)
+        self.accessed[record - self.records] = _step(self, accessed_ms)
         _update(self, record, size, due_ms, counter)
 
     cpdef void delete(self, uint64_t identity) noexcept:
@@ -172,7 +177,7 @@ cdef inline int64_t _step(Miniatures self, int64_t time_ms) noexcept:
 
 
 cdef inline int64_t _accessed_ms(Miniatures self, Record *record) noexcept:
-    return self.origin_ms + <int64_t>record.accessed * STEP_MS
+    return self.origin_ms + <int64_t>self.accessed[record - self.records] * STEP_MS
 
 
 cdef inline bint _is_expired(Miniatures self, Record *record) noexcept:
@@ -206,7 +211,7 @@ cdef inline void _touch(Miniatures self, Record *record) noexcept:
                 before = record.counters[cache]
                 after = increment(self.policy, max(before - decay, 0), draw)
             record.counters[cache] = after
-    record.accessed = _step(self, self.policy.now_ms)
+    self.accessed[record - self.records] = _step(self, self.policy.now_ms)
 
 
 cdef inline int _expire(Miniatures self, Record *record) noexcept:
@@ -272,7 +277,8 @@ cdef void _evict(Miniatures self, int index) noexcept:
         while cache.pooled:
             best = cache.pool[0]
             cache.pooled -= 1
-            memmove(cache.pool, cache.pool + 1, cache.pooled * sizeof(Candidate))
+            if cache.pooled:
+                memmove(cache.pool, cache.pool + 1, cache.pooled * sizeof(Candidate))
             record = self.records + best.slot
             if not cache.is_evictable[best.slot >> 6] >> (best.slot & 63) & 1:
                 continue
@@ -285,26 +291,28 @@ cdef void _evict(Miniatures self, int index) noexcept:
 
 cdef bint _sample(Miniatures self, int index) noexcept:
     cdef Cache *cache = self.caches + index
-    cdef int slot
+    cdef bint is_lru = self.policy.rank == RANK_RECENCY
+    cdef int slot = cache.hand, word = slot >> 6, empty_words
+    cdef uint64_t bits = cache.is_evictable[word] & ~1ULL << (slot & 63)
+    cdef int64_t oldest = INT64_MAX
     for _ in range(min(self.policy.samples, <int>POOL_SIZE)):
-        slot = _next_evictable(cache, cache.hand + 1)
-        if slot < 0:
-            slot = _next_evictable(cache, 0)
-            if slot < 0:
+        empty_words = 0
+        while not bits:
+            if empty_words == WORDS:
                 return False
-        cache.hand = slot
-        _offer(cache, _score(self, self.records + slot, index), slot)
+            empty_words += 1
+            word = word + 1 if word + 1 < WORDS else 0
+            bits = cache.is_evictable[word]
+        slot = word << 6 | __builtin_ctzll(bits)
+        bits &= bits - 1
+        if is_lru:
+            oldest = min(oldest, <int64_t>self.accessed[slot] << 16 | slot)
+        else:
+            _offer(cache, _score(self, self.records + slot, index), slot)
+    cache.hand = slot
+    if is_lru:
+        _offer(cache, oldest >> 16, oldest & 0xFFFF)
     return True
-
-
-cdef inline int _next_evictable(Cache *cache, int first) noexcept:
-    cdef uint64_t bits
-    while first < CAPACITY:
-        bits = cache.is_evictable[first >> 6] >> (first & 63)
-        if bits:
-            return first + __builtin_ctzll(bits)
-        first = (first | 63) + 1
-    return -1
 
 
 cdef inline void _offer(Cache *cache, int64_t score, int slot) noexcept:
@@ -325,7 +333,7 @@ cdef inline int64_t _score(Miniatures self, Record *record, int cache) noexcept:
         return score_frequency(self.policy, record.counters[cache], _accessed_ms(self, record))
     if self.policy.rank == RANK_RANDOM:
         return draw_bits(self.policy)
-    return record.dues[cache] if self.policy.rank == RANK_TTL else record.accessed
+    return record.dues[cache] if self.policy.rank == RANK_TTL else self.accessed[record - self.records]
 
 
 cdef inline void _remove(Miniatures self, Record *record, int cache) noexcept:
@@ -351,9 +359,9 @@ cdef void _release(Miniatures self, Record *record) noexcept:
     self.count -= 1
 
 
-cdef void _lower_threshold(Miniatures self) noexcept:
+cdef void _lower_threshold(Miniatures self, uint32_t threshold) noexcept:
     cdef int slot
-    self.threshold = max(1, self.threshold * 7 // 8)
+    self.threshold = max(1, min(self.threshold, threshold))
     for slot in range(self.records_max):
         if self.records[slot].held and not is_sampled(self, self.records[slot].identity):
             _release(self, self.records + slot)

@@ -40,6 +40,7 @@ def random_history(module, seed: int, rank: int, is_volatile: bool) -> list[obje
             caches.delete(identity)
         else:
             caches.flush(1)
+            caches.lower_rate(0.6)
         seen.append((caches.take_misses(), caches.count, caches.rate()))
     return seen
 
