@@ -19,7 +19,11 @@ from typing import Any
 
 from redoubt.data.key_slot import key_slot
 from redoubt.resp.replies import OK
-from redoubt_operator.model.names import ANNOTATION_FORCE_PROMOTION, ANNOTATION_RESYNC
+from redoubt_operator.model.names import (
+    ANNOTATION_ACCEPT_DATA_LOSS,
+    ANNOTATION_FORCE_PROMOTION,
+    ANNOTATION_RESYNC,
+)
 from tests.sim.kubernetes import Placed
 from tests.sim.managed_sites import TAGS, ManagedSite, Pair
 
@@ -40,7 +44,8 @@ class Audited(Pair):
         self.surviving: set[bytes] = set()
         self.witnessed: set[bytes] = set()  # Losing one of these must set DataLost.
         self._isolated: list[ManagedSite] = []
-        self._serial = 0
+        self._serial = self._patient_until_ms = 0
+        self._read: dict[str, int] = {}
         for name in self.names:
             site = self.add(name, "eu" if count > 1 else "")
             site.kubernetes.pinned = {} if is_local else None
@@ -216,24 +221,33 @@ class Audited(Pair):
 
     def follow_hints(self) -> None:
         """Run each suggested command. One with a warning runs only if waiting has not helped."""
+        is_patient = self.world.now_ms <= self._patient_until_ms
         for site in self.sites.values():
+            if self._read.get(site.name) == site.operator.reconciles:
+                continue  # A Pod's name can be reused, so nobody follows an outdated hint.
+            self._read[site.name] = site.operator.reconciles
             is_stalled = site.condition("Stalled")[0] == "True"
             for blocker in site.kubernetes.status.get("blockers", ()):
                 hint = blocker["hint"]
                 if is_stalled and ANNOTATION_RESYNC in hint and site is not self.primary:
                     site.annotate(ANNOTATION_RESYNC, str(self.world.now_ms // 2_000))
+                if ANNOTATION_ACCEPT_DATA_LOSS in hint and not is_patient:
+                    token = self.world.now_ms // 2_000
+                    site.annotate(ANNOTATION_ACCEPT_DATA_LOSS, f"{blocker['shard']} {token}")
                 for command in COMMAND.findall(hint):
                     if command.startswith("taint") or "Warning" not in hint:
                         self._kubectl(site, command)
-                    elif is_stalled or self.world.now_ms > self._patient_until_ms:
+                    elif is_stalled or not is_patient:
                         with self.excused("a person accepts a warning"):
                             self._kubectl(site, command)
 
     def _kubectl(self, site: ManagedSite, command: str) -> None:
         kubernetes = site.kubernetes
         match command.split():
-            case ["taint", "node", node, _] if not kubernetes.nodes[node].is_ready:
-                kubernetes.taint(node)
+            case ["taint", "node", node, _]:
+                for one in list(kubernetes.nodes.values()):
+                    if not one.is_ready and node in (one.name, "NODE"):
+                        kubernetes.taint(one.name)
             case ["delete", "pod", name, *_] if name in kubernetes.pods:
                 if (node := kubernetes.nodes.get(kubernetes.pods[name].pod.node)) and not node.is_ready:
                     kubernetes.taint(node.name)  # No kubelet would confirm the deletion.
@@ -251,7 +265,6 @@ class Audited(Pair):
                 return
         self.tell(f"{site.name}: kubectl {command}")
         kubernetes.changes += 1
-        kubernetes.status = {**kubernetes.status, "blockers": []}  # Nobody follows one hint twice.
 
 
 def on_disk(disk: dict[str, bytes], file: str = "") -> set[bytes]:

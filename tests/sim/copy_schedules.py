@@ -2,7 +2,7 @@
 
     python -m tests.sim.copy_schedules [--seeds 100] [--first 0]
 
-A seed draws the sites, the topology, the storage and the persistence. Each round then lets some copies fall
+A seed draws the sites, the topology, the storage and the durability. Each round then lets some copies fall
 behind, strikes, and starts planned work before or after the recovery. The real planner manages real servers.
 """
 
@@ -42,15 +42,17 @@ class Schedule:
             spec["topology"] = "Replicated"
         if spec["persistence"]["mode"] != "none":
             spec["storage"] = {"size": "1Gi", "reclaim": choice(("Delete", "Delete", "Retain"))}
+        if spec["persistence"]["mode"] == "aof" and spec["replicasPerShard"] and self.random.random() < 0.25:
+            spec["durability"] = {"mode": "Synchronous"}
         self.stage = Audited(seed, count, choice((True, False)), **spec)
-        self.steps: Counter[str] = Counter({f"{count} sites": 1})
+        self.steps: Counter[str] = Counter({f"{count} sites": 1, "synchronous": int("durability" in spec)})
 
     def run(self) -> None:
         """Run the schedule. Raise AssertionError if a check fails."""
         stage = self.stage
         lags = [self.lag_replicas] * bool(stage.spec["replicasPerShard"])
-        faults = [self.lose_master, self.lose_master, self.crash_shard]
-        works = [self.update, self.change_replicas]
+        faults = [self.lose_master, self.lose_master, self.crash_shard, self.lose_replica]
+        works = [self.update] + [self.change_replicas] * ("durability" not in stage.spec)
         if stage.standbys():
             lags += [self.cut_site, self.cut_site]
             faults += [self.force, self.force]
@@ -109,6 +111,10 @@ class Schedule:
         members = self.stage.members(site)
         fault = self.random.choice(("kill", "delete", "lose_node", "shut_down_node"))
         self.stage.strike(site, fault, members[:1])
+
+    def lose_replica(self) -> None:
+        site = self._site()
+        self.stage.strike(site, self.random.choice(("kill", "lose_node")), self.stage.members(site)[1:2])
 
     def crash_shard(self) -> None:
         site = self._site()

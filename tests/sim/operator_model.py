@@ -87,6 +87,7 @@ class OperatorModel:
         self.lease = lease
         self.meta = META
         self.is_stopped = False
+        self.reconciles = 0
         # The shortest time between two reconciles, and how often an idle operator looks for changes.
         self.queue_ms, self.idle_poll_ms = 10, POLL_MS
         self._silent_since_s: dict[str, float] = {}
@@ -126,6 +127,7 @@ class OperatorModel:
             changes = self.kubernetes.changes
             seen = yield from self._look()
             wanted = plan(self.spec, seen, self.world.now_ms / 1000)
+            self.reconciles += 1
             if wanted.status is not None:
                 self.kubernetes.status = wanted.status
             lanes: dict[int | None, list[Action]] = {}

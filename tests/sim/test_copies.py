@@ -229,3 +229,17 @@ def test_a_standby_that_is_only_behind_needs_no_file_after_failovers():
     stage.settle()
     assert "lastResync" not in us.sites
     assert (stage.served(us), kept(us)) == (stage.acknowledged, [])
+
+
+def test_a_removed_shard_with_writes_of_its_own_leaves_a_kept_volume():
+    stage = Audited(shards=2, replicasPerShard=0, **AOF)
+    eu, us = stage.sites.values()
+    split_and_force(stage, us)
+    us.edit(shards=1)
+    stage.wait(lambda: len(us.kubernetes.pods) == 1, "us scales in")
+    stage.heal()
+    stage.wait(lambda: eu.sites["role"] == "Standby", "eu steps down")
+    eu.edit(shards=1)
+    stage.settle()
+    stage.check_reported()
+    assert "data-demo-1-0" in kept(eu)

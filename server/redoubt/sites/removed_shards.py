@@ -26,6 +26,8 @@ log = logging.getLogger("redoubt")
 # These bound the size of a record. A standby shard without its proof saves a diverged file.
 DEPARTURES_MAX: Final = 32
 STREAMS_MAX: Final = 6
+# Without a proof, a primary shard that has no master may only be failing over.
+ABSENCE_MS: Final = 30_000
 
 
 def own_departure(site: Site) -> Departure | None:
@@ -40,10 +42,11 @@ def own_departure(site: Site) -> Departure | None:
 def record_departures(site: Site, directory: Directory) -> None:
     """Store the departures that the other primary masters report."""
     record = site.record
-    reported = {one.departure.lineage: one.departure for _, one in directory.others() if one.departure}
-    if reported and record is not None and site.may_append():
+    if record is not None and site.may_append():
+        # A shard that has received slots again reports no departure, which withdraws the earlier one.
+        reported = {one.copy.lineage: one.departure for _, one in directory.others() if one.copy}
         earlier = [one for one in record.departures if one.lineage not in reported]
-        departures = (*earlier, *reported.values())[-DEPARTURES_MAX:]
+        departures = (*earlier, *filter(None, reported.values()))[-DEPARTURES_MAX:]
         if departures != record.departures:
             site.write(replace(record, departures=departures, recipients=()))
 

@@ -68,6 +68,7 @@ class Sites(SitesHook):
         site.awaits_probes = site.is_new and site.term is None
         self._wanted = site.config.site_primary
         self._copy: Copy | None = None
+        self._copy_facts: tuple[object, ...] = ()
         self._copy_ms = 0
         self.follow_config()
 
@@ -333,7 +334,9 @@ class Sites(SitesHook):
         slots, rank = (record.slots, record.rank()) if record is not None and has_claim else (0, (0, 0))
         ready_for, is_drained = self.transitions.ready_for(), self.transitions.is_drained()
         # Each change of a report is a broadcast, and the copy changes with each write.
-        if self._copy is None or self._copy.has_keys != site.has_keys or now_ms - self._copy_ms >= REPEAT_MS:
+        facts = (site.record, site.has_keys)
+        if facts != self._copy_facts or now_ms - self._copy_ms >= REPEAT_MS:
+            self._copy_facts = facts
             self._copy, self._copy_ms = containment.describe_copy(site), now_ms
         departure = removed_shards.own_departure(site)
         return Report(

@@ -83,6 +83,8 @@ class Upstream(LinkOwner):
         self._complete_ms = 0
         self.obstacle: Obstacle | None = None
         self._prepared_epoch = 0
+        # Since when the primary site has named no master for this shard, or 0.
+        self._absent_since_ms = 0
         self._attempts = self._pause_ms = self._retry_ms = self._received_ms = self._sent_ms = 0
         self._ticked_ms = self._resumed_ms = 0
         self._backoff = ResyncBackoff()
@@ -95,9 +97,11 @@ class Upstream(LinkOwner):
 
     def complete_ms(self) -> int:
         """Return the primary's time before which this node has every write, or 0."""
+        # The last heartbeat counts, and not the highest, because the primary's clock can step back.
+        if self.stream is not None and self.site.stream.upstream_ms:
+            self._complete_ms = self.site.stream.upstream_ms
         position = self.stream.position if self.stream else self.site.stream.upstream_position()
-        self._complete_ms = max(self._complete_ms, position.complete_ms if position else 0)
-        return self._complete_ms
+        return self._complete_ms or (position.complete_ms if position else 0)
 
     def lag_ms(self) -> int:
         """Return the age of the data, or -1 if it is unknown. Silence counts even if the clocks differ."""
@@ -114,6 +118,8 @@ class Upstream(LinkOwner):
     def settle(self, now_ms: int) -> None:
         """Follow a change of the source, and continue held commands."""
         name = sources.source_site(self.site)
+        if self.stream is None and (not self.site.is_master or self.site.is_writer):
+            self._complete_ms = 0  # The data has moved on without this link.
         if name != self._source_site:
             self.stop()
             self._source_site, self._pause_ms, self._retry_ms = name, 0, now_ms
@@ -216,6 +222,7 @@ class Upstream(LinkOwner):
         if source is None:
             self._drop_if_removed(answer)
             return Problem(Reason.REFUSED, f"site {name} has no master for shard {site.shard()} yet")
+        self._absent_since_ms = 0
         self._start = sources.position_in(site, source)
         if self._start is None and not sources.is_authoritative(site, name, source):
             return Problem(Reason.REFUSED, f"site {name} is not the primary site yet")
@@ -241,7 +248,10 @@ class Upstream(LinkOwner):
     def _drop_if_removed(self, answer: Answer) -> None:
         site = self.site
         is_left_over = site.has_keys and site.may_append() and removed_shards.is_superseded(site, self.slots)
-        if is_left_over and self.safeguards.permit_discard(containment.judge(site, answer)):
+        verdict, now_ms = containment.judge(site, answer), self.state.now_ms
+        self._absent_since_ms = self._absent_since_ms or now_ms
+        is_gone = verdict is Verdict.CONTAINS or now_ms - self._absent_since_ms >= removed_shards.ABSENCE_MS
+        if is_left_over and is_gone and self.safeguards.permit_discard(verdict):
             removed_shards.drop_dataset(site)
             self._renew_safeguards()
 

@@ -16,7 +16,7 @@ from redoubt_operator.plan.core.deletion_hints import deletion_hint, kept_files_
 from redoubt_operator.plan.core.draft import Blocker
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
-from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.spec import ClusterSpec, PersistenceMode
 
 UNPROVEN: Final = "Unproven"
 
@@ -47,15 +47,17 @@ def _retirement(shard: Shard, action: DeleteClaim, now_s: float) -> PatchClaim |
 def _objection(spec: ClusterSpec, shard: Shard, server: Server) -> Blocker | None:
     pod = server.pod
     is_claim_deleted = any(one.name == pod.claim and one.is_terminating for one in shard.claims)
-    if (pod.claim and not is_claim_deleted) or server.state in (ServerState.LOST, ServerState.STARTING):
+    keeps_files = bool(pod.claim) and not is_claim_deleted
+    is_persistent = bool(pod.claim) and spec.persistence_mode is not PersistenceMode.NONE
+    if (keeps_files and is_persistent) or server.state in (ServerState.LOST, ServerState.STARTING):
         return None
-    files = diverged_files(shard, server.store)
+    files = () if keeps_files else diverged_files(shard, server.store)
     # A cache may drop any key, and a synchronous shard never acknowledged what a failover has left behind.
     is_disposable = spec.memory.eviction_policy in CACHE_POLICIES or (shard.is_synchronous and not spec.sites)
     if files and not is_disposable:
         what = named("file", files)
         hint = kept_files_hint(pod.name, files) if server.status else deletion_hint(shard, [server])
-    elif _may_have_own_writes(shard, server):
+    elif (is_persistent or server.state is not ServerState.DEAD) and _may_have_own_writes(shard, server):
         what, hint = "its dataset", deletion_hint(shard, [server])
     else:
         return None
@@ -64,8 +66,6 @@ def _objection(spec: ClusterSpec, shard: Shard, server: Server) -> Blocker | Non
 
 
 def _may_have_own_writes(shard: Shard, server: Server) -> bool:
-    if server.state is ServerState.DEAD and not server.pod.claim:
-        return False  # The data has ended with the process.
     if not server.node_id or not shard.was_formed:
         return False
     return server.store not in contained_stores(shard) and not is_redundant(shard, server.store)

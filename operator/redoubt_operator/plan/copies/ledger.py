@@ -20,6 +20,7 @@ from redoubt_operator.resource.spec import ClusterSpec
 
 # Each newer write in the ledger costs a write of the status.
 WITNESS_PERIOD_S: Final = 10.0
+UNSAVED: Final = "No file has them. Check diverged-file-max-size and the free disk space."
 
 
 def ledger_of(
@@ -81,7 +82,7 @@ def record_discarded_writes(view: ClusterView, draft: Draft) -> None:
             if server.status and discarded_at(server) not in ("", reported.get(server.pod.name)):
                 file = server.status.discarded_file
                 text = f"Pod {server.pod.name} had writes that shard {shard.index} no longer serves."
-                where = f"They are in its file {file}." if file else "There was no room for a diverged file."
+                where = f"They are in its file {file}." if file else UNSAVED
                 draft.discards.append((shard.index, f"{text} {where}"))
 
 

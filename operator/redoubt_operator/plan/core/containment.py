@@ -30,7 +30,8 @@ def contained_stores(shard: Shard) -> set[str]:
         return set()
     is_continued = shard.is_empty or shard.ledger.get("stream") == stream_of(shard)
     stores = set(shard.ledger.get("contained") or ()) if is_continued else set()
-    stores |= {one.name for one in shard.claims if one.phase == "Pending" and not one.volume}
+    pending = (one for one in shard.claims if one.phase == "Pending")
+    stores |= {one.name for one in pending if not one.volume and not one.has_source}
     stores |= {one.store for one in shard.servers if _is_contained(shard, one, master)}
     if master is not None and not shard.is_empty:
         stores.discard(master.store)

@@ -204,6 +204,8 @@ def with_hibernation_conditions(
     message = (
         f"All Pods are stopped {draft.hibernation_end}. The data is kept on {counted(volumes, 'volume')}."
     )
+    if bare := [one.index for one in view.shards if one.was_formed and one.slots and not one.claims]:
+        message = f"All Pods are stopped. The volumes of {named('shard', bare)} and their data are gone."
     if running:
         message = f"Waiting for {named('Pod', running)} to save the data and stop."
     mine = [
