@@ -29,6 +29,7 @@ from unittest import mock
 import yaml
 
 from redoubt_operator.model import names
+from redoubt_operator.model.conditions import CONDITIONS
 from redoubt_operator.plan.core import conditions
 from redoubt_operator.telemetry.metrics import Metrics
 from testbed.ports import free_port
@@ -269,7 +270,7 @@ def constants(folder: str, is_wanted: Callable[[str], Any]) -> set[str]:
 
 def reasons() -> set[str]:
     """Return the words by which conditions, blockers and Events are told apart, and others of their form."""
-    words = constants("operator", REASON.fullmatch)
+    words = constants("operator", REASON.fullmatch) | CONDITIONS.keys()
     results = {"Accepted", "Done", "Refused", "Failed"} & words
     return words | {f"{order}{result}" for order in {"Switchover", "Rebalance"} & words for result in results}
 

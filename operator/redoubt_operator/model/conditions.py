@@ -21,6 +21,8 @@ class Ready(ConditionType):
     is_exported = True
 
     SERVING = Reason("Serving", TRUE)
+    AGREED = Reason("Agreed", TRUE)  # This and the next only mark a passed check, and never reach the status.
+    REACHABLE = Reason("Reachable", TRUE)
     DISK_REFUSES_WRITES = Reason("DiskRefusesWrites", FALSE)
     SCRIPT_BLOCKS_SERVER = Reason("ScriptBlocksServer", FALSE)
     AWAITING_PRIMARY_SITE = Reason("AwaitingPrimarySite", FALSE)

@@ -26,7 +26,8 @@ sites never write at once, because after a seal no member of that shard can beco
 promotion has no seals, and therefore neither guarantee.
 
 `Transitions` keeps no state. `advance` derives the next step from the stored term and the record, so a
-promoted replica or a restarted master continues where its predecessor stopped.
+promoted replica or a restarted master continues where its predecessor stopped. Such a master seals without
+the confirmation, because its predecessor may have sealed already.
 """
 
 from __future__ import annotations

@@ -247,7 +247,7 @@ def _all_agree(view: ClusterView) -> Condition:
     if apart:
         message = f"Waiting for {named('Pod', sorted(apart))} to discover all other members."
         return Ready.MEMBERS_MEETING(message)
-    return Ready.SERVING("All members agree on the cluster state.")
+    return Ready.AGREED("All members agree on the cluster state.")
 
 
 def _reachable(spec: ClusterSpec, view: ClusterView, draft: Draft) -> Condition:
@@ -256,7 +256,7 @@ def _reachable(spec: ClusterSpec, view: ClusterView, draft: Draft) -> Condition:
         return Ready.PODS_NOT_READY("No Pod is ready yet, so the Service has no endpoints.")
     if message := missing_endpoints(spec, view, draft):
         return Ready.ENDPOINTS_NOT_READY(message)
-    return Ready.SERVING("The Services have ready endpoints.")
+    return Ready.REACHABLE("The Services have ready endpoints.")
 
 
 def _config_applied(spec: ClusterSpec, view: ClusterView, differences: tuple[Difference, ...]) -> Condition:
