@@ -273,7 +273,7 @@ def test_status_reports_the_free_disk_space_and_the_size_of_the_dataset() -> Non
     made.talk(3_000)
     ask(made, "SET", "key", "x" * 50_000)
     status = dict(status_pairs(made.cluster, made.now_ms))
-    assert status["disk-free-bytes"] == 0 and int(status["dataset-bytes"]) >= 50_000
+    assert status["disk-free-bytes"] == -1 and int(status["dataset-bytes"]) >= 50_000
 
 
 def test_a_new_member_gets_clients_when_it_knows_an_owner_of_every_slot() -> None:
