@@ -8,7 +8,8 @@ the hold RESUMING, and `redoubt.dispatch.pipeline` runs it at the end of the eve
     running <-> held            `hold`, `release`
     either -> input ended       `input_ended`. The remaining commands still run, and may be held again.
     any -> closing              `close_after_replies`, or the last reply after the end of the input
-    any -> closed               `disconnect`, CLIENT KILL or a reset. `closed` then frees everything.
+    any -> closed               `disconnect`, CLIENT KILL or a lost connection. `closed` then frees
+    everything.
 """
 
 from __future__ import annotations
@@ -255,6 +256,11 @@ def tick(state: ServerState) -> None:
 # The end of a session.
 
 
+def has_unrun_commands(ctx: Session) -> bool:
+    """Return whether a waiting session has input that would be lost with it."""
+    return ctx.holds & STOPPING != 0 and (ctx.wait.postponed is not None or ctx.input_bytes() > 0)
+
+
 def close_after_replies(ctx: Session, cause: str) -> None:
     """Send the finished replies and close. Waiting commands get no reply."""
     _log_lost_commands(ctx, cause)
@@ -301,7 +307,7 @@ def _end_holds(ctx: Session) -> None:
 
 
 def _log_lost_commands(ctx: Session, cause: str) -> None:
-    has_unrun = ctx.holds & STOPPING != 0 and (ctx.wait.postponed is not None or ctx.input_bytes() > 0)
+    has_unrun = has_unrun_commands(ctx)
     if (has_unrun or ctx.is_blocked) and not ctx.wait.is_dropped:
         # Workers routinely leave in the middle of BLPOP.
         level = logging.INFO if has_unrun else logging.DEBUG

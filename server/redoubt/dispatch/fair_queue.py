@@ -18,6 +18,8 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import holds
+from redoubt.clients.control_sessions import may_use_reserve
+from redoubt.clients.outbound import RESERVE_REQUEST
 from redoubt.clients.user_limits import is_rate_limited
 from redoubt.interfaces import LANE_CLIENT
 from redoubt.state.wait_reasons import FAIR_SHARE, RATE_LIMIT
@@ -60,7 +62,12 @@ class FairQueue:
         must_wait = ctx.is_heavy and (self.used_us >= self.round_us or len(self.ready) > 0)
         if account.has_rate_limit:
             must_wait = account.wait_ms(self.state.now_ms) > 0 or account.is_scheduled or must_wait
-        if not must_wait or is_in_transaction(ctx) or not ctx.parser.pending_bytes():
+        if (
+            not must_wait
+            or is_in_transaction(ctx)
+            or not ctx.parser.pending_bytes()
+            or is_claiming_reserve(ctx)
+        ):
             return False
         holds.hold(ctx, RATE_LIMIT if account.has_rate_limit else FAIR_SHARE)
         account.queue.append(ctx.session_id)
@@ -154,6 +161,18 @@ class FairQueue:
         self.throttled.append(account)
         if not self.due_ms or due_ms < self.due_ms:
             self.due_ms = due_ms
+
+
+def is_claiming_reserve(ctx: Session) -> bool:
+    """Return whether a connection begins with the request that exempts it from its user's limits.
+
+    Without a password, another server starts as `default`, whose rate limit would otherwise keep it out.
+    """
+    return (
+        not ctx.commands_processed
+        and ctx.parser.buffer.startswith(RESERVE_REQUEST)
+        and may_use_reserve(ctx.user)
+    )
 
 
 def is_in_transaction(ctx: Session) -> bool:

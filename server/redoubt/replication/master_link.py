@@ -184,8 +184,9 @@ class MasterLink(LinkOwner):
         if link is self.session:
             self.received_ms = now_ms
             self.stage = SENT_PING
-            self._awaits_reserve = self._needs_reserve
-            if self._needs_reserve:
+            # The master probably has the same user limits, which would delay the handshake.
+            self._awaits_reserve = self._needs_reserve or bool(self.state.config.user_limits)
+            if self._awaits_reserve:
                 self._send(RESERVE_REQUEST)
             self._request(b"PING")
 

@@ -10,7 +10,8 @@ These rules are the same for every reason:
   meets the permissions, the role and the slots of that moment.
 - CLIENT REPLY applies to a command's reply, however late that reply is.
 - client-query-buffer-limit, client-output-buffer-limit, maxmemory-clients and the hard memory limit apply.
-- CLIENT KILL and a reset connection end the session at once. The log names a client that loses a command.
+- A reset connection is an end of the input whose replies are dropped.
+- CLIENT KILL ends the session at once. The log names a client that loses a command.
 
 Decision 0050 gives the reasons.
 """

@@ -319,3 +319,10 @@ def test_a_server_starts_with_the_example_of_the_guide():
     server.admin.ask("ACL", "SETUSER", "shop", "reset", *config.users[0][1:])
     for command in ("FUNCTION FLUSH", "SCRIPT FLUSH", "MEMORY PURGE"):
         assert b"no permissions" in server.admin.ask("ACL", "DRYRUN", "shop", *command.split())
+
+
+def test_the_rate_limit_of_default_does_not_delay_the_handshake_of_a_server():
+    harness = Harness("--user-limits", "default", "commands=10")
+    assert len(harness.connect().pipeline(*["GET k"] * 100)) < 100
+    assert len(harness.connect().pipeline("REDOUBT RESERVE", "PING")) == 2
+    assert harness.connect().pipeline("GET k") == []

@@ -15,6 +15,7 @@ from redoubt.dispatch.pipeline import TURN_COMMANDS_MAX
 from redoubt.resp.replies import encode_command
 from redoubt.runtime.net.stream import ITERATION_INPUT_BYTES_MAX, Stream
 from redoubt.state.server import Session
+from redoubt.state.wait_reasons import UNREAD_OUTPUT
 from tests.redoubt.runtime.test_network import Process
 
 COUNT = 2 * TURN_COMMANDS_MAX + 1
@@ -101,3 +102,16 @@ def test_large_replies_arrive_in_order_through_a_full_socket() -> None:
     process.end()
     assert received == expected
     assert process.node.state.statistics.net_output_bytes == len(expected)
+
+
+@pytest.mark.parametrize("is_backed_up", [False, True])
+def test_the_commands_of_a_client_that_closes_without_reading_still_run(is_backed_up: bool) -> None:
+    process = Process()
+    state = process.node.state
+    state.keyspaces[0].set(b"large", bytes(1_000_000))
+    with socket.create_connection(("127.0.0.1", process.port)) as client:
+        client.sendall(b"GET large\r\nINCR n\r\n" * 100)
+        process.turn_until(lambda: state.holds.active & UNREAD_OUTPUT.bit or not is_backed_up)
+    process.turn_until(lambda: state.statistics.connections_received and not state.sessions)
+    process.end()
+    assert state.keyspaces[0].get(b"n") in (100, b"100")

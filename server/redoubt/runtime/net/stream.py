@@ -14,6 +14,7 @@ from collections.abc import Callable
 from termios import FIONREAD
 from typing import Final
 
+from redoubt.clients.holds import has_unrun_commands
 from redoubt.clients.reserve import TOO_MANY
 from redoubt.command_table.gates import GATE_HUNG_UP
 from redoubt.interfaces import LANE_CLIENT, LANE_REPLICA, Link
@@ -216,6 +217,18 @@ class Stream(Receiver):
         link = self.link
         if link is not None and not link.is_closed:
             self.reactor.node.input_ended(link, self.reactor.begin_iteration())
+        return True
+
+    def outlives_reset(self) -> bool:
+        """Let a client's waiting commands run. Closing a socket with unread replies resets the connection."""
+        link = self.link
+        if not isinstance(link, Session) or link.is_closed or link.lane != LANE_CLIENT:
+            return False
+        if not self.is_write_failed and not has_unrun_commands(link):
+            return False
+        self.is_write_failed = True
+        self.resume_writing()
+        self.on_hangup()
         return True
 
     def on_hangup(self) -> None:

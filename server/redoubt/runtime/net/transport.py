@@ -37,6 +37,10 @@ class Receiver:
         """Handle the end of the input. Return whether the connection stays open for output."""
         return False
 
+    def outlives_reset(self) -> bool:
+        """Handle a failed read or write. Return True to receive the rest of the input and its end."""
+        return False
+
     def resume_writing(self) -> None:
         """Handle the kernel having accepted all buffered output."""
 
@@ -164,8 +168,9 @@ class Transport(Watched):
             try:
                 data = _receive(self.descriptor)
             except OSError as error:
-                self._fail(error)
-                return
+                if not self._survives(error):
+                    return
+                data = b""
             if data is None:
                 return
             if len(data) == 0:
@@ -185,7 +190,7 @@ class Transport(Watched):
             except BlockingIOError:
                 break
             except OSError as error:
-                self._fail(error)
+                self._survives(error)
                 return
             unsent.discard(taken)
             if not unsent.size_bytes:
@@ -202,6 +207,14 @@ class Transport(Watched):
             self.poller.watch(self, flags)
         except OSError as error:
             self._fail(error)
+
+    def _survives(self, error: OSError) -> bool:
+        self.unsent = None
+        if self.closes_when_sent or not self.receiver.outlives_reset():
+            self._fail(error)
+            return False
+        self._follow()
+        return True
 
     def _fail(self, error: OSError) -> None:
         self.error = error
