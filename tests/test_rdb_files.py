@@ -307,8 +307,7 @@ def test_how_keys_were_used_crosses_over(
         writer.ask("SET", "other", "v")
         payload = writer.ask("DUMP", "other")
         writer.ask("FLUSHALL")
-        # Ours keeps idle times of buckets: one key has one of its own.
-        for number in [200] if policy.endswith("lru") else [0, 5, 100, 255]:
+        for number in [0, 5, 100, 255]:
             writer.ask("RESTORE", f"key:{number}", 0, payload, option, number)
         for client in hand_over(source, target):
             client.ask("SELECT", 0)

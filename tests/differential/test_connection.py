@@ -259,7 +259,11 @@ def test_a_bare_info_has_the_sections_of_redis(servers: tuple[ServerProcess, Ser
         for server in servers:
             text = server.connect().ask(*words)
             titles.append([line for line in text.split(b"\r\n") if line.startswith(b"#")])
-        newer = [b"# Hotkeys", b"# Keysizes", b"# Search"] if words[-1] in ("all", "everything") else []
+        newer = (
+            [b"# Hotkeys", b"# Keysizes", b"# Cache", b"# Search"]
+            if words[-1] in ("all", "everything")
+            else []
+        )
         assert [title for title in titles[1] if title not in titles[0]] == newer, words
         assert titles[0] == [title for title in titles[1] if title not in newer], words
 

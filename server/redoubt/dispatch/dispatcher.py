@@ -137,8 +137,10 @@ class CommandDispatcher(Dispatcher):
                 buckets.append(bucket)
         times = [bucket.touched_ms for bucket in buckets]
         keyspace.tracking.policy.is_untouched = True
-        reply = self.call(ctx, row, argv)
-        keyspace.tracking.policy.is_untouched = False
+        try:
+            reply = self.call(ctx, row, argv)
+        finally:
+            keyspace.tracking.policy.is_untouched = False
         for bucket, touched_ms in zip(buckets, times, strict=True):
             bucket.touched_ms = touched_ms
         return reply

@@ -53,6 +53,18 @@ def test_busy_keys_outlive_a_stream_of_unused_keys(policy: str, layout: str) -> 
             assert b"page" in evict_one(evictor)
 
 
+def test_a_key_that_was_used_again_stays_a_little_longer() -> None:
+    evictor = evictor_of("allkeys-lru", False)
+    idle_ms: tuple[list[int], list[int]] = [], []
+    for number in range(3000):
+        evictor.tracking.set_clock(NOW_MS + 20 * number)
+        for _ in range(1 + number % 2):
+            evictor.keyspaces[0].set(b"%d" % number, b"v")
+        if number >= 500:
+            idle_ms[int(evict_one(evictor)) % 2].append(evictor.victims.idle_ms)
+    assert 1.15 < sum(idle_ms[1][-500:]) / sum(idle_ms[0][-500:]) < 1.5
+
+
 def test_a_small_database_of_unused_keys_goes_before_a_large_busy_one() -> None:
     evictor = evictor_of("allkeys-lru", False)
     for number in range(20):

@@ -83,7 +83,7 @@ def merge_access(keyspace: Keyspace, key: bytes, idle_ms: int, counter: int) -> 
     if keyspace.tracking.rank == RANK_FREQUENCY:
         is_better = policy.counter(other) >= policy.counter(own)
     else:
-        is_better = policy.accessed_ms(other) > policy.accessed_ms(own)
+        is_better = policy.accessed_ms(other) >= policy.accessed_ms(own)
     if is_better:
         bucket.writable_stamps()[key] = other
 

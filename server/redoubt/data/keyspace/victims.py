@@ -5,7 +5,8 @@ buckets. Every key is therefore examined equally often, however the keys are dis
 steps, so that a round is a fair sample, and it reaches every bucket before it repeats one. A pool keeps the
 best candidates between rounds. A candidate that has been used since is dropped.
 
-A victim costs a fixed number of examined keys. With 10 keys, an LRU victim is among the oldest tenth.
+A victim costs a fixed number of examined keys. Under LRU, a key that was used again after its creation may
+stay idle about a third longer than other keys, so that a scan displaces fewer popular keys.
 """
 
 from __future__ import annotations
@@ -26,6 +27,8 @@ SAMPLES_MAX: Final = 64
 # A closer approximation helps only LRU. Exact LFU would evict each new key before its second access, and an
 # exact TTL order would evict a popular key with a short TTL again and again.
 KEYS_PER_SAMPLE: Final = {RANK_RECENCY: 2.0, RANK_TTL: 0.6}
+# As a fraction of the idle time of recent victims. A larger bonus costs hits when popularity drifts.
+REUSE_BONUS: Final = 0.3
 # If very few keys have a TTL, a round ends after this many buckets, which take about 0.1 ms.
 BUCKETS_PER_ROUND_MAX: Final = 4096
 # Up to this many databases with keys, every round examines each. A few large values can fill a database.
@@ -50,6 +53,7 @@ class Victims:
         self.idle_ms = 0
         self._pool = VictimPool(tracking.policy, POOL_SIZE)
         self._keys_per_victim = 1
+        self._usual_idle_ms = 0.0
         # Examined keys that no victim has used up yet.
         self._credit = 0
         # For each database: the next bucket, and the fraction of a bucket that earlier rounds left over.
@@ -87,7 +91,8 @@ class Victims:
 
     def _clear(self) -> None:
         self._pool = VictimPool(self.tracking.policy, POOL_SIZE)
-        self._credit = 0
+        self._credit = self.idle_ms = 0
+        self._usual_idle_ms = 0.0
 
     def _examine(self) -> bool:
         """Run one round. Return False if no key is evictable."""
@@ -99,6 +104,8 @@ class Victims:
                 databases += 1
         if not keys:
             return False
+        if self.tracking.rank == RANK_RECENCY and not self.tracking.ignores_reads and self.idle_ms >= 0:
+            self._adapt_bonus()
         wanted = self._keys_per_victim * VICTIMS_PER_ROUND
         # An empty pool has no reserve against an unlucky round.
         examined = wanted if len(self._pool) else self._keys_per_victim * POOL_SIZE
@@ -113,6 +120,13 @@ class Victims:
                     self._walk(index, count)
         self._credit += min(int(share * keys + 0.5), wanted)
         return True
+
+    def _adapt_bonus(self) -> None:
+        """Follow the latest victim: slowly upward, and at once if victims have become much younger."""
+        self._usual_idle_ms = min(0.9 * self._usual_idle_ms + 0.1 * self.idle_ms, 2.0 * self.idle_ms)
+        bonus_ms = int(self._usual_idle_ms * REUSE_BONUS)
+        if 8 * abs(bonus_ms - self._pool.reuse_bonus_ms) > bonus_ms:  # Each rise invalidates candidates.
+            self._pool.reuse_bonus_ms = bonus_ms
 
     def _walk(self, index: int, count: int) -> None:
         """Examine the next `count` buckets of a database."""

@@ -211,6 +211,8 @@ class VictimPool:
     def __init__(self, policy: Policy, count_max: int) -> None:
         # The database of the key that `take` has returned.
         self.database = 0
+        # Under LRU, a key that was used again after its creation counts as this much younger.
+        self.reuse_bonus_ms = 0
         self._policy = policy
         self._count_max = count_max
         self._taken_score = 0
@@ -257,7 +259,8 @@ class VictimPool:
     def _score(self, values: Entries[V], key: bytes) -> int:
         policy, stamp = self._policy, stamp_of(values, key)
         if policy.rank == RANK_RECENCY:
-            return policy.accessed_ms(stamp) if stamp >= 0 else 0
+            bonus_ms = self.reuse_bonus_ms * (policy.stored_counter(stamp) > COUNTER_INITIAL)
+            return policy.accessed_ms(stamp) + bonus_ms if stamp >= 0 else 0
         if policy.rank == RANK_FREQUENCY:
             return policy.frequency_score(policy.stored_counter(stamp), policy.accessed_ms(stamp))
         return min(expiry_of(values, key), 1 << 54) if policy.rank == RANK_TTL else policy.draw()

@@ -17,6 +17,7 @@ cdef struct Victim:
 cdef class VictimPool:
     cdef Policy policy
     cdef readonly int database
+    cdef public int64_t reuse_bonus_ms
     cdef int64_t taken_score
     cdef int count
     cdef int count_max
@@ -114,9 +115,10 @@ cdef class VictimPool:
         return candidates
 
     cdef inline int64_t score(self, const uint8_t *entry) noexcept:
-        cdef int64_t stamp = _stamp(entry)
+        cdef int64_t bonus_ms, stamp = _stamp(entry)
         if self.policy.rank == RANK_RECENCY:
-            return accessed_ms_of(self.policy, stamp) if stamp >= 0 else 0
+            bonus_ms = self.reuse_bonus_ms * (stored_counter_of(stamp) > COUNTER_INITIAL)
+            return accessed_ms_of(self.policy, stamp) + bonus_ms if stamp >= 0 else 0
         if self.policy.rank == RANK_FREQUENCY:
             return score_frequency(self.policy, stored_counter_of(stamp), accessed_ms_of(self.policy, stamp))
         return min(_due_ms(entry), 1LL << 54) if self.policy.rank == RANK_TTL else draw_bits(self.policy)

@@ -15,8 +15,8 @@ cdef enum:
     WRITES = 4
     COUNTER_INITIAL = 5
     COUNTER_MAX = 255
-    RECENCY_MS = 10
-    RECENCY_MASK = 0x7FFFFFFF
+    RECENCY_MS = 20
+    RECENCY_MASK = 0x3FFFFFFF
     FREQUENCY_MS = 500
     FREQUENCY_MASK = 0x7FFFFF
     MINUTE_MS = 60000
@@ -49,7 +49,7 @@ cdef inline int64_t decode_time(Policy policy, int64_t time, int64_t step_ms, in
 cdef inline uint32_t make_stamp(Policy policy, int64_t idle_ms, uint32_t counter) noexcept:
     if policy.rank == RANK_FREQUENCY:
         return encode_time(policy, idle_ms, FREQUENCY_MS, FREQUENCY_MASK) << 9 | counter << 1 | 1
-    return encode_time(policy, idle_ms, RECENCY_MS, RECENCY_MASK) << 1
+    return encode_time(policy, idle_ms, RECENCY_MS, RECENCY_MASK) << 2 | (2 if counter > COUNTER_INITIAL else 0)
 
 
 cdef inline int64_t accessed_ms_of(Policy policy, int64_t stamp) noexcept:
@@ -57,11 +57,13 @@ cdef inline int64_t accessed_ms_of(Policy policy, int64_t stamp) noexcept:
         return min(policy.started_ms, policy.now_ms)
     if stamp & 1:
         return decode_time(policy, stamp >> 9, FREQUENCY_MS, FREQUENCY_MASK)
-    return decode_time(policy, stamp >> 1, RECENCY_MS, RECENCY_MASK)
+    return decode_time(policy, stamp >> 2, RECENCY_MS, RECENCY_MASK)
 
 
 cdef inline int64_t stored_counter_of(int64_t stamp) noexcept:
-    return stamp >> 1 & COUNTER_MAX if stamp >= 0 and stamp & 1 else COUNTER_INITIAL
+    if stamp < 0:
+        return COUNTER_INITIAL
+    return stamp >> 1 & COUNTER_MAX if stamp & 1 else COUNTER_INITIAL + (stamp >> 1 & 1)
 
 
 cdef inline int64_t decay_since(Policy policy, int64_t accessed_ms) noexcept:
@@ -85,7 +87,7 @@ cdef inline int64_t increment(Policy policy, int64_t counter, int64_t draw) noex
 
 cdef inline uint32_t touched_stamp(Policy policy, int64_t stamp) noexcept:
     if policy.rank != RANK_FREQUENCY:
-        return make_stamp(policy, 0, 0)
+        return make_stamp(policy, 0, COUNTER_MAX)
     return make_stamp(policy, 0, increment(policy, counter_of(policy, stamp), draw_bits(policy)))
 
 

@@ -2,7 +2,7 @@
 
 A stamp takes 4 bytes. Its lowest bit gives its kind, so stamps stay valid when the policy changes.
 
-    LRU and LRM   31 bits of time in steps of 10 ms, and the bit 0
+    LRU and LRM   30 bits of time in steps of 20 ms, a bit for a key that was used again, and the bit 0
     LFU           23 bits of time in steps of 500 ms, a counter of 8 bits, and the bit 1
 
 The times wrap after 248 and 48 days.
@@ -17,8 +17,8 @@ from typing import Final
 
 from redoubt.data.native.buckets.ranks import COUNTER_INITIAL, COUNTER_MAX, RANK_FREQUENCY, RANK_NONE
 
-_RECENCY_MS: Final = 10
-_RECENCY_MASK: Final = (1 << 31) - 1
+_RECENCY_MS: Final = 20
+_RECENCY_MASK: Final = (1 << 30) - 1
 _FREQUENCY_MS: Final = 500
 _FREQUENCY_MASK: Final = (1 << 23) - 1
 _MINUTE_MS: Final = 60_000
@@ -46,15 +46,15 @@ class Policy:
         self._random = 0
 
     def stamp(self, idle_ms: int, counter: int) -> int:
-        """Return the stamp of a key that has been idle for this long. Only LFU stores the counter."""
+        """Return the stamp of a key that has been idle for this long. LRU keeps one bit of the counter."""
         if self.rank == RANK_FREQUENCY:
             return self._time(idle_ms, _FREQUENCY_MS, _FREQUENCY_MASK) << 9 | counter << 1 | 1
-        return self._time(idle_ms, _RECENCY_MS, _RECENCY_MASK) << 1
+        return self._time(idle_ms, _RECENCY_MS, _RECENCY_MASK) << 2 | (counter > COUNTER_INITIAL) << 1
 
     def touched(self, stamp: int) -> int:
         """Return the stamp after one more access."""
         if self.rank != RANK_FREQUENCY:
-            return self.stamp(0, 0)
+            return self.stamp(0, COUNTER_MAX)
         return self.stamp(0, self.incremented(self.counter(stamp), self.draw()))
 
     def accessed_ms(self, stamp: int) -> int:
@@ -63,11 +63,13 @@ class Policy:
             return min(self.started_ms, self.now_ms)
         if stamp & 1:
             return self._decoded(stamp >> 9, _FREQUENCY_MS, _FREQUENCY_MASK)
-        return self._decoded(stamp >> 1, _RECENCY_MS, _RECENCY_MASK)
+        return self._decoded(stamp >> 2, _RECENCY_MS, _RECENCY_MASK)
 
     def stored_counter(self, stamp: int) -> int:
         """Return the LFU counter as of the last access."""
-        return stamp >> 1 & COUNTER_MAX if stamp >= 0 and stamp & 1 else COUNTER_INITIAL
+        if stamp < 0:
+            return COUNTER_INITIAL
+        return stamp >> 1 & COUNTER_MAX if stamp & 1 else COUNTER_INITIAL + (stamp >> 1 & 1)
 
     def counter(self, stamp: int) -> int:
         """Return the LFU counter after its decay."""

@@ -68,6 +68,7 @@ class Side:
         self.policy = policy_of(rank)
         self.policy.is_volatile = is_volatile
         self.pool = form.VictimPool(self.policy, 3)
+        self.pool.reuse_bonus_ms = 20_000
         self.miniatures = Miniatures(self.policy, 0.7, 16)
         self.miniatures.set_limits([1e9] * CACHES, 0.0)
 
