@@ -359,6 +359,7 @@ class Node(LifecycleHook):
             self.governor.tick()
 
     def _tick_dataset(self, now_ms: int) -> None:
+        self.maintenance.evictor.tracking.set_clock(now_ms, self.state.clock_offset_ms)
         if self._is_housekeeping:
             self.maintenance.tick(now_ms)
         else:

@@ -260,7 +260,7 @@ def test_a_bare_info_has_the_sections_of_redis(servers: tuple[ServerProcess, Ser
             text = server.connect().ask(*words)
             titles.append([line for line in text.split(b"\r\n") if line.startswith(b"#")])
         newer = (
-            [b"# Hotkeys", b"# Keysizes", b"# Cache", b"# Search"]
+            [b"# Hotkeys", b"# Keysizes", b"# Cache", b"# Search", b"# Waits"]
             if words[-1] in ("all", "everything")
             else []
         )

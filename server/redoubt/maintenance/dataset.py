@@ -174,7 +174,6 @@ class Maintenance(MaintenanceHook):
 
     def tick(self, now_ms: int) -> None:
         self._has_ttls = False
-        self.evictor.tracking.set_clock(now_ms, self.state.clock_offset_ms)
         for keyspace in self.state.keyspaces:
             keyspace.clock_ms = self.state.unix_ms()
             if keyspace.key_count:
