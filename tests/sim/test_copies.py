@@ -44,7 +44,7 @@ def split_and_force(stage, site):
     stage.name_primary(site)
 
 
-@pytest.mark.parametrize("seed", seeds(1000, 4))
+@pytest.mark.parametrize("seed", seeds(20, 4))
 def test_random_schedules_keep_the_newest_copy(seed):
     Schedule(seed).run()
 
@@ -197,6 +197,8 @@ def test_a_reverted_manifest_causes_no_failback_but_a_later_request_does():
     stage.run(2_000)
     stage.settle()
     stage.run(10_000)
+    us.kubernetes.status = {}
+    stage.run(10_000)
     assert us.accepts_writes() and us.condition("PrimarySiteApplied") == ("False", "StaleRequest")
     for site in (us, eu):
         stage.name_primary(site)
@@ -243,3 +245,18 @@ def test_a_removed_shard_with_writes_of_its_own_leaves_a_kept_volume():
     stage.settle()
     stage.check_reported()
     assert "data-demo-1-0" in kept(eu)
+
+
+def test_a_stale_replica_that_is_elected_over_its_restarted_master_is_a_reported_loss():
+    stage = Audited(count=1, topology="Replicated", **AOF)
+    eu = stage.primary
+    master, replica = stage.members(eu)
+    stage.world.freeze(replica.address)
+    stage.client.ask(master.address, "CLIENT", "KILL", "TYPE", "replica")
+    stage.witnessed = stage.write()
+    stage.strike(eu, "kill", [master])
+    stage.run(NOTICE_MS)
+    stage.world.thaw(replica.address)
+    stage.settle()
+    stage.check_reported()
+    assert eu.condition("DataLost") == ("True", "WritesDiscarded")

@@ -176,7 +176,7 @@ class Sites(SitesHook):
     def _switchover_status(self) -> list[tuple[str, str | int]]:
         """Report on a switchover to this standby, to the wanted site, or else to every other site."""
         site, others = self.site, self.site.other_sites()
-        if site.is_writer and site.accepts_writes():
+        if (site.is_writer and site.accepts_writes()) or self.transitions.awaited_site():
             names = [site.config.site_primary] if site.config.site_primary in others else others
             found = (checks.obstacle_to_handover(site, one, self.downstream, self.probes) for one in names)
             obstacle = next(filter(None, found), None)

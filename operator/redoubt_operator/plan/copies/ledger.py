@@ -14,12 +14,12 @@ from redoubt_operator.model.actions import (
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.containment import contained_stores, is_redundant, stream_of
 from redoubt_operator.plan.core.draft import Draft
-from redoubt_operator.plan.core.view import ClusterView, Server, Shard
+from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.sites.group import is_standby, master_status
 from redoubt_operator.resource.spec import ClusterSpec
 
 # Each newer write in the ledger costs a write of the status.
-WITNESS_PERIOD_S: Final = 10.0
+WITNESS_PERIOD_S: Final = 2.0
 UNSAVED: Final = "No file has them. Check diverged-file-max-size and the free disk space."
 
 
@@ -29,7 +29,8 @@ def ledger_of(
     """Return the `copies` field of a shard."""
     stream = stream_of(shard)
     if not stream and not shard.is_empty:
-        return dict(shard.ledger)
+        write = None if is_standby(spec, view) else _returned_write(shard, now_s)
+        return {**shard.ledger, **({"unreplicated": write} if write else {})}
     existing = {one.name for one in (*shard.claims, *shard.retired)} | {one.store for one in shard.servers}
     created = {
         one.manifest["metadata"]["name"]
@@ -104,5 +105,26 @@ def _unreplicated_write(spec: ClusterSpec, shard: Shard, now_s: float) -> Mappin
         is_recent = now_s - (seconds(before["at"]) or 0.0) < WITNESS_PERIOD_S
         if is_recent or before["position"] == status.last_write:
             return before
-    holder = f"volume {master.pod.claim}" if master.pod.claim else f"Pod {master.pod.name}"
-    return {"position": status.last_write, "holder": holder, "at": rfc3339(now_s)}
+    return _witness(master, status.last_write, now_s)
+
+
+def _returned_write(shard: Shard, now_s: float) -> Mapping[str, str] | None:
+    """Return the last write of a restarted master whose replica was cut off, and may yet be elected."""
+    before = shard.ledger.get("unreplicated") or {}
+    is_cut_off = bool(before) or any(one.state is ServerState.UNREACHABLE for one in shard.servers)
+    for server in shard.servers if is_cut_off and not shard.is_synchronous else ():
+        status = server.status
+        if (
+            status is None
+            or status.loading
+            or not (status.slots_at_boot and status.keys and status.last_write)
+        ):
+            continue
+        if not before or (status.has_write(before["position"]) and status.last_write != before["position"]):
+            return _witness(server, status.last_write, now_s)
+    return None
+
+
+def _witness(server: Server, position: str, now_s: float) -> Mapping[str, str]:
+    holder = f"volume {server.pod.claim}" if server.pod.claim else f"Pod {server.pod.name}"
+    return {"position": position, "holder": holder, "at": rfc3339(now_s)}

@@ -141,4 +141,6 @@ def _describe_copy(shard: Shard, server: Server) -> str:
         return f"is {server.state.text} and may have the newest copy"
     if server.is_synced_replica:
         return "has a copy from before its replication link went down"
+    if server.data_version is not None and shard.master is None:
+        return "has a copy from its files"
     return "has an older copy" if server.data_version is not None else "has no copy"

@@ -52,6 +52,7 @@ def fail_over(view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> No
                 f"{sentences(*shard.missing_copies)}",
                 sentences(
                     "The operator promotes the member with the newest data after it has checked every copy.",
+                    "A replica that returns without a restart can be elected first." if unreachable else "",
                     advice,
                 ),
                 shard.index,
@@ -217,7 +218,8 @@ def promote_newest_copy(view: ClusterView, shard: Shard, draft: Draft) -> None:
         )
         return
     if not shard.loss_recorded:
-        draft.losses[shard.index] = f"No member or volume of shard {shard.index} has a copy of its data."
+        but = " that is not in status.keptCopies" if shard.kept else ""
+        draft.losses[shard.index] = f"No member or volume of shard {shard.index} has a copy of its data{but}."
         return
     _restart_empty(view, shard, draft)
 

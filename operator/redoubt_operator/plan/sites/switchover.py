@@ -43,7 +43,8 @@ def stale_request(sites: Sites, view: ClusterView) -> str:
     if before.get(STALE_FIELD) == sites.primary:
         return sites.primary
     has_rejoined = any(sites.primary in standby_lags_ms(shard) for shard in view.shards)
-    return sites.primary if term.is_forced and not has_rejoined else ""
+    # A restored resource has no status that could say when the field was set.
+    return sites.primary if term.is_forced and not (has_rejoined and before.get("epoch")) else ""
 
 
 def newer_standby(view: ClusterView) -> str:
