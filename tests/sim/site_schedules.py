@@ -236,6 +236,8 @@ class Schedule:
         old = self.primary
         to = self.random.choice([site for site in self.group.sites if site is not old])
         self.recover()
+        # A standby can lag since before a switchover, and then also lacks what the old primary inherited.
+        lagging = self._stored(old) - self._stored(to)
         self.may_overlap = True
         self.group.isolate(old, self.random.choice(old.members))
         for _ in range(self.random.randrange(3)):
@@ -259,7 +261,8 @@ class Schedule:
             site.configure(site_primary=to.name)
         self.recover()
         kept = {block: set(self._read_list(to, block)) for block in BLOCKS}
-        self._check_prefix(old, [one for one in self.writes if one.site == old.name], kept, owners)
+        at_risk = [one for one in self.writes if one.site == old.name or (one.block, one.number) in lagging]
+        self._check_prefix(old, at_risk, kept, owners)
         self.promotions += 1
 
     # Checks.
@@ -278,6 +281,16 @@ class Schedule:
                     self._sole_writers.clear()
             elif not is_primary:
                 self._sole_writers.discard(address)
+
+    def _stored(self, site: SiteCluster) -> set[tuple[int, int]]:
+        """Return the block and the number of each write that a site's masters have at this instant."""
+        found = set()
+        for block in BLOCKS:
+            key = b"{%b}" % tag_in(block, block + BLOCK_SLOTS - 1).encode()
+            for address in site.masters():
+                if (value := site.cluster(address).state.keyspaces[0].get(key)) is not None:
+                    found |= {(block, int(number)) for number in value.slice(0, value.count())}
+        return found
 
     def _check_prefix(
         self, old: SiteCluster, writes: list[Write], kept: dict[int, set[int]], owners: dict[int, int]

@@ -12,7 +12,8 @@ import pytest
 
 from redoubt.data.encodings.list_chunk import is_compressed
 from redoubt.data.keyspace.database import Keyspace
-from redoubt.data.storage.sizes import BUCKET_BYTES, size_of_bytes, size_of_key
+from redoubt.data.native.sorted_sets.score_index import COPIED_MAX
+from redoubt.data.storage.sizes import BUCKET_BYTES, size_of_bytes, size_of_key, size_of_shared_key
 from redoubt.data.types.element_table import ENTRY_BYTES as TABLE_ENTRY_BYTES
 from redoubt.data.types.element_table import ElementTable
 from redoubt.data.types.hash import Hash
@@ -54,7 +55,8 @@ def recounted_table(table: ElementTable) -> int:
     size = BUCKET_BYTES * len(table.buckets)
     for bucket in table.buckets:
         for name, value in bucket.values.items():
-            size += TABLE_ENTRY_BYTES + size_of_key(name)
+            is_shared = table.is_indexed and len(name) > COPIED_MAX
+            size += TABLE_ENTRY_BYTES + (size_of_shared_key(name) if is_shared else size_of_key(name))
             size += size_of(value) if table.has_values else 0
     return size
 

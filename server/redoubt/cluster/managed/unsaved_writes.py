@@ -8,6 +8,10 @@ A master writes the marker before acknowledging the write. A replica writes the 
 an AOF, or without any snapshot, there is nothing to detect and no marker. A failure to write the marker is
 only logged: a full disk must not stop a server that holds the only copy of the data.
 
+No client waits for the disk. The event loop only writes to the page cache, which survives the process, and
+the thread that writes snapshots makes the marker durable. During a save, when the disk may be stalled, that
+thread does both. Its queue keeps the marker ahead of the rest of the snapshot.
+
 After a crash of the whole shard, the operator compares the newest copy with the markers of all members. A
 replica that shuts down saves a copy that may be past its master's marker. The master therefore moves the
 marker to its last write when it loses a replica, and once more at the next write.
@@ -21,7 +25,7 @@ import logging
 from typing import Final
 
 from redoubt.hooks.replication import ChangeListener
-from redoubt.interfaces import FileJob, ReadFile, SaveFile
+from redoubt.interfaces import FileJob, ReadFile, SaveFile, WriteFile
 from redoubt.persist.dump.file import DumpFile
 from redoubt.state.server import ServerState
 
@@ -42,6 +46,7 @@ class UnsavedWrites(ChangeListener):
         self.position = (0, 0)
         # The change count of the snapshot that the marker is ahead of.
         self._marked_changes = -1
+        self.queued_count = 0  # the writes of the marker that wait for the disk
         self._started_from_files = False
         self._is_watching = False
         self._last_write_offset = 0
@@ -131,7 +136,11 @@ class UnsavedWrites(ChangeListener):
     def _write(self, offset: int) -> None:
         epoch = self.state.replication.data_epoch
         self.position = (epoch, offset)
-        self.state.effects.append(SaveFile(MarkerWrite(), self._path(), [b"%d %d\n" % (epoch, offset)]))
+        chunks = [b"%d %d\n" % (epoch, offset)]
+        if self.dump.background is None and not self.queued_count:
+            self.state.request(SaveFile(FileJob(), self._path(), chunks, is_synced=False))
+        self.queued_count += 1
+        self.state.request(WriteFile(MarkerWrite(self), self._path(), chunks, is_last=True))
 
     def _path(self) -> str:
         return f"{self.state.config.dir}/{FILE_NAME}"
@@ -159,6 +168,10 @@ class MarkerRead(FileJob):
 class MarkerWrite(FileJob):
     """Logs a failure to write the marker."""
 
+    def __init__(self, owner: UnsavedWrites) -> None:
+        self.owner = owner
+
     def done(self, error: str, now_ms: int) -> None:
+        self.owner.queued_count -= 1
         if error:
             log.warning("Cannot write %s, so a restart may not report lost writes: %s", FILE_NAME, error)

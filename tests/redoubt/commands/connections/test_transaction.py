@@ -87,15 +87,12 @@ def test_a_server_that_became_a_replica_refuses_what_would_write() -> None:
     assert client.ask("EXEC") == [None]
 
 
-def test_a_transaction_that_makes_a_replica_writes_no_further() -> None:
+def test_a_transaction_that_makes_a_replica_finishes_its_writes() -> None:
     client = Harness().connect()
     begin(client, "SET a 1", "REPLICAOF 127.0.0.1 1", "SET a 2")
-    assert client.ask("EXEC") == [
-        OK,
-        OK,
-        ErrorReply(b"READONLY You can't write against a read only replica."),
-    ]
-    assert client.ask("GET", "a") == b"1"
+    assert client.ask("EXEC") == [OK, OK, OK]
+    assert client.ask("SET", "a", 3) == ErrorReply(b"READONLY You can't write against a read only replica.")
+    assert client.ask("GET", "a") == b"2"
 
 
 def test_a_pause_of_writes_holds_exec_only_if_it_writes() -> None:
