@@ -116,6 +116,18 @@ def test_a_refusal_outlasts_restarts_at_both_sites_and_the_primarys_history():
     assert precious <= stage.served(us) and "SiteDifferentData" in us.blockers()
 
 
+def test_the_hint_for_a_replaced_volume_mentions_its_diverged_file():
+    stage = Audited(replicasPerShard=0, **AOF)
+    eu, us = stage.sites.values()
+    split_and_force(stage, us)
+    stage.settle()
+    [row] = eu.kubernetes.status["keptCopies"]
+    eu.edit(storage={**AOF["storage"], "className": "other"})
+    stage.wait(lambda: row["claim"] in kept(eu), "the volume is retired")
+    [message] = [one["message"] for one in eu.kubernetes.status["conditions"] if one["type"] == "CopiesKept"]
+    assert "kubectl delete pvc" in message and "diverged-*.rdb" in message
+
+
 def test_each_failback_keeps_its_own_file_and_reports_its_loss_up_to_the_bound(monkeypatch):
     monkeypatch.setattr(diverged, "FILES_MAX", 2)
     stage = Audited(replicasPerShard=0, **AOF)

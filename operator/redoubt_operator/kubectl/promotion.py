@@ -9,6 +9,7 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
+from typing import Final
 
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.resources import CLUSTERS, Json
@@ -16,8 +17,14 @@ from redoubt_operator.kubectl.clusters import read_cluster
 from redoubt_operator.kubectl.operations import BAD_RESULTS, POLL_INTERVAL_S, Outcome, Refused
 from redoubt_operator.kubectl.promotion_losses import last_replicated_writes, possible_losses
 from redoubt_operator.kubectl.staleness import operator_warning
-from redoubt_operator.model.names import ACCEPT_STALE, ANNOTATION_FORCE_PROMOTION
+from redoubt_operator.model.names import ACCEPT_STALE, ANNOTATION_FORCE_PROMOTION, ANNOTATION_RESYNC
 from redoubt_operator.plan.core.messages import sentences
+
+CONTINUES_EMPTY: Final = "Warning: this site continues without the lost data that a standby site still has."
+RESYNC_STANDBYS: Final = (
+    "A standby site keeps its copy of each lost shard, and does not replicate that shard. "
+    f"To replace that copy, set the standby's annotation {ANNOTATION_RESYNC} to a new value."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +103,9 @@ async def _force(
         raise Refused(
             f"site {better} has writes that site {site} lacks. Promote site {better}, or add --{ACCEPT_STALE}"
         )
-    for line in possible_losses(before):
+    # A primary is forced only to continue after it has lost a shard. No other site is an old primary then.
+    is_primary = before["sites"].get("role") == "Primary"
+    for line in [CONTINUES_EMPTY] if is_primary else possible_losses(before):
         on_progress(line)
     # The epoch ties the request to the state that the user has just seen. The operator refuses an
     # annotation that arrives before the field, so both go in one patch.
@@ -115,6 +124,8 @@ async def _force(
         if last.get("result") in BAD_RESULTS:
             return Outcome(sentences(waiting, f"The field spec.sites.primary remains {site}"), False)
         if last.get("result") == "Done":
+            if is_primary:
+                return Outcome(waiting, True, (RESYNC_STANDBYS,))
             steps = f"Point your clients to this site. Set spec.sites.primary to {site} at the old site too."
             return Outcome(waiting, True, (*last_replicated_writes(status), steps))
     late = f"the forced promotion of site {site} has not finished after {wanted.timeout_s:g} seconds"

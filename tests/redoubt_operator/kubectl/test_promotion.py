@@ -179,3 +179,13 @@ def test_the_staler_standby_is_promoted_only_on_request(promote: Promote) -> Non
     assert not api.writes
     promote(api, "--force", "--accept-stale", "--no-wait")
     assert api.objects[PATH]["metadata"]["annotations"][ANNOTATION_FORCE_PROMOTION].endswith(" accept-stale")
+
+
+def test_a_primary_that_continues_empty_names_the_resync(promote: Promote) -> None:
+    api = site({"role": "Primary", "primary": "us", "epoch": 3}, result("Done"), primary="us")
+    api.objects[PATH]["status"]["blockers"] = [{"reason": "SiteStandbyHasData"}]
+    ended = promote(api, "--force")
+    assert ended.status == 0
+    assert "continues without the lost data" in ended.errors
+    assert "redoubt.dev/resync" in ended.output
+    assert " old " not in ended.output + ended.errors

@@ -105,5 +105,6 @@ def _describe(row: Row) -> str:
     if "pod" in row:
         return f"File {row['file']} of Pod {row['pod']} {doubt} {kept_files_hint(row['pod'], [row['file']])}"
     if "file" in row:
-        return f"File {row['file']} on volume {row['claim']} {doubt}"
+        hint = "Fetch the file when a member runs on the volume, or mount the volume in a Pod of your own."
+        return f"File {row['file']} on volume {row['claim']} {doubt} {hint}"
     return f"Volume {row['claim']} {doubt} {kept_volume_hint(row['claim'])}"

@@ -89,8 +89,8 @@ def kept_files_hint(pod: str, files: Sequence[str]) -> str:
 def kept_volume_hint(claim: str) -> str:
     """Return a hint that says how to give up a kept volume."""
     return (
-        f"Recover the data that you need from the volume. Warning: `kubectl delete pvc {claim}` loses any "
-        "writes that exist only there."
+        "Recover the data that you need from the volume, including any diverged-*.rdb files. "
+        f"Warning: `kubectl delete pvc {claim}` loses any writes that exist only there."
     )
 
 
