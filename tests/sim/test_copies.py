@@ -272,3 +272,15 @@ def test_a_stale_replica_that_is_elected_over_its_restarted_master_is_a_reported
     stage.settle()
     stage.check_reported()
     assert eu.condition("DataLost") == ("True", "WritesDiscarded")
+
+
+def test_a_shard_does_not_wait_for_a_pending_pod_whose_claim_is_gone():
+    stage = Audited(count=1, is_local=True, **AOF)
+    eu = stage.primary
+    master, replica = stage.members(eu)
+    stage.strike(eu, "lose_node", [master])
+    stage.strike(eu, "kill", [replica])
+    stage.wait(lambda: "VolumeUnusable" in eu.blockers(), "the Pod is pending")
+    eu.kubernetes.delete_claim(master.pod.claim)
+    stage.settle()
+    assert stage.served(eu) == stage.acknowledged

@@ -3,6 +3,7 @@
 The operator deletes a Pod in these cases:
 
 - The Pod has finished, or its node is gone.
+- The Pod cannot start, and its claim is gone. Kubernetes protects only the claims of scheduled Pods.
 - The Pod has an outdated revision and cannot start. This lets a user roll back a bad update.
 - The container is in CrashLoopBackOff, and its configuration has changed since the crash.
 - The container is in CrashLoopBackOff after it ran well, and another member serves the shard.
@@ -130,6 +131,10 @@ def _report_stuck(view: ClusterView, shard: Shard, server: Server, draft: Draft,
         return
     if view.is_superseded(server):
         because = f"Deleted Pod {server.pod.name}, which has an outdated revision and {reason}"
+        draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
+        return
+    if server.pod.claim and server.pod.claim not in {one.name for one in (*shard.claims, *shard.retired)}:
+        because = f"Deleted Pod {server.pod.name}, whose volume {server.pod.claim} no longer exists."
         draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
         return
     if _has_unwanted_volume(view, shard, server):
