@@ -52,6 +52,9 @@ class CacheEstimate:
         self._started_ms = 0
         self._limit_bytes = 0
         self._maxmemory_bytes = 0
+        # Nothing was left to evict since the last tick. Refused writes reach no miniature, not even a large
+        # one.
+        self.has_refused = False
         self._was_full = False
         self._sufficient_rate = 0.0
         # The time and the number of commands at the last check of the load.
@@ -176,7 +179,9 @@ class CacheEstimate:
         statistics, interval = self.state.statistics, self.curve.current
         hits, misses = statistics.keyspace_hits - self._hits, statistics.keyspace_misses - self._misses
         sampled, rate = miniatures.take_misses(), miniatures.rate()
-        if hits < 0 or misses < 0:  # CONFIG RESETSTAT
+        is_reset = hits < 0 or misses < 0  # CONFIG RESETSTAT
+        if is_reset or self.has_refused:
+            self.has_refused = False
             self.curve.clear(now_ms)
             return
         evicted, expired, never_stored = sampled[len(FACTORS) :]

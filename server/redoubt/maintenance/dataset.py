@@ -162,6 +162,8 @@ class Maintenance(MaintenanceHook):
         self.record_excess(not has_room or self.evictor.is_behind, now_ms)
         if self.evictor.is_behind and is_for_command:
             self.state.wake(self._evicting)
+        if not has_room:
+            self.estimate.has_refused = True
         return has_room
 
     def record_excess(self, is_exceeded: bool, now_ms: int) -> None:

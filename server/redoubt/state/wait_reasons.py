@@ -105,9 +105,9 @@ KEYS: Final =          Reason("keys",           Stage.BLOCKED,   Input.BUFFERED,
 REPLICAS: Final =      Reason("replicas",       Stage.BLOCKED,   Input.BUFFERED, End.ABANDON, True,   False)
 # A search command that takes several time slices. Ends at the query's timeout.
 SEARCH: Final =        Reason("search",         Stage.BLOCKED,   Input.BOUNDED,  End.GRACE,   True,   False)
-# MIGRATE, SHUTDOWN and REDOUBT SWITCHOVER. Each has a timeout.
+# SHUTDOWN and REDOUBT SWITCHOVER. Each has a timeout.
 OPERATION: Final =     Reason("operation",      Stage.BLOCKED,   Input.BOUNDED,  End.FINISH,  True,   False)
-# A reply that is certain to follow, as after SAVE or CONFIG REWRITE.
+# A reply that is certain to follow, as after SAVE, MIGRATE or CONFIG REWRITE.
 RESULT: Final =        Reason("result",         Stage.BLOCKED,   Input.BOUNDED,  End.FINISH,  False,  False)
 # A new server may not have the password yet. Ends with the password, or with a disconnection.
 LOGIN: Final =         Reason("login",          Stage.BLOCKED,   Input.BOUNDED,  End.ABANDON, False,  False)

@@ -153,3 +153,13 @@ def test_keys_from_before_the_start_and_growing_values_take_memory_in_the_estima
     found = client.info("cache")
     assert (found["hit_ratio_at_25_percent"], found["hit_ratio_at_100_percent"]) == ("0.0000", "1.0000")
     assert float(found["hit_ratio_at_50_percent"]) < 0.5
+
+
+def test_a_cache_that_refuses_writes_has_no_estimate() -> None:
+    harness, client = cache("volatile-lru", 100_000)
+    for number in range(30):
+        client.ask("SET", number, VALUE)
+    for _ in range(3):
+        client.ask("MGET", *range(600))
+        harness.advance(1000)
+    assert "hit_ratio_at_200_percent" not in client.info("cache")

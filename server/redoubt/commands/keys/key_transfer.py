@@ -145,7 +145,7 @@ class Transfers(TransfersHook):
         """Block the client and send the keys."""
         self.active.append(transfer)
         pauses.hold_keys(self.state, transfer.database, transfer.keys)
-        holds.block(ctx, transfer, wait_reasons.OPERATION)
+        holds.block(ctx, transfer, wait_reasons.RESULT)
         self._connect(transfer)
 
     def run_synchronously(self, ctx: Session, transfer: Transfer) -> Reply:

@@ -323,3 +323,11 @@ def test_transactions_and_scripts_get_its_answer_at_once() -> None:
 def test_the_keys_of_a_call_are_found_in_either_form(line: str, keys: list[bytes]) -> None:
     argv = [b"MIGRATE", b"host", b"1", *line.encode().split(b" ")]
     assert keys_of(ROWS[b"migrate"], argv) == keys
+
+
+def test_client_unblock_does_not_fail_a_transfer_that_continues() -> None:
+    pair = Pair()
+    pair.client.ask("SET", "k", "v")
+    pair.begin("k", 0, 1000)
+    assert pair.source.connect().ask("CLIENT", "UNBLOCK", pair.client.session.session_id) == 0
+    assert pair.end() == OK
