@@ -11,7 +11,6 @@ import argparse
 import socket
 import time
 from contextlib import ExitStack
-from pathlib import Path
 from typing import Final
 
 from bench.support.servers import BUILDS
@@ -30,7 +29,9 @@ def main() -> None:
     options = parser.parse_args()
     profile = pod_profile(command=[options.server])
     with ExitStack() as stack:
-        shards = [stack.enter_context(running_shard(one)) for one in (profile, profile.for_reference("redis-8.8"))]
+        shards = [
+            stack.enter_context(running_shard(one)) for one in (profile, profile.for_reference("redis-8.8"))
+        ]
         for shard in shards:
             for number in range(KEYS):
                 shard.master.client.ask("SET", number, "value", "EX", 86_400)
@@ -39,8 +40,10 @@ def main() -> None:
         time.sleep(SETTLING_MS / 1000)
         before = [cpu_us(shard) for shard in shards]
         time.sleep(options.seconds)
-        ours, theirs = [(cpu_us(one) - began) / options.seconds for one, began in zip(shards, before, strict=True)]
-    print(f"CPU time per second: Redoubt {ours:.0f} µs, Redis {theirs:.0f} µs ({ours / theirs:.2f} times as much)")
+        ours, theirs = [
+            (cpu_us(one) - began) / options.seconds for one, began in zip(shards, before, strict=True)
+        ]
+    print(f"CPU time per second: Redoubt {ours:.0f} µs, Redis {theirs:.0f} µs ({ours / theirs:.2f} times)")
 
 
 def cpu_us(shard: Shard) -> float:

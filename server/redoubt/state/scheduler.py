@@ -8,7 +8,7 @@ In each round, a job gets at least one slice. It gets further slices up to its s
 passed since the previous round. A job therefore keeps up with any number of clients, which a fixed amount of
 work per round would not. Without clients, the rounds follow each other at once.
 
-Decision 0050 gives the reasons.
+Decision 0048 gives the reasons.
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ These rules are the same for every reason:
 - A reset connection is an end of the input whose replies are dropped.
 - CLIENT KILL ends the session at once. The log names a client that loses a command.
 
-Decision 0050 gives the reasons.
+Decision 0048 gives the reasons.
 """
 
 from __future__ import annotations
