@@ -6,7 +6,7 @@ import pytest
 
 from redoubt.resp.replies import OK
 from tests.sim.moving import Moving
-from tests.sim.shards import tag_in
+from tests.sim.shards import MANAGED, Shards, tag_in
 
 # These undo the operator's settings.
 DEFAULTS = {
@@ -123,3 +123,17 @@ def test_a_replica_saves_its_data_although_the_empty_master_has_begun_a_stream()
     stage.world.run_until(lambda: not len(stage.cluster(replica).state.keyspaces[0]), 30_000)
     [saved] = [data for path, data in stage.host(replica).disk.items() if "diverged-" in path]
     assert b"the last copy" in saved
+
+
+def test_a_new_member_does_not_replace_a_master_that_dies_before_its_first_tick_as_a_replica():
+    stage, new = Shards(0, 3, 0, repl_diskless_sync_delay="5"), "10.0.0.9"
+    master = stage.members[0][0]
+    stage.write(0)
+    host = stage.world.add(new, **MANAGED)
+    stage.must(new, "CLUSTER", "MEET", master, 6379)
+    stage.world.run(3_000)
+    stage.world.run_until(lambda: host.node.ticked_ms == stage.world.now_ms, 1_000)
+    stage.must(new, "REDOUBT", "ROLE", "REPLICA", 0, stage.lease, stage.node_id(master))
+    stage.world.kill(master)
+    stage.world.run(1_000)
+    assert not stage.is_serving_master(new)

@@ -156,7 +156,7 @@ class Cluster(ClusterRouter):
         if self.role.may_listen():
             self.bus.listen()
         self.roles.align_replication()
-        self.election.blocker = self._failover_blocker()  # a FAIL message may come before the first tick
+        self.election.blocker = self._failover_blocker
         self.file.mark(is_urgent=True)
         self.settle(now_ms)
 
@@ -334,11 +334,10 @@ class Cluster(ClusterRouter):
         return ""
 
     def _update_failover_blocker(self) -> None:
-        """Pass the failover blocker to the election, and reflect it in the NOFAILOVER flag."""
+        """Reflect the failover blocker in the NOFAILOVER flag."""
         blocker = self._failover_blocker()
         if not self.state.replication.is_synced:
             self._was_synced = False
-        self.election.blocker = blocker
         myself = self.topology.myself
         is_blocked = bool(blocker) or self.state.config.cluster_replica_no_failover
         if is_blocked != bool(myself.flags & NOFAILOVER):

@@ -22,6 +22,7 @@ Source: the Redis Cluster specification, "Replica election and promotion".
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 from typing import Final
 
 from redoubt.cluster.bus.config_file import ConfigFile
@@ -88,8 +89,9 @@ class Election:
         self.rivals: list[str] = []  # IDs of other shards' candidates in this epoch or a later one
         # Set by a manual failover: request votes although the master has not failed.
         self.is_forced = False
-        # Why this node must not start a failover by itself, or empty. `Cluster` sets the value.
-        self.blocker = ""
+        # Returns why this node must not start a failover by itself, or "". `Cluster` sets the function. A
+        # stored answer would let an empty member win between its assignment as a replica and its next tick.
+        self.blocker: Callable[[], str] = lambda: ""
         # Why no election runs although the master has failed, for INFO and the log.
         self.refusal = ""
         self.elections_held = 0
@@ -169,8 +171,8 @@ class Election:
             return "cluster-replica-no-failover is set"
         if self.state.replication.out_of_sync:
             return "this replica is out of sync"
-        if self.blocker:
-            return self.blocker
+        if blocker := self.blocker():
+            return blocker
         if self.topology.voter_ids and (objection := self._objection_of_voter(now_ms)):
             return objection
         factor = config.cluster_replica_validity_factor
