@@ -11,6 +11,7 @@ from redoubt.data.native.memory import heap
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import PACKED
 from redoubt.data.types.sorted_set import SortedSet
+from redoubt.maintenance.dataset import counted_buffer_bytes
 from redoubt.resp.replies import ErrorReply
 from tests.redoubt.data.native.memory.test_heap import (
     ALL,
@@ -175,7 +176,7 @@ def test_a_full_cache_evicts_nothing_during_a_compaction_or_reads(policy):
     client.pipeline(*(f"SET {name} {name * 9}" for name in names))
     client.pipeline(*(f"DEL {name}" for name in names if "1}" not in name))
     harness.advance(300)
-    client.ask("CONFIG", "SET", "maxmemory", used_memory(state.keyspaces))
+    client.ask("CONFIG", "SET", "maxmemory", used_memory(state.keyspaces) + counted_buffer_bytes(state))
     order = [list(bucket.values) for bucket in state.keyspaces[0].buckets.all()]
     compact(harness)
     assert [list(bucket.values) for bucket in state.keyspaces[0].buckets.all()] == order
