@@ -355,11 +355,13 @@ class VolatileSchedule(Schedule):
             return
         ask = partial(self.shards.client.ask, master, limit_ms=10)
         ask("SET", b"{%b}spare" % KEY, 1, "EX", 3_600)
-        ask("CONFIG", "SET", "maxmemory", 1, "maxmemory-policy", "volatile-random")
-        self.world.run(10)
         if self.shards.is_running(master):
+            # A command could get lost or wait for a rate limit, and leave the limit behind.
             state = self.shards.cluster(master).state
-            state.config.assign([("maxmemory", ["0"])])  # A command could get lost, and leave the limit.
+            state.config.assign([("maxmemory", ["1"]), ("maxmemory-policy", ["volatile-random"])])
+            ask("PING")  # The event loop notices the new work.
+            self.world.run(10)
+            state.config.assign([("maxmemory", ["0"])])
             self.evicted += state.statistics.evicted_keys
             self.expired += state.statistics.expired_keys
 

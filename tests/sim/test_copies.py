@@ -3,8 +3,9 @@
 import pytest
 
 from redoubt.replication import diverged
-from redoubt.replication.history import STREAMS_MAX, History, Verdict
+from redoubt.replication.history import STREAMS_MAX
 from redoubt_operator.plan import planner
+from testbed.simulator.world import World
 from tests.marks import SLOW_MODULE
 from tests.sim.copies import Audited, on_disk
 from tests.sim.copy_schedules import NOTICE_MS, Schedule
@@ -37,6 +38,13 @@ def lose_newest_member(fault="shut_down_node", **spec):
     return stage, eu
 
 
+def lose_diverged_files(world, host, node, effect, fulfil=World._fulfil):
+    """Break the servers' rule in the simulator, because compiled code cannot be patched."""
+    fulfil(world, host, node, effect)
+    for path in [path for path in host.disk if diverged.PREFIX in path]:
+        del host.disk[path]
+
+
 def split_and_force(stage, site):
     stage.isolate(stage.primary)
     stage.witnessed |= stage.write()
@@ -53,7 +61,7 @@ def test_random_schedules_keep_the_newest_copy(seed):
     ("owner", "name", "broken", "fault", "invariant"),
     [
         (planner, "guard", lambda spec, view, now_s, action: action, "lose_node", "newest-copy-is-kept"),
-        (History, "judge", lambda self, write: Verdict.CONTAINS, "kill", "newest-copy-is-kept"),
+        (World, "_fulfil", lose_diverged_files, "kill", "newest-copy-is-kept"),
         (planner, "record_discarded_writes", lambda view, draft: None, "lose_node", "known-loss-is-reported"),
     ],
 )
@@ -128,11 +136,10 @@ def test_the_hint_for_a_replaced_volume_mentions_its_diverged_file():
     assert "kubectl delete pvc" in message and "diverged-*.rdb" in message
 
 
-def test_each_failback_keeps_its_own_file_and_reports_its_loss_up_to_the_bound(monkeypatch):
-    monkeypatch.setattr(diverged, "FILES_MAX", 2)
+def test_each_failback_keeps_its_own_file_and_reports_its_loss_up_to_the_bound():
     stage = Audited(replicasPerShard=0, **AOF)
     eu, us = stage.sites.values()
-    for count in (1, 2):
+    for count in range(1, diverged.FILES_MAX + 1):
         split_and_force(stage, us)
         stage.settle()
         stage.check_reported()
