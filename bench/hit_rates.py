@@ -53,7 +53,7 @@ class Row:
     trace: str
     layout: str
     keys: int
-    # Further keys without a TTL, which nobody reads.
+    # Further keys without a TTL, which no client reads.
     permanent_keys: int = 0
     # If set, every server keeps the maxmemory of this Pod, and `keys` only scales the trace.
     pod_bytes: int = 0

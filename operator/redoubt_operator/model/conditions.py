@@ -281,7 +281,7 @@ class DataRestored(ConditionType):
 
 
 class DataLost(ConditionType):
-    """The cluster lacks acknowledged writes, and nobody has acknowledged the loss."""
+    """The cluster lacks acknowledged writes, and no user has acknowledged the loss."""
 
     healthy = FALSE
     needs_pods = False

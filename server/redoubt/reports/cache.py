@@ -1,4 +1,4 @@
-"""The INFO fields and the metrics that say whether a cache is large enough.
+"""The INFO fields and the metrics that report whether a cache is large enough.
 
 `redoubt.maintenance.cache_estimate` produces the values. None of them contains a key name.
 """

@@ -1,7 +1,7 @@
 """The server's two clocks: monotonic time for timeouts and leases, and the system clock for expiry.
 
 Expiry times need the system clock, because they must mean the same on other servers and after a restart.
-Timeouts need a clock that nobody can set. Otherwise a correction by an hour would detect a dead master an
+Timeouts need a clock that cannot be set. Otherwise a correction by an hour would detect a dead master an
 hour late, or declare all nodes dead at once.
 
 Monotonic time starts at the system clock's value, and NTP slews both clocks alike. They differ only by the

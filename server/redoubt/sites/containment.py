@@ -39,7 +39,7 @@ def judge(site: Site, answer: Answer) -> Verdict:
 
 
 def has_lost_writes(record: Record, source: Record, verdict: Verdict) -> bool:
-    """Return whether the primary lacks writes of a related dataset, and nobody has accepted that."""
+    """Return whether the primary lacks writes of a related dataset, and no user has accepted that."""
     was_forced = not source.term.previous and not source.term.is_same(record.term)
     is_missing = verdict is Verdict.LACKS or (record.is_refusing and verdict is Verdict.UNKNOWN)
     return is_missing and not was_forced

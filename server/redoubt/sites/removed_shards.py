@@ -1,6 +1,6 @@
 """Lets a standby drop a shard that the primary site removed while the link was down.
 
-A linked standby shard gets the deletions that follow a slot migration. After an outage, nobody is left to
+A linked standby shard gets the deletions that follow a slot migration. After an outage, no node is left to
 send them. The remaining primary masters therefore record the last history of each emptied shard, which proves
 that they have received all its writes.
 """

@@ -47,7 +47,7 @@ def ledger_of(
 
 
 def released_volumes(spec: ClusterSpec, shard: Shard) -> list[str]:
-    """Return the retired volumes that nobody needs to look at, whatever happens to the shard later."""
+    """Return the retired volumes that no user needs to inspect, whatever happens to the shard later."""
     is_replicated = len(shard.healthy_replicas) >= spec.replicas_per_shard
     kept = {one.get("claim") for one in shard.kept}
     return [

@@ -1,4 +1,4 @@
-"""Say whether a switchover would succeed, and recognize a request that only an outdated manifest makes.
+"""Report whether a switchover would succeed, and recognize a request that only an outdated manifest makes.
 
 The servers run the checks and the switchover themselves. See `redoubt.sites.switchover_checks`.
 """
