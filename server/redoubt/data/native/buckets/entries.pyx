@@ -23,13 +23,19 @@ such object refers back to a bucket, so `Entries` needs no support for the cycli
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.float cimport PyFloat_AS_DOUBLE, PyFloat_CheckExact, PyFloat_FromDouble
+from cpython.list cimport PyList_GET_ITEM
 from cpython.long cimport PyLong_AsLongLongAndOverflow, PyLong_CheckExact, PyLong_FromLongLong
 from cpython.object cimport PyObject, PyObject_Hash
 from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport INT64_MAX, INT64_MIN, UINT16_MAX, int64_t, uint8_t, uint16_t, uint32_t, uint64_t
 from libc.string cimport memchr, memcmp, memcpy, memmove
 
-from redoubt.data.native.memory.allocation cimport MALLOC_HEADER_BYTES, prefetch_range, size_class
+from redoubt.data.native.memory.allocation cimport (
+    MALLOC_HEADER_BYTES,
+    first_attribute,
+    prefetch_range,
+    size_class,
+)
 from redoubt.data.native.buckets.entry_format cimport (
     DOUBLE,
     EMBEDDED_MAX,

@@ -57,9 +57,11 @@ cdef class VictimPool:
             size = min(count, <size_t>GROUP_SIZE)
             count -= size
             for at in range(size):
-                group[at] = <PyObject *>buckets[position]
+                group[at] = PyList_GET_ITEM(buckets, position)
                 __builtin_prefetch(group[at])
                 position = position + stride - (length if position + stride >= length else 0)
+            for at in range(size):
+                prefetch_range(first_attribute(group[at]), 48)
             for at in range(size):
                 values = <Entries?>(<object>group[at]).values
                 group[at] = <PyObject *>values
@@ -112,6 +114,8 @@ cdef class VictimPool:
             score = self.score(entry) << 8 | values.buffer[position]
             if self.count < self.count_max or score < self.victims[self.first + self.count - 1].score:
                 self.insert(score, decode_key(entry), database)
+                # An eviction reads the header of the value, which has not been used for a long time.
+                __builtin_prefetch(_object_at(values, position))
         return candidates
 
     cdef inline int64_t score(self, const uint8_t *entry) noexcept:

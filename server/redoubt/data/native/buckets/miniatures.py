@@ -249,17 +249,19 @@ class Miniatures:
     def _evict(self, cache: int) -> None:
         limit = self._limits[cache] * self.rate()
         pool, is_evictable = self._pools[cache], self._is_evictable[cache]
-        while self._bytes[cache] + self._keys[cache] * self._overhead > limit and self._sample(cache):
-            while pool:
-                score, slot = pool.pop(0)
-                record = self._slots[slot]
-                if record is None or not is_evictable[slot]:
-                    continue
-                if self._policy.rank == RANK_RANDOM or score == self._score(record, cache):
-                    self._remove(record, cache)
-                    if not record.held:
-                        self._release(record)
-                    break
+        while self._bytes[cache] + self._keys[cache] * self._overhead > limit and (
+            pool or self._sample(cache)
+        ):
+            score, slot = pool.pop(0)
+            record = self._slots[slot]
+            if record is None or not is_evictable[slot]:
+                continue
+            if self._policy.rank == RANK_RANDOM or score == self._score(record, cache):
+                self._remove(record, cache)
+                if not record.held:
+                    self._release(record)
+                # Choosing the next victim now lets the kernel prefetch its record.
+                self._sample(cache)
 
     def _sample(self, cache: int) -> bool:
         """Offer the next evictable keys to the miniature's pool. Return False if there are none."""

@@ -20,6 +20,7 @@ from redoubt.data.native.buckets.policy cimport (
     increment,
     score_frequency,
 )
+from redoubt.data.native.memory.allocation cimport CACHE_LINE_BYTES, prefetch_range
 
 cdef extern from *:
     int __builtin_ctzll(unsigned long long value) nogil
@@ -273,20 +274,21 @@ cdef void _evict(Miniatures self, int index) noexcept:
     cdef double limit = cache.limit * (self.threshold / <double>SAMPLE_RANGE)
     cdef Candidate best
     cdef Record *record
-    while cache.size + cache.keys * self.overhead > limit and _sample(self, index):
-        while cache.pooled:
-            best = cache.pool[0]
-            cache.pooled -= 1
-            if cache.pooled:
-                memmove(cache.pool, cache.pool + 1, cache.pooled * sizeof(Candidate))
-            record = self.records + best.slot
-            if not cache.is_evictable[best.slot >> 6] >> (best.slot & 63) & 1:
-                continue
-            if self.policy.rank == RANK_RANDOM or best.score == _score(self, record, index):
-                _remove(self, record, index)
-                if not record.held:
-                    _release(self, record)
-                break
+    while cache.size + cache.keys * self.overhead > limit and (cache.pooled or _sample(self, index)):
+        best = cache.pool[0]
+        cache.pooled -= 1
+        if cache.pooled:
+            memmove(cache.pool, cache.pool + 1, cache.pooled * sizeof(Candidate))
+        record = self.records + best.slot
+        if not cache.is_evictable[best.slot >> 6] >> (best.slot & 63) & 1:
+            continue
+        if self.policy.rank == RANK_RANDOM or best.score == _score(self, record, index):
+            _remove(self, record, index)
+            if not record.held:
+                _release(self, record)
+            if _sample(self, index):
+                prefetch_range(self.records + cache.pool[0].slot, sizeof(Record))
+                prefetch_range(self.accessed + cache.hand, 2 * CACHE_LINE_BYTES)
 
 
 cdef bint _sample(Miniatures self, int index) noexcept:

@@ -11,7 +11,7 @@ from cpython.list cimport PyList_CheckExact, PyList_GET_ITEM
 from cpython.object cimport PyObject, PyObject_Hash
 
 from redoubt.data.native.buckets.entries cimport find_object, prefetch_entry, prefetch_index
-from redoubt.data.native.memory.allocation cimport prefetch_range
+from redoubt.data.native.memory.allocation cimport first_attribute, prefetch_range
 from redoubt.data.native.buckets.slot_crc cimport checksum_of
 
 cdef extern from "Python.h":
@@ -26,10 +26,6 @@ cdef enum:
     # The bytes to prefetch of a separate object, and of its listpack.
     OBJECT_BYTES = 64
     PACK_BYTES = 512
-    # In a mypyc object, the first attribute follows the reference count, the type and the vtable. It is the
-    # listpack of a collection, the directory of a table, or the entries of a bucket. A wrong guess only
-    # wastes a prefetch.
-    FIRST_ATTRIBUTE_WORD = 3
     # CPython reads the header of the pool when it frees a small object.
     POOL_BYTES = 16384
 
@@ -62,12 +58,6 @@ cdef inline PyObject **_bucket_pointer(list buckets, size_t mask, PyObject *key)
     return PySequence_Fast_ITEMS(buckets) + index
 
 
-cdef inline void *_first_attribute(PyObject *compiled) noexcept:
-    if <size_t>compiled.ob_type.tp_basicsize <= FIRST_ATTRIBUTE_WORD * sizeof(void *):
-        return NULL
-    return (<void **>compiled)[FIRST_ATTRIBUTE_WORD]
-
-
 cdef int _find_buckets(list tables, Lookups *lookups) except -1:
     cdef PyObject **pointers[_KEYS_MAX]
     cdef Py_ssize_t at
@@ -86,7 +76,7 @@ cdef int _find_buckets(list tables, Lookups *lookups) except -1:
             )
             prefetch_range(lookups.targets[at], 32)
         for at in range(lookups.count):
-            prefetch_range(_first_attribute(lookups.targets[at]), 48)
+            prefetch_range(first_attribute(lookups.targets[at]), 48)
         for at in range(lookups.count):
             table = <object>lookups.targets[at]
             directory = None if table is None else table.directory
@@ -108,7 +98,7 @@ cdef int _prefetch_lookups(list tables, Lookups *lookups) except -1:
     _find_buckets(tables, lookups)
     for at in range(lookups.count):
         if lookups.targets[at] != NULL:
-            prefetch_range(_first_attribute(lookups.targets[at]), 48)
+            prefetch_range(first_attribute(lookups.targets[at]), 48)
     for at in range(lookups.count):
         if lookups.targets[at] != NULL:
             values = (<object>lookups.targets[at]).values
@@ -136,8 +126,8 @@ cdef int _prefetch_objects(Lookups *lookups) except -1:
         if PyBytes_CheckExact(<object>value):
             prefetch_range(value, PACK_BYTES)
         else:
-            prefetch_range(_first_attribute(value), PACK_BYTES)
-            prefetch_range(<void *>(<size_t>_first_attribute(value) & ~<size_t>(POOL_BYTES - 1)), 1)
+            prefetch_range(first_attribute(value), PACK_BYTES)
+            prefetch_range(<void *>(<size_t>first_attribute(value) & ~<size_t>(POOL_BYTES - 1)), 1)
     return 0
 
 

@@ -8,6 +8,8 @@ The kernels use `memmove` for copies of variable length. gcc compiles a `memcpy`
 into a string instruction, whose startup takes longer than the whole library call.
 """
 
+from cpython.object cimport PyObject
+
 cdef extern from *:
     void __builtin_prefetch(const void *address) nogil
 
@@ -23,6 +25,8 @@ cdef enum:
     COPIED_BYTES_MAX = 256 << 10
     MAPPING_BYTES_MIN = 64 << 20
     MAPPING_ATTEMPTS = 3
+    # In a mypyc object, the first attribute follows the reference count, the type and the vtable.
+    FIRST_ATTRIBUTE_WORD = 3
 
 
 cdef inline size_t size_class(size_t size) noexcept nogil:
@@ -39,6 +43,14 @@ cdef inline void prefetch_range(const void *first, size_t size) noexcept nogil:
     while first != NULL and line < <size_t>first + size:
         __builtin_prefetch(<const void *>line)
         line += CACHE_LINE_BYTES
+
+
+cdef inline void *first_attribute(PyObject *compiled) noexcept:
+    # Return the listpack of a collection, the directory of a table, or the entries of a bucket, without
+    # reading that object. Use the address only to prefetch, because it is a guess.
+    if <size_t>compiled.ob_type.tp_basicsize <= FIRST_ATTRIBUTE_WORD * sizeof(void *):
+        return NULL
+    return (<void **>compiled)[FIRST_ATTRIBUTE_WORD]
 
 
 cdef inline void *move_to_mapping(void *block, size_t size, Resize resize) noexcept:
