@@ -1,6 +1,6 @@
 """The languages of full-text search, and the default stop words.
 
-Each language except Chinese has the Snowball stemmer of the same name. This module imports no library, so
+`redoubt.search.index.stemming` chooses the stemmer of each language. This module imports no library, so
 that a server can validate an index definition without the `search` extra.
 """
 
@@ -10,11 +10,14 @@ from typing import Final
 
 ENGLISH: Final = b"english"
 CHINESE: Final = b"chinese"
+TAGALOG: Final = b"tagalog"
+MALAY: Final = b"malay"
+# Stored indexes refer to a language by its position, so a new language goes at the end.
 LANGUAGES: Final = (
     ENGLISH, b"arabic", b"armenian", b"basque", b"catalan", CHINESE, b"danish", b"dutch", b"finnish",
     b"french", b"german", b"greek", b"hindi", b"hungarian", b"indonesian", b"irish", b"italian",
     b"lithuanian", b"nepali", b"norwegian", b"portuguese", b"romanian", b"russian", b"serbian", b"spanish",
-    b"swedish", b"tamil", b"turkish", b"yiddish",
+    b"swedish", b"tamil", b"turkish", b"yiddish", TAGALOG, MALAY,
 )  # fmt: skip
 DEFAULT_STOP_WORDS: Final = frozenset(
     b"a an and are as at be but by for if in into is it no not of on or such that the their then there these "

@@ -10,15 +10,17 @@ from typing import Any, Final
 
 import Stemmer
 
-from redoubt.search.languages import CHINESE
+from redoubt.search.languages import CHINESE, MALAY, TAGALOG
 
 # A longer word is data, such as Base64, and has no stem.
 STEMMED_BYTES_MAX: Final = 256
+# Snowball has a stemmer of the same name for every other language.
+UNSTEMMED_LANGUAGES: Final = (CHINESE, TAGALOG, MALAY)
 
 
 def stem_of(word: bytes, language: bytes) -> bytes:
     """Return the stem of a normalized word, which can be the word itself."""
-    if language == CHINESE or len(word) > STEMMED_BYTES_MAX:
+    if language in UNSTEMMED_LANGUAGES or len(word) > STEMMED_BYTES_MAX:
         return word
     try:
         stem: str = _stemmer(language).stemWord(word.decode())

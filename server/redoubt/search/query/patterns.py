@@ -2,6 +2,9 @@
 
 A pattern reads only the terms that start with its literal prefix. Each `*` becomes an atomic group, so
 matching never backtracks into an earlier part.
+
+The lower case of a Greek sigma depends on whether the letter ends a word, which a part of a word cannot
+show. A pattern that ignores case therefore matches both forms.
 """
 
 from __future__ import annotations
@@ -20,12 +23,14 @@ V = TypeVar("V")
 # Compiling a wildcard pattern cannot pause.
 WILDCARD_BYTES_MAX: Final = 512
 _ELEMENT: Final = re.compile(r"\\?.", re.DOTALL)
+_SIGMA: Final = "\N{GREEK SMALL LETTER SIGMA}".encode()
+_FINAL_SIGMA: Final = "\N{GREEK SMALL LETTER FINAL SIGMA}".encode()
 
 
 class Pattern:
     """A pattern. An affix that is shorter than `length_min` characters matches nothing, as in Redis."""
 
-    def __init__(self, form: Form, text: bytes, length_min: int) -> None:
+    def __init__(self, form: Form, text: bytes, length_min: int, ignores_case: bool = True) -> None:
         self._form = form
         self._literal = unescaped(text)
         self._prefix = self._literal if form is Form.PREFIX else b""
@@ -34,15 +39,28 @@ class Pattern:
         if form is Form.WILDCARD:
             self._prefix, self._expression = _compiled(text)
         self.label = b"%b{%b}" % (form.name.encode(), form.value % self._literal)
+        self._folds_sigma = ignores_case and (_SIGMA in text or _FINAL_SIGMA in text)
+        if self._folds_sigma:
+            self._literal = self._literal.replace(_FINAL_SIGMA, _SIGMA)
+            if form is Form.WILDCARD:
+                self._expression = _compiled(text.replace(_FINAL_SIGMA, _SIGMA))[1]
 
     def scan(self, terms: SortedTerms[V], suffix_bytes: int = 0) -> Iterator[list[V]]:
         """Yield the values of the matching terms, block by block. Ignore the last bytes of each term."""
         if not self._is_too_short:
             end = -suffix_bytes or None
-            for block in terms.with_prefix(self._prefix):
-                yield [value for term, value in block if self._matches(term[:end])]
+            for prefix in self._prefixes():
+                for block in terms.with_prefix(prefix):
+                    yield [value for term, value in block if self._matches(term[:end])]
+
+    def _prefixes(self) -> list[bytes]:
+        if self._folds_sigma and self._prefix.endswith((_FINAL_SIGMA, _SIGMA)):
+            return [self._prefix[: -len(sigma)] + sigma for sigma in (_FINAL_SIGMA, _SIGMA)]
+        return [self._prefix]
 
     def _matches(self, term: bytes) -> bool:
+        if self._folds_sigma:
+            term = term.replace(_FINAL_SIGMA, _SIGMA)
         if self._expression is not None:
             return self._expression.fullmatch(characters(term)) is not None
         return term.endswith(self._literal) if self._form is Form.SUFFIX else self._literal in term

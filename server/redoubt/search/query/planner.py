@@ -238,7 +238,8 @@ class Planner:
         for count, terms in enumerate(node.alternatives, 1):
             text = field.normalized(b" ".join([value_of(term.text, self._parameters) for term in terms]))
             if terms[0].form not in (Form.PLAIN, Form.QUOTED):
-                patterns.append(Pattern(terms[0].form, text, self._options.prefix_length_min))
+                ignores_case = b"CASESENSITIVE" not in field.field.flags
+                patterns.append(Pattern(terms[0].form, text, self._options.prefix_length_min, ignores_case))
             elif text or b"INDEXEMPTY" in field.field.flags or not isinstance(terms[0].text, bytes):
                 tags.append(unescaped(text))
             else:

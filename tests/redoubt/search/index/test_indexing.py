@@ -70,6 +70,27 @@ def test_each_document_is_analyzed_in_its_own_language() -> None:
     assert indexed.find("程编", language=b"chinese") == ""
 
 
+@pytest.mark.parametrize("language", ["tagalog", "malay"])
+def test_a_language_without_a_stemmer_matches_whole_words(language: str) -> None:
+    indexed = Indexed(f"LANGUAGE {language} SCHEMA t TEXT", a={"t": "Kumakain makanan"})
+    assert indexed.find("kumakain makanan") == "a"
+
+
+@pytest.mark.parametrize("query", ["@t:%s", "@g:{%s}"])
+def test_every_part_of_a_greek_word_in_capitals_finds_the_word(query: str) -> None:
+    word = "ΘΕΣΣΑΛΟΣ"
+    indexed = Indexed(MIXED, a={"t": word, "g": word}, b={"t": "ΔΩΡΟ", "g": "ΔΩΡΟ"})
+    for at in range(2, len(word) + 1):
+        head, rest = word[:at], word[at:]
+        for pattern in (f"{head}*", f"*{word[-at:]}", f"*{head[-2:]}*", f"w'{head}*{rest}'"):
+            assert indexed.find(query % pattern) == "a", pattern
+
+
+def test_a_case_sensitive_tag_distinguishes_the_forms_of_sigma() -> None:
+    indexed = Indexed("SCHEMA g TAG CASESENSITIVE", a={"g": "θες"}, b={"g": "θεση"})
+    assert (indexed.find("@g:{θες*}"), indexed.find("@g:{θεσ*}")) == ("a", "b")
+
+
 def test_a_document_is_as_near_as_its_nearest_vector() -> None:
     indexed = Indexed(f"ON JSON SCHEMA $.v[*] AS v {VECTOR} $.g AS g TAG")
     indexed.put("a", v=[[9], [1], [1.5], [1.75]])
