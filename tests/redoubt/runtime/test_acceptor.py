@@ -54,3 +54,24 @@ def test_who_waits_is_accepted_when_there_is_a_descriptor_again(process: Process
         while loop.times.steady_ms <= tries_ms[0] + 200:
             loop.run_next_timer()
         assert client.recv(10) == b"+PONG\r\n"
+
+
+def test_a_connection_gets_the_tcp_options_that_it_does_not_inherit(process: Process) -> None:  # noqa: F811
+    [acceptor] = process.runtime.listeners.for_clients()
+    options = [(socket.IPPROTO_TCP, socket.TCP_NODELAY), (socket.SOL_SOCKET, socket.SO_KEEPALIVE)]
+    for option in options:
+        acceptor.listener.setsockopt(*option, 0)
+    descriptors = []
+
+    def recorded(listener: int):
+        if accepted := receiving.accept(listener):
+            descriptors.append(accepted[0])
+        return accepted
+
+    acceptor.next_connection = recorded
+    with connect(process), connect(process):
+        process.loop.settle()
+        assert len(descriptors) == 2
+        for descriptor in descriptors:
+            with socket.socket(fileno=os.dup(descriptor)) as tcp:
+                assert [tcp.getsockopt(*option) for option in options] == [1, 1]

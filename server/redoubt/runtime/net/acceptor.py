@@ -24,7 +24,7 @@ from typing import Final
 from redoubt.runtime.net import receiving
 from redoubt.runtime.net.poller import Poller, Watched
 from redoubt.runtime.net.readiness import READABLE
-from redoubt.runtime.net.sockets import set_tcp_options
+from redoubt.runtime.net.sockets import has_tcp_options, set_tcp_options
 from redoubt.runtime.net.transport import Receiver, Transport
 
 log = logging.getLogger("redoubt")
@@ -60,6 +60,8 @@ class Acceptor(Watched):
         self.refuse = refuse
         self.next_connection: Callable[[int], tuple[int, str, str] | None] = receiving.accept
         self.warned_s = -WARNING_PERIOD_S
+        # Whether a connection has shown that it inherits the TCP options of the listener.
+        self.inherits_options = False
         self.resume()
 
     def on_ready(self, flags: int) -> None:
@@ -78,10 +80,22 @@ class Acceptor(Watched):
             descriptor, peer, local = accepted
             if self.is_local:
                 peer = local = self.unix_address
+            elif not self.inherits_options:
+                self.ensure_options(descriptor)
             if self.refuse is not None and is_spare(descriptor):
                 self.refuse(descriptor)
             else:
                 Transport(self.poller, descriptor, peer, local, self.is_local).start(self.make)
+
+    def ensure_options(self, descriptor: int) -> None:
+        """Set the TCP options of a connection that has not inherited them, as under gVisor."""
+        tcp = socket.socket(self.listener.family, socket.SOCK_STREAM, 0, descriptor)
+        try:
+            self.inherits_options = has_tcp_options(tcp, self.config.tcp_keepalive)
+            if not self.inherits_options:
+                set_tcp_options(tcp, self.config.tcp_keepalive)
+        finally:
+            tcp.detach()
 
     def on_fault(self) -> None:
         """Stop accepting briefly. Pending connections stay in the kernel's queue."""
@@ -106,6 +120,7 @@ class Acceptor(Watched):
         """Apply a changed `tcp-keepalive` to future connections."""
         if not self.is_local:
             set_tcp_options(self.listener, self.config.tcp_keepalive)
+            self.inherits_options = False
 
     def close(self) -> None:
         """Stop listening. Accepted connections stay open."""

@@ -70,7 +70,7 @@ def _round_trip_us(descriptor: int) -> int:
         return int(
             TCP_INFO_RTT.unpack(tcp.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO_RTT.size))[0]
         )
-    except OSError:
+    except (OSError, struct.error):
         return 0
     finally:
         tcp.detach()

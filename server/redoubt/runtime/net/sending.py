@@ -6,6 +6,7 @@ write(2) to bypass the kernel's file layer. It keeps the GIL, because the socket
 
 from __future__ import annotations
 
+import errno
 import os
 import struct
 from fcntl import ioctl
@@ -45,6 +46,14 @@ def send_pieces(descriptor: int, pieces: list[bytes]) -> int:
 
 
 def queued_bytes(descriptor: int, queue: int) -> int:
-    """Return the size of one of a socket's kernel queues. `queue` is the ioctl request."""
-    size: int = struct.unpack("i", ioctl(descriptor, queue, b"\0\0\0\0"))[0]
+    """Return the size of one of a socket's kernel queues. `queue` is the ioctl request.
+
+    Return 0 if the kernel does not report that queue. For example, gVisor reports no send queue.
+    """
+    try:
+        size: int = struct.unpack("i", ioctl(descriptor, queue, b"\0\0\0\0"))[0]
+    except OSError as error:
+        if error.errno == errno.EBADF:
+            raise
+        return 0
     return size

@@ -4,7 +4,7 @@
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_GET_SIZE
 from cpython.exc cimport PyErr_SetFromErrno
-from libc.errno cimport EINTR, errno
+from libc.errno cimport EBADF, EINTR, errno
 from libc.string cimport memcpy, memset
 from posix.uio cimport iovec
 
@@ -75,6 +75,6 @@ def send_pieces(int descriptor, list pieces not None):
 
 def queued_bytes(int descriptor, unsigned long queue):
     cdef int size = 0
-    if ioctl(descriptor, queue, &size) < 0:
+    if ioctl(descriptor, queue, &size) < 0 and errno == EBADF:
         PyErr_SetFromErrno(OSError)
     return size

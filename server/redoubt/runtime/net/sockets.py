@@ -56,7 +56,7 @@ def listening_socket(host: str, port: int, backlog: int, keepalive_s: int) -> so
     listener = socket.socket(socket.AF_INET6 if is_v6 else socket.AF_INET, socket.SOCK_STREAM)
     try:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        set_tcp_options(listener, keepalive_s)  # Accepted connections inherit the options.
+        set_tcp_options(listener, keepalive_s)  # On Linux, accepted connections inherit the options.
         if is_v6:
             listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         listener.bind(({"*": "0.0.0.0", "::*": "::"}.get(host, host), port))
@@ -96,13 +96,34 @@ def unix_socket(path: str, mode: int, group: str, backlog: int) -> socket.socket
 
 def set_tcp_options(tcp: socket.socket, keepalive_s: int) -> None:
     """Send small replies at once, and detect a vanished host unless `keepalive_s` is 0."""
-    tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    tcp.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, keepalive_s > 0)
+    for level, option, value in _tcp_options(keepalive_s):
+        try:
+            tcp.setsockopt(level, option, value)
+        except OSError:
+            pass  # A sandbox may lack the option, and the connection works without the option.
+
+
+def has_tcp_options(tcp: socket.socket, keepalive_s: int) -> bool:
+    """Return whether a socket is known to have the options of `set_tcp_options`."""
+    try:
+        return all(
+            tcp.getsockopt(level, option) == value for level, option, value in _tcp_options(keepalive_s)
+        )
+    except OSError:
+        return False
+
+
+def _tcp_options(keepalive_s: int) -> list[tuple[int, int, int]]:
+    options = [
+        (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),
+        (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1 if keepalive_s > 0 else 0),
+    ]
     if keepalive_s > 0:
         idle_s = min(keepalive_s, KEEPALIVE_S_MAX)
-        tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, idle_s)
-        tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, max(1, idle_s // 3))
-        tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
+        options.append((socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, idle_s))
+        options.append((socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, max(1, idle_s // 3)))
+        options.append((socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3))
+    return options
 
 
 def format_address(address: Any) -> str:

@@ -298,7 +298,7 @@ cdef size_t visit_slabs(size_t position, size_t count, Visit visit) noexcept:
     while position < past:
         tier = &tiers[position & 1]
         if position >> 1 < tier.slab_count:
-            visit(tier.slabs + (position >> 1))
+            visit(slab_at(tier, position >> 1))
         position += 1
     return position if position < end else 0
 
@@ -330,7 +330,7 @@ cdef inline size_t fill_level(const Slab *slab) noexcept:
 
 
 cdef inline size_t slab_bytes_of(unsigned int size_class) noexcept:
-    return 1 << (SMALL_SLAB_SHIFT if bytes_of_class(size_class) <= SMALL_BYTES_MAX else LARGE_SLAB_SHIFT)
+    return 1 << (small_slab_shift if bytes_of_class(size_class) <= SMALL_BYTES_MAX else LARGE_SLAB_SHIFT)
 
 
 cdef size_t superfluous_slabs(unsigned int size_class) noexcept:

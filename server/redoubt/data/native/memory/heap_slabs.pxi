@@ -8,13 +8,13 @@ cdef enum:
     SMALL_BYTES_MAX = 512
     BLOCK_BYTES_MAX = 32 << 10
     BLOCK_BYTES_MIN = 32
-    SMALL_SLAB_SHIFT = 15
+    # A small slab grows to the page size, because only whole pages can be returned.
+    SMALL_SLAB_SHIFT_MIN = 15
     LARGE_SLAB_SHIFT = 18
     # Small sizes are 16 bytes apart. Each doubling above them has as many size classes, so rounding up to a
     # class wastes 1% on average.
     CLASSES_PER_DOUBLING = 32
     CLASS_COUNT = 7 * CLASSES_PER_DOUBLING + 1
-    BITMAP_WORDS = 16
     # Multiplying by 2 ** 36 / size divides exactly for all offsets within a slab.
     RECIPROCAL_SHIFT = 36
     # Address space becomes accessible in steps of two huge pages.
@@ -42,12 +42,12 @@ cdef struct Slab:
     uint8_t is_dirty  # Free pages may be resident.
     Slab *next
     Slab *previous
-    uint64_t free_bits[BITMAP_WORDS]
+    uint64_t free_bits[0]  # `descriptor_bytes` includes the bitmap.
 
 
 cdef struct Tier:
     char *start
-    Slab *slabs
+    char *slabs
     size_t slab_count
     int shift
     Slab *empty
@@ -56,6 +56,8 @@ cdef struct Tier:
 cdef char *heap_start = NULL
 cdef size_t tier_bytes = 0
 cdef Tier tiers[2]
+cdef int small_slab_shift = max(<int>SMALL_SLAB_SHIFT_MIN, __builtin_ctzl(getpagesize()))
+cdef size_t descriptor_bytes = sizeof(Slab) + (<size_t>1 << small_slab_shift) // BLOCK_BYTES_MIN // 8
 # The open slabs of each size class. Blocks come from the first slab.
 cdef Slab *open_slabs[CLASS_COUNT]
 # What the heap has handed out since the guard last looked. Small blocks count by the slab.
@@ -70,36 +72,41 @@ cdef bint reserve_address_space() noexcept:
     cdef size_t size = <size_t>1 << 32
     cdef size_t slab_count
     cdef char *start
-    cdef Slab *slabs
+    cdef char *slabs
     cdef int flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE
     while size < 2 * <size_t>sysconf(_SC_PHYS_PAGES) * <size_t>getpagesize():
         size *= 2
-    slab_count = (size >> SMALL_SLAB_SHIFT) + (size >> LARGE_SLAB_SHIFT)
+    slab_count = (size >> small_slab_shift) + (size >> LARGE_SLAB_SHIFT)
     start = <char *>mmap(NULL, 2 * size + OPENED_BYTES, PROT_NONE, flags, -1, 0)
     if start == MAP_FAILED:
         return False
-    slabs = <Slab *>mmap(NULL, slab_count * sizeof(Slab), PROT_READ | PROT_WRITE, flags, -1, 0)
+    slabs = <char *>mmap(NULL, slab_count * descriptor_bytes, PROT_READ | PROT_WRITE, flags, -1, 0)
     if slabs == MAP_FAILED:
         munmap(start, 2 * size + OPENED_BYTES)
         return False
     heap_start = start + (-<size_t>start & (OPENED_BYTES - 1))
     tier_bytes = size
-    tiers[0] = Tier(heap_start, slabs, 0, SMALL_SLAB_SHIFT, NULL)
-    tiers[1] = Tier(heap_start + size, slabs + (size >> SMALL_SLAB_SHIFT), 0, LARGE_SLAB_SHIFT, NULL)
+    tiers[0] = Tier(heap_start, slabs, 0, small_slab_shift, NULL)
+    slabs += (size >> small_slab_shift) * descriptor_bytes
+    tiers[1] = Tier(heap_start + size, slabs, 0, LARGE_SLAB_SHIFT, NULL)
     return True
+
+
+cdef inline Slab *slab_at(const Tier *tier, size_t index) noexcept nogil:
+    return <Slab *>(tier.slabs + index * descriptor_bytes)
 
 
 cdef inline Slab *slab_of(const void *address) noexcept nogil:
     # Return NULL for an address outside the heap.
     cdef size_t offset = <size_t>address - <size_t>heap_start
     if offset < tier_bytes:
-        return tiers[0].slabs + (offset >> SMALL_SLAB_SHIFT)
+        return slab_at(&tiers[0], offset >> small_slab_shift)
     offset -= tier_bytes
-    return tiers[1].slabs + (offset >> LARGE_SLAB_SHIFT) if offset < tier_bytes else NULL
+    return slab_at(&tiers[1], offset >> LARGE_SLAB_SHIFT) if offset < tier_bytes else NULL
 
 
 cdef inline Tier *tier_of(const Slab *slab) noexcept nogil:
-    return &tiers[slab >= tiers[1].slabs]
+    return &tiers[<const char *>slab >= tiers[1].slabs]
 
 
 cdef inline size_t index_in(const Slab *slab, const void *address) noexcept nogil:
@@ -152,7 +159,7 @@ cdef Slab *new_slab(unsigned int size_class) noexcept nogil:
             return NULL
         if offset % OPENED_BYTES == 0 and mprotect(tier.start + offset, OPENED_BYTES, PROT_READ | PROT_WRITE):
             return NULL
-        slab = tier.slabs + tier.slab_count
+        slab = slab_at(tier, tier.slab_count)
         slab.start = tier.start + offset
         tier.slab_count += 1
     slab.block_bytes = block_bytes
@@ -165,7 +172,7 @@ cdef Slab *new_slab(unsigned int size_class) noexcept nogil:
     if slab.capacity & 63:
         slab.free_bits[slab.capacity >> 6] = (<uint64_t>1 << (slab.capacity & 63)) - 1
     if block_bytes <= SMALL_BYTES_MAX:
-        unchecked_bytes += 1 << SMALL_SLAB_SHIFT
+        unchecked_bytes += 1 << small_slab_shift
         if unchecked_bytes > GUARD_STEP_BYTES:
             unguarded_bytes_max = 0
     link_slab(slab)
