@@ -38,8 +38,10 @@ from redoubt.runtime.system.cgroup import Cgroup
 from redoubt.runtime.system.config_source import find_files, read_text
 from redoubt.runtime.system.directory import follow_dir, warn_of_unused_aof
 from redoubt.runtime.system.file_locks import lock_files
+from redoubt.runtime.system.password_files import watch_password_files
 from redoubt.runtime.system.service import Service
 from redoubt.runtime.system.supervisor import Supervisor, daemonize
+from redoubt.runtime.system.thp_switch import THP_SWITCH
 from redoubt.runtime.system.workers import NoThreads, start_workers
 from redoubt.runtime.tls.context import TlsError
 from redoubt.version import REDOUBT_VERSION
@@ -143,7 +145,8 @@ def serve(config: Config, damage_path: str) -> int:
     warn_of_unused_aof(config)
     limits.follow_maxclients(config)
     limits.warn_of_settings(config)
-    limits.follow_disable_thp(config)
+    watch_password_files(config)
+    THP_SWITCH.configure(config.disable_thp)
     try:
         workers = start_workers()
     except NoThreads:

@@ -46,6 +46,7 @@ INTERPRETED: Final = {
     "data/native/probabilistic/murmur": "runs only in the interpreted server",
     "resp/grisu": "spends its time in large integers",
     "runtime/system/file_locks": "runs once",
+    "runtime/system/password_files": "runs once for each reload",
     "main": "runs once",
     "launch": "runs once",
     "reference": "runs with python -m, which needs the source",

@@ -19,6 +19,7 @@ from redoubt.runtime.files import disk
 from redoubt.runtime.net.stream import Stream
 from redoubt.runtime.system.free_pages import FreePages
 from redoubt.runtime.system.real_memory import RealMemory
+from redoubt.runtime.system.thp_switch import THP_SWITCH
 
 if TYPE_CHECKING:
     from redoubt.hooks.memory import MemoryBudget
@@ -88,7 +89,7 @@ class RunningProcess(ProcessHook):
         self._memory.become_child()
 
     def allow_huge_pages(self, is_allowed: bool) -> None:
-        self._memory.allow_huge_pages(is_allowed)
+        THP_SWITCH.set_memory_low(not is_allowed)
 
     def release_memory(self) -> bool:
         self._free_pages.give_all()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import codecs
 import signal
 import subprocess
@@ -16,6 +17,7 @@ from redoubt.config.file import FatalConfigError, load
 from redoubt.node import Node
 from redoubt.resp.replies import OK, ErrorReply
 from redoubt.runtime.system.config_source import read_text
+from redoubt.toolkit.transfer.login_options import add_login, login_of
 from testbed.processes import PROCESS_TIMEOUT_S, environment, server_command, server_process, until
 from tests.redoubt.harness import START_MS, Harness
 
@@ -97,3 +99,24 @@ def test_acl_load_of_a_blank_file_keeps_the_users() -> None:
     assert reply.text.startswith(b"ERR The ACL file 'users' is empty.")
     assert client.ask("ACL", "USERS") == [b"alice", b"default"]
     assert server.node.state.users.needs_login()
+
+
+@pytest.mark.process
+def test_the_server_warns_once_for_each_password_with_surrounding_whitespace(path: Path) -> None:
+    path.write_text("hunter2 \n")
+    with server_process("--requirepass-file", str(path)) as server:
+        client = server.connect()
+        assert client.ask("AUTH", "hunter2 ") == OK
+        for content, warnings in (("hunter2 \n", 1), ("hunter 3\r\n", 1), ("\thunter4", 2)):
+            path.write_text(content)
+            assert client.ask("CONFIG", "SET", "requirepass-file", str(path)) == OK
+            assert server.log().count(f"{path} begins or ends with whitespace") == warnings
+        assert "hunter" not in server.log()
+
+
+def test_the_transfer_tools_warn_of_a_trailing_space(path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    path.write_text("hunter2 \n")
+    parser = argparse.ArgumentParser()
+    add_login(parser)
+    assert login_of(parser.parse_args(["--password-file", str(path)]), {}).password == "hunter2 "
+    assert f"{path} begins or ends with whitespace" in capsys.readouterr().err

@@ -11,6 +11,7 @@ import pytest
 
 from redoubt.runtime.system import huge_pages
 from redoubt.runtime.system.huge_pages import HUGE_PAGE_BYTES, HugePages
+from redoubt.runtime.system.thp_switch import ThpSwitch
 from testbed.processes import Connection, ServerProcess, server_process, until
 
 needs_kernel = pytest.mark.skipif(
@@ -171,3 +172,27 @@ def test_the_heap_of_a_server_grows_in_large_pages_unless_it_is_told_not_to() ->
         fill(other)
         wait_for_large_pages(server)
         assert huge_bytes(other.process.pid) < 20 << 20
+
+
+def allows_thp(pid: int | str) -> bool:
+    return "THP_enabled:\t1" in Path(f"/proc/{pid}/status").read_text(encoding="ascii")
+
+
+@needs_kernel
+@pytest.mark.process
+def test_disable_thp_applies_by_default_and_again_after_a_collapse() -> None:
+    with server_process() as server, server_process("--disable-thp", "no") as other:
+        fill(server)
+        wait_for_large_pages(server)
+        until(lambda: not allows_thp(server.process.pid), "THP is disabled")
+        assert allows_thp(other.process.pid)
+
+
+@needs_kernel
+def test_low_memory_forbids_huge_pages_even_during_a_collapse() -> None:
+    switch = ThpSwitch()
+    switch.set_memory_low(True)
+    switch.set_collapsing(True)
+    was_allowed = allows_thp("self")
+    switch.set_memory_low(False)
+    assert (was_allowed, allows_thp("self")) == (False, True)

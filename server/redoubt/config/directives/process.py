@@ -88,7 +88,8 @@ ROWS: Final[list[Directive]] = [
     Directive(
         "disable-thp",
         YesNo(),
-        "Disable transparent huge pages (THP) for the process. Applies only if `huge-pages` is `no`.",
+        "Keep the kernel from allocating transparent huge pages (THP) on its own, which wastes memory. "
+        "`huge-pages` still applies to the full parts of the heap.",
         is_mutable=False,
     ),
     Directive("crash-log-enabled", YesNo(), "Log a stack trace if the process crashes."),

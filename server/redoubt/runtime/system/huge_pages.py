@@ -32,6 +32,7 @@ from typing import Final
 from mypy_extensions import mypyc_attr
 
 from redoubt.runtime.system.kernel_files import kernel_text
+from redoubt.runtime.system.thp_switch import THP_SWITCH
 
 PAGE_BYTES: Final = resource.getpagesize()
 HUGE_PAGE_BYTES: Final = 2 << 20
@@ -65,7 +66,7 @@ class HugePages:
 
     def __init__(self, settings: str = SETTINGS) -> None:
         self._system = ctypes.CDLL(None, use_errno=True)
-        self.is_possible = self._is_allowed(settings) and self._advise(0, 0)
+        self.is_possible = self._is_allowed(settings) and self._advise(0, 0) and os.access(MAPPINGS, os.R_OK)
         self.heap_bytes = 0
         # The value of `touched_bytes` at the last scan.
         self.seen_bytes = 0
@@ -140,6 +141,13 @@ class HugePages:
         range that is already huge takes microseconds. A range stays unchanged if the kernel has no contiguous
         memory or the range has been unmapped.
         """
+        THP_SWITCH.set_collapsing(True)
+        try:
+            return self._collapse(addresses)
+        finally:
+            THP_SWITCH.set_collapsing(False)
+
+    def _collapse(self, addresses: list[int]) -> float:
         if not self.prepare_page():
             addresses.clear()
             return 0.0

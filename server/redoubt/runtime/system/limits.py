@@ -9,7 +9,6 @@ Sources: getrlimit(2), proc(5), and Redis's adjustOpenFilesLimit and syscheck.c.
 
 from __future__ import annotations
 
-import ctypes
 import logging
 import os
 import resource
@@ -37,7 +36,6 @@ STACK_BYTES: Final = 8 << 20
 # The worker threads and one saving child. The user's other processes also count against the limit.
 PROCESSES_MIN: Final = 64
 SYSTEM: Final = "/"
-PR_SET_THP_DISABLE: Final = 41  # prctl(2)
 
 
 def fit_open_files(config: Config) -> str:
@@ -116,19 +114,6 @@ def warn_of_settings(config: Config, root: str = SYSTEM) -> None:
         log.info("io-threads %d has no effect: Redoubt serves all clients on one thread.", config.io_threads)
 
 
-def follow_disable_thp(config: Config) -> None:
-    """Disable transparent huge pages if `disable-thp` is set and `huge-pages` is not."""
-    system = ctypes.CDLL(None, use_errno=True)
-
-    def apply() -> str:
-        is_disabled = config.disable_thp and not config.huge_pages
-        system.prctl(PR_SET_THP_DISABLE, int(is_disabled), 0, 0, 0)
-        return ""
-
-    apply()
-    config.on_change("huge-pages", apply)
-
-
 def kernel_warnings(config: Config, root: str = SYSTEM) -> list[str]:
     """Return warnings about kernel settings. `root` is the directory that contains proc and sys."""
     found = []
@@ -146,10 +131,10 @@ def kernel_warnings(config: Config, root: str = SYSTEM) -> list[str]:
             "vm.overcommit_memory=1' to apply the setting now."
         )
     pages = kernel_text(root, "sys/kernel/mm/transparent_hugepage/enabled")
-    if "[always]" in pages and not config.huge_pages and not config.disable_thp:
+    if "[always]" in pages and not config.disable_thp:
         found.append(
-            "Transparent Huge Pages (THP) are enabled in the kernel, and neither huge-pages nor disable-thp "
-            "is set. This can increase memory usage and latency. Set 'disable-thp yes', or run 'echo madvise "
+            "Transparent Huge Pages (THP) are enabled in the kernel, and disable-thp is set to no. "
+            "This can increase memory usage and latency. Set 'disable-thp yes', or run 'echo madvise "
             "> /sys/kernel/mm/transparent_hugepage/enabled'."
         )
     return found

@@ -4,12 +4,11 @@ The process's own anonymous memory comes from /proc/self/statm, which is cheap e
 commands. The rest of the cgroup takes ten times as long to read, so that happens once per tick, and when
 the socket queues may have changed by much.
 
-Sources: proc(5), getrusage(2), prctl(2).
+Sources: proc(5), getrusage(2).
 """
 
 from __future__ import annotations
 
-import ctypes
 import logging
 import os
 import resource
@@ -18,7 +17,6 @@ from typing import TYPE_CHECKING, Final
 from redoubt.build import BUILD
 from redoubt.data.native.memory import heap
 from redoubt.runtime.system.cgroup import Cgroup
-from redoubt.runtime.system.limits import PR_SET_THP_DISABLE
 
 if TYPE_CHECKING:
     from redoubt.hooks.memory import MemoryBudget
@@ -28,7 +26,6 @@ log = logging.getLogger("redoubt")
 PAGE_BYTES: Final = resource.getpagesize()
 STATM: Final = "/proc/self/statm"
 STATM_BYTES_MAX: Final = 128
-PR_GET_THP_DISABLE: Final = 42
 
 
 def _open_statm() -> int:
@@ -47,7 +44,6 @@ class RealMemory:
         self._others_bytes = 0
         self._counts_cgroup = False
         self._is_governed = False
-        self._has_disabled_huge_pages = False
         self._statm = _open_statm()
 
     def become_child(self) -> None:
@@ -94,12 +90,3 @@ class RealMemory:
         heap.guard(
             budget, "guard_state", self._statm, max(ceiling_bytes - self._others_bytes, 1) if is_on else 0
         )
-
-    def allow_huge_pages(self, is_allowed: bool) -> None:
-        """Keep khugepaged from filling released pages, unless huge pages are disabled anyway."""
-        if is_allowed != self._has_disabled_huge_pages:
-            return
-        system = ctypes.CDLL(None)
-        if is_allowed or not system.prctl(PR_GET_THP_DISABLE, 0, 0, 0, 0):
-            system.prctl(PR_SET_THP_DISABLE, int(not is_allowed), 0, 0, 0)
-            self._has_disabled_huge_pages = not is_allowed

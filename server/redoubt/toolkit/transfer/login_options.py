@@ -7,8 +7,10 @@ from the environment, never from arguments.
 from __future__ import annotations
 
 import argparse
+import sys
 from collections.abc import Mapping
 
+from redoubt.runtime.system.password_files import whitespace_warning
 from redoubt.toolkit.options import ConnectionOptions
 from redoubt.toolkit.transfer.secret_files import check_library_file, read_secret
 
@@ -50,6 +52,8 @@ def login_of(
     password = environment.get(variable, "")
     if word("password_file"):
         password = read_password(word("password_file"))
+        if warning := whitespace_warning(word("password_file"), password):
+            sys.stderr.write(f"Warning: {warning}\n")
     for name, kind in (("cacert", "CA file"), ("cert", "certificate file"), ("cert_key", "private key file")):
         if word(name):
             check_library_file(word(name), kind, allows_bom=True)
