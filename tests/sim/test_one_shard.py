@@ -115,6 +115,21 @@ def test_a_former_master_sends_its_plain_clients_away_and_keeps_its_operator(see
     assert lost(shards, writers) == []
 
 
+def test_with_a_hidden_cluster_a_probe_keeps_no_client_on_the_former_master() -> None:
+    shards, _ = begin(0, 1, 0)
+    before = shards.master_of(0)
+    earlier, later, operator = (shards.world.connect(before) for _ in range(3))
+    shards.world.send(earlier, b"CLUSTER SLOTS\r\n")
+    shards.world.run(10)
+    for address in shards.members[0]:
+        shards.must(address, "CONFIG", "SET", "cluster-hidden", "yes")
+    shards.world.send(later, b"CLUSTER SLOTS\r\n")
+    shards.world.send(operator, b"REDOUBT HANDOVER\r\n")
+    shards.world.run(100)
+    assert shards.master_of(0) != before
+    assert (earlier.is_closed, later.is_closed, operator.is_closed) == (True, True, False)
+
+
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_write_that_reaches_the_successor_before_it_serves_waits_for_that(seed: int) -> None:
     shards, writers = begin(seed, 1, 0)

@@ -131,7 +131,7 @@ def migration_samples(state: ServerState) -> list[Sample]:
 def migration_section(state: ServerState) -> info.Fields:
     """Return the slot migration fields of the INFO cluster section."""
     cluster = state.cluster
-    if not isinstance(cluster, Cluster):
+    if not isinstance(cluster, Cluster) or state.config.hides_cluster:
         return []
     migrations = cluster.migrations
     return [

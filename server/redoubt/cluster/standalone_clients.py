@@ -18,7 +18,8 @@ candidate postpones writes until its promotion.
 A master serves only while it owns all slots. With `REDOUBT VOTERS`, writes wait while the write fence is
 engaged. Once the majority counts as lost, the writing client is disconnected and may find the successor.
 
-A client that has used a CLUSTER or REDOUBT command can find the master by itself and stays connected.
+A client that has used a CLUSTER or REDOUBT command can find the master by itself and stays connected,
+unless `cluster-hidden` applies to that client.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import holds, pauses
+from redoubt.clients.cluster_visibility import can_find_master
 from redoubt.cluster.failover.availability import Availability
 from redoubt.cluster.failover.manual_failover import ManualFailover
 from redoubt.cluster.failover.write_fence import WriteFence
@@ -117,7 +119,7 @@ class StandaloneClients:
                 return self._close_soon(ctx)
             holds.postpone(ctx, argv, wait_reasons.FAILOVER)
             return NO_REPLY
-        if ctx.cluster_mode.is_cluster_aware:
+        if can_find_master(ctx):
             return None
         if self.is_candidate:
             holds.postpone(ctx, argv, wait_reasons.FAILOVER)
@@ -135,5 +137,5 @@ class StandaloneClients:
         self.was_master = False
         self.succeeded_ms = self.state.now_ms
         for ctx in list(self.state.sessions.values()):
-            if not (ctx.is_replica or ctx.cluster_mode.is_cluster_aware or ctx is self.state.current):
+            if not (ctx.is_replica or can_find_master(ctx) or ctx is self.state.current):
                 holds.close_after_replies(ctx, "this server has become a replica")

@@ -357,6 +357,7 @@ class Config:
     # Cluster
     cluster_enabled: bool = False
     cluster_protocol: bool = True
+    cluster_hidden: bool = False
     cluster_port: int = 0
     cluster_config_file: str = "nodes.conf"
     cluster_node_timeout: int = 15000
@@ -452,6 +453,11 @@ class Config:
         `cluster_enabled` alone only means that the node has a cluster bus, a node ID and an assigned role.
         """
         return self.cluster_enabled and self.cluster_protocol
+
+    @property
+    def hides_cluster(self) -> bool:
+        """Whether applications get the replies of a standalone Redis to cluster commands too."""
+        return self.cluster_hidden and not self.cluster_protocol
 
     def has_site_tls(self) -> bool:
         """Return whether connections to other sites use TLS."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients.cluster_visibility import is_cluster_hidden
 from redoubt.clients.deferred_replies import ExecReplies
 from redoubt.clients.user_limits import account_if_known
 from redoubt.command_table.declare import (
@@ -105,7 +106,7 @@ def replication_of(state: ServerState) -> Replication:
 def replicaof(ctx: Session, argv: list[bytes]) -> Reply:
     state = ctx.state
     if state.cluster is not None:
-        raise CommandError(b"ERR REPLICAOF not allowed in cluster mode.")
+        raise _role_change_refusal(ctx, b"REPLICAOF")
     replication = replication_of(state)
     running = state.blocking.exec_replies
     if argv[1].upper() == b"NO" and argv[2].upper() == b"ONE":
@@ -244,7 +245,7 @@ def failover(ctx: Session, argv: list[bytes]) -> Reply:
     state = ctx.state
     replication = replication_of(state)
     if state.cluster is not None:
-        raise CommandError(b"ERR FAILOVER not allowed in cluster mode.")
+        raise _role_change_refusal(ctx, b"FAILOVER")
     if len(argv) == 2 and argv[1].upper() == b"ABORT":
         if not replication.failover.is_active():
             raise CommandError(b"ERR No failover in progress.")
@@ -499,3 +500,11 @@ def _require_syncable(ctx: Session) -> Replication:
     if ctx.out:
         raise CommandError(PENDING_OUTPUT)
     return replication
+
+
+def _role_change_refusal(ctx: Session, name: bytes) -> CommandError:
+    if is_cluster_hidden(ctx):
+        return CommandError(
+            b"ERR %b not allowed with automatic failover. Request a switchover instead." % name
+        )
+    return CommandError(b"ERR %b not allowed in cluster mode." % name)

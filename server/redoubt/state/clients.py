@@ -141,6 +141,7 @@ class ClusterMode:
         self.is_readonly = False  # READONLY: a cluster replica serves reads
         self.is_asking = False  # ASKING: the latest command may use an importing slot
         self.is_cluster_aware = False  # has used CLUSTER or REDOUBT commands, so it can find a new master
+        self.knows_redoubt = False  # has used a REDOUBT command (see redoubt.clients.cluster_visibility)
         self.knows_databases = False  # has shown that it expects several databases in cluster mode
         self.has_failed_select = False  # the latest SELECT in cluster mode failed
 

@@ -105,3 +105,20 @@ def test_all_databases_are_there_after_a_restart(log: str) -> None:
         again.ask("SELECT", database)
         found.append(again.ask("GET", "key"))
     assert found == [b"0", b"9", b"15"]
+
+
+@pytest.mark.parametrize("subcommand", ["RESERVE", "STATUS", "NOWAIT"])
+def test_a_redoubt_command_reveals_a_hidden_cluster_until_reset(subcommand: str) -> None:
+    client, disabled = serving(), ErrorReply(b"ERR This instance has cluster support disabled")
+    assert client.ask("CONFIG", "SET", "cluster-hidden", "yes") == OK
+    assert client.ask("CLUSTER", "KEYSLOT", "a") == disabled
+    client.ask("REDOUBT", subcommand)
+    assert client.ask("CLUSTER", "KEYSLOT", "a") == 15495
+    assert client.ask("CONFIG", "GET", "cluster-enabled") == [b"cluster-enabled", b"yes"]
+    client.ask("RESET")
+    assert client.ask("CLUSTER", "KEYSLOT", "a") == disabled
+
+
+def test_a_server_that_redirects_never_hides_its_cluster() -> None:
+    client = Harness("--cluster-enabled", "yes", "--cluster-hidden", "yes").connect()
+    assert client.ask("CLUSTER", "KEYSLOT", "a") == 15495

@@ -62,7 +62,14 @@ def test_a_directive_is_used_or_says_that_it_has_no_effect() -> None:
         for word in re.findall(r"\w+", path.read_text())
     }
     # One value; read in config.
-    only = {"daemonize", "appendonly", "requirepass-file", "masterauth-file", "cluster-protocol"}
+    only = {
+        "daemonize",
+        "appendonly",
+        "requirepass-file",
+        "masterauth-file",
+        "cluster-protocol",
+        "cluster-hidden",
+    }
     only |= {"reported-redis-version", "search-on-timeout", "maxmemory-overcommit-percent"}
     idle = {row.name for row in DIRECTIVES.values() if row.attribute not in words} - only
     said = {row.name for row in DIRECTIVES.values() if not row.has_effect} - {"hz"}

@@ -82,6 +82,8 @@ class Discovery:
             node = self._node = node_at(login, self._addresses[0], Reason.INVALID_OPTIONS, TIMEOUT_S)
             self.is_cluster = info_fields(node, "cluster").get("cluster_enabled") == "1"
             # A Replicated cluster looks like a standalone server to clients, but its members know each other.
+            if not self.is_cluster:
+                node.execute("REDOUBT", "NOWAIT")  # Lifts cluster-hidden. Redis replies with an error.
             self._has_bus = self.is_cluster or isinstance(node.execute("CLUSTER", "NODES"), bytes)
             if not self._has_bus and len(self._addresses) > 1:
                 self._check_only_master(node)

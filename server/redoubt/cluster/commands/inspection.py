@@ -10,12 +10,23 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients.cluster_visibility import is_cluster_hidden
 from redoubt.clients.held_replies import note_keyless_read
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.commands import replies
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.slots import SLOTS, key_slot
-from redoubt.command_table.declare import ADMIN, CLUSTER, FAST, LOADING, STALE, command, container
+from redoubt.command_table.declare import (
+    ADMIN,
+    CLUSTER,
+    CONTAINERS,
+    FAST,
+    LOADING,
+    STALE,
+    command,
+    container,
+    run_help,
+)
 from redoubt.command_table.gates import GATE_ASKING, GATE_REDIRECT
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import integer
@@ -35,7 +46,7 @@ container("CLUSTER", group=CLUSTER, since="3.0.0", summary="Inspect and manage t
 def cluster_of(ctx: Session) -> Cluster:
     """Return the `Cluster` and mark the client as cluster-aware. Raise CommandError if disabled."""
     cluster = ctx.state.cluster
-    if not isinstance(cluster, Cluster):
+    if not isinstance(cluster, Cluster) or is_cluster_hidden(ctx):
         raise CommandError(DISABLED)
     ctx.cluster_mode.is_cluster_aware = True
     return cluster
@@ -46,7 +57,7 @@ def require_cluster(ctx: Session) -> None:
 
     Standalone client libraries also send the commands that call this function.
     """
-    if ctx.state.cluster is None:
+    if ctx.state.cluster is None or is_cluster_hidden(ctx):
         raise CommandError(DISABLED)
 
 
@@ -79,6 +90,16 @@ def node_named(cluster: Cluster, word: bytes) -> ClusterNode:
     if node is None:
         raise CommandError(b"ERR Unknown node %s" % word)
     return node
+
+
+def cluster_help(ctx: Session, argv: list[bytes]) -> Reply:
+    """Run the generated CLUSTER HELP, unless the cluster is hidden."""
+    if is_cluster_hidden(ctx):
+        raise CommandError(DISABLED)
+    return run_help(ctx, argv)
+
+
+CONTAINERS[b"cluster"].subcommands[b"help"].run = cluster_help
 
 
 @command(

@@ -62,7 +62,7 @@ container("REDOUBT", group=CLUSTER, since="7.2.0", summary="Manage node roles in
     summary="Return this node's phase, role and replication state.",
 )
 def status(ctx: Session, argv: list[bytes]) -> Reply:
-    pairs = status_pairs(cluster_of(ctx), ctx.state.now_ms)
+    pairs = status_pairs(_managed_cluster(ctx), ctx.state.now_ms)
     return MapReply([(name.encode(), _value(value)) for name, value in pairs])
 
 
@@ -145,6 +145,7 @@ def _value(value: str | int) -> Reply:
 )
 def nowait(ctx: Session, argv: list[bytes]) -> Reply:
     ctx.introduction.waits_at_login = False
+    ctx.cluster_mode.knows_redoubt = True
     return OK
 
 
@@ -159,6 +160,7 @@ def nowait(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def reserve(ctx: Session, argv: list[bytes]) -> Reply:
     ctx.introduction.claims_reserve = True
+    ctx.cluster_mode.knows_redoubt = True
     user_limits.follow_login(ctx)
     return OK
 
@@ -173,7 +175,7 @@ def reserve(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Assign a role to this node, unless the node knows a newer config epoch.",
 )
 def role(ctx: Session, argv: list[bytes]) -> Reply:
-    cluster = cluster_of(ctx)
+    cluster = _managed_cluster(ctx)
     kind = argv[2].upper()
     epoch_seen = integer(argv[3])
     lease_transitions = integer(argv[4])
@@ -206,7 +208,7 @@ def role(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Let this node lead a synchronous shard although it may lack acknowledged writes.",
 )
 def accept_data_loss(ctx: Session, argv: list[bytes]) -> Reply:
-    cluster = cluster_of(ctx)
+    cluster = _managed_cluster(ctx)
     cluster.synchronous.accept_data_loss()
     cluster.settle(ctx.state.now_ms)
     return OK
@@ -222,7 +224,7 @@ def accept_data_loss(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Reject commands from previous operator leaders.",
 )
 def lease(ctx: Session, argv: list[bytes]) -> Reply:
-    cluster = cluster_of(ctx)
+    cluster = _managed_cluster(ctx)
     answer = cluster.role.raise_lease(integer(argv[2]))
     cluster.settle(ctx.state.now_ms)
     return answer
@@ -238,7 +240,7 @@ def lease(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Set the nodes that elect the master of a single shard.",
 )
 def voters(ctx: Session, argv: list[bytes]) -> Reply:
-    cluster = cluster_of(ctx)
+    cluster = _managed_cluster(ctx)
     if cluster.is_cluster_mode:
         raise CommandError(MASTERS_VOTE)
     version, lease_transitions = integer(argv[2]), integer(argv[3])
@@ -265,7 +267,7 @@ def voters(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def conditional_failover(ctx: Session, argv: list[bytes]) -> Reply:
     """Refuse a late request, which would depose an election's winner and discard the winner's writes."""
-    master = cluster_of(ctx).topology.myself.master
+    master = _managed_cluster(ctx).topology.myself.master
     if master is not None and master.node_id.encode() != argv[2]:
         raise CommandError(b"STALE the master of this replica is now node %b" % master.node_id.encode())
     return failover(ctx, [b"CLUSTER", b"FAILOVER", b"FORCE"])
@@ -281,7 +283,7 @@ def conditional_failover(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Switch over to the best replica or to the given replica.",
 )
 def handover(ctx: Session, argv: list[bytes]) -> Reply:
-    cluster = cluster_of(ctx)
+    cluster = _managed_cluster(ctx)
     if not cluster.topology.myself.owns_slots or not cluster.role.is_assigned:
         raise CommandError(NOT_MASTER.text)
     wanted = argv[2].decode(errors="replace") if len(argv) > 2 else ""
@@ -302,3 +304,9 @@ def handover(ctx: Session, argv: list[bytes]) -> Reply:
         return outcome(switchover)
     cluster.role.switchovers.append(SwitchoverWaiter(ctx, switchover))
     return NO_REPLY
+
+
+def _managed_cluster(ctx: Session) -> Cluster:
+    """Return the `Cluster`, and reveal it to this connection. All clients share the session of scripts."""
+    ctx.cluster_mode.knows_redoubt = not ctx.is_script_session
+    return cluster_of(ctx)

@@ -91,6 +91,7 @@ class SentinelPort(SessionOwner):
         """Take over a session that connected to the Sentinel port."""
         ctx.owner = self
         ctx.cluster_mode.is_cluster_aware = True
+        ctx.cluster_mode.knows_redoubt = True
 
     def received(self, link: Link, data: bytes, now_ms: int) -> None:
         assert isinstance(link, Session)

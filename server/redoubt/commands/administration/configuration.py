@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients.cluster_visibility import is_cluster_hidden
 from redoubt.clients.deferred_replies import DeferredReply
 from redoubt.clients.user_limits import current_accounts
 from redoubt.command_table.declare import (
@@ -54,7 +55,16 @@ def config_get(ctx: Session, argv: list[bytes]) -> Reply:
         ctx.cluster_mode.knows_databases = True  # valkey-cli asks before it migrates a slot
     patterns = [Glob(word, ignores_case=True) for word in argv[2:]]
     names = [name for name in DIRECTIVES if any(pattern.matches(name.encode()) for pattern in patterns)]
-    return MapReply([(name.encode(), _encoded(ctx.state.config.show(name))) for name in names])
+    return MapReply([(name.encode(), _shown(ctx, name)) for name in names])
+
+
+def _shown(ctx: Session, name: str) -> bytes:
+    if name == "cluster-enabled" and is_cluster_hidden(ctx):
+        return b"no"
+    if name in ("replicaof", "slaveof") and ctx.state.replication.is_replica and is_cluster_hidden(ctx):
+        host, port = ctx.state.replication.master_address()
+        return _encoded(f"{host} {port}")
+    return _encoded(ctx.state.config.show(name))
 
 
 @command(

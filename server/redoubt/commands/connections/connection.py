@@ -123,6 +123,7 @@ def reset(ctx: Session, argv: list[bytes]) -> Reply:
     ctx.cluster_mode.is_asking = False
     ctx.set_own_gate(GATE_ASKING, False)
     ctx.cluster_mode.is_cluster_aware = False
+    ctx.cluster_mode.knows_redoubt = False
     ctx.introduction.waits_at_login = True
     select_database(ctx, 0)
     authentication.reset_login(ctx)

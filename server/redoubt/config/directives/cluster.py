@@ -46,6 +46,12 @@ ROWS: Final[list[Directive]] = [
         is_mutable=False,
     ),
     Directive(
+        "cluster-hidden",
+        YesNo(),
+        "With `cluster-protocol no`, refuse cluster commands as a standalone Redis does, except on "
+        "connections that have sent `REDOUBT RESERVE` or `REDOUBT STATUS`.",
+    ),
+    Directive(
         "cluster-port", Integer(0, 65535), "Cluster bus port. 0 uses `port` + 10000.", is_mutable=False
     ),
     Directive(
