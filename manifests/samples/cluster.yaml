@@ -9,6 +9,8 @@ metadata:
 spec:
   shards: 3
   replicasPerShard: 1
+  update:
+    surge: true  # A rolling update adds a member before it removes one.
   resources:
     requests:
       cpu: 100m

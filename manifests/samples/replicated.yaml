@@ -8,8 +8,11 @@ metadata:
   name: replicated
 spec:
   topology: Replicated
+  standalone: true  # Clients that probe with CLUSTER SLOTS see a standalone Redis too.
   replicasPerShard: 2  # With three members, failover works without the operator.
   maxReplicaLag: 16Mi  # The Service replicated-replicas omits replicas that lag by more.
+  update:
+    surge: true  # A rolling update adds a member before it removes one.
   resources:
     requests:
       cpu: 100m

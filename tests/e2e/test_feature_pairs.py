@@ -101,7 +101,7 @@ def spec_of(case: Case, store: ArchiveStore | None) -> dict[str, Any]:
         Feature.HIBERNATION: {"storage": {"size": "1Gi"}},
         Feature.AUTOSCALING: {"autoscaling": bounds},
         Feature.EXTERNAL: {"expose": {"type": "NodePort"}},
-        Feature.REPLICATED: {"topology": "Replicated"},
+        Feature.REPLICATED: {"topology": "Replicated", "standalone": True},
         Feature.NO_REPLICAS: {"replicasPerShard": 0},
     }
     spec = {"shards": 1, "resources": {"requests": {"memory": "64Mi"}, "limits": {"memory": "128Mi"}}}

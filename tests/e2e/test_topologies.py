@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 
@@ -29,7 +31,9 @@ DRAIN = ("--ignore-daemonsets", "--delete-emptydir-data", "--timeout=400s")
 def replicated(platform: Platform) -> Iterator[Deployment]:
     """One master and two replicas in sync."""
     volume = {"size": "1Gi", "reclaim": "Delete"}
-    with created(platform, "single", topology="Replicated", replicasPerShard=2, storage=volume) as deployment:
+    with created(
+        platform, "single", topology="Replicated", standalone=True, replicasPerShard=2, storage=volume
+    ) as deployment:
         yield deployment
 
 
@@ -198,16 +202,20 @@ def test_a_roll_and_a_drain_cost_a_plain_client_nothing(
 ) -> None:
     needs(Fault.LOSE_NODE)  # Implies more than one node.
     wanted = {"topology": "Replicated", "replicasPerShard": 1, "resources": RESOURCES}
+    wanted |= {"standalone": True, "update": {"surge": True}}
     create(deployment, **wanted)
     before = {pod["metadata"]["uid"] for pod in deployment.pods()}
     with writer_of(by_service(deployment, 2), "planned") as writer:
         wait_for_writes(deployment, writer)
-        deployment.apply(**wanted, podTemplate={"annotations": {"roll": "1"}})
-        deployment.wait_until(
-            lambda: not before & {pod["metadata"]["uid"] for pod in deployment.pods()},
-            TIMEOUT_S,
-            "all are new",
-        )
+        plugin = [sys.executable, "-m", "redoubt_operator.kubectl.plugin"]
+        words = ["restart", deployment.name, "-n", deployment.namespace, f"--timeout={TIMEOUT_S}"]
+        subprocess.run([*plugin, *words], env=platform.environment, check=True)
+        assert not before & {pod["metadata"]["uid"] for pod in deployment.pods()}
+        with (
+            by_service(deployment, 0) as client,
+            pytest.raises(redis.ResponseError, match="support disabled"),
+        ):
+            client.execute_command("CLUSTER", "SLOTS")
         deployment.wait_ready()
         deployment.wait_synced()
         node = deployment.master_of(0)["spec"]["nodeName"]

@@ -134,6 +134,7 @@ SPECS = (
             "shards": st.sampled_from([1, 2, 3]),
             "replicasPerShard": st.sampled_from([0, 1, 2]),
             "storage": st.sampled_from([None, {"size": "1Gi"}]),
+            "update": st.sampled_from([None, {"surge": True}]),
             "tls": st.sampled_from([None, None, {"mode": "Allowed"}, {"mode": "Required"}]),
             "users": st.sampled_from([None, [user(0)], [user(0), user(1), user(2)]]),
             "topology": st.sampled_from([None, None, None, "Replicated"]),

@@ -44,6 +44,8 @@ class Schedule:
             spec["storage"] = {"size": "1Gi", "reclaim": choice(("Delete", "Delete", "Retain"))}
         if spec["persistence"]["mode"] == "aof" and spec["replicasPerShard"] and self.random.random() < 0.25:
             spec["durability"] = {"mode": "Synchronous"}
+        if seed % 2:  # Not drawn, so that a seed keeps its other features.
+            spec |= {"update": {"surge": True}, "standalone": True}
         self.stage = Audited(seed, count, choice((True, False)), **spec)
         self.steps: Counter[str] = Counter({f"{count} sites": 1, "synchronous": int("durability" in spec)})
 
@@ -62,6 +64,8 @@ class Schedule:
         if stage.spec["shards"] > 1 and stage.standbys():
             faults += [self.scale_in, self.scale_in]
         for _ in range(self.random.choice((1, 1, 1, 2))):
+            if "update" in stage.spec:
+                self._step([self.begin_surge])
             self._step([*lags, *lags, self.save])
             self._step(faults)
             if self.random.random() < 0.3:
@@ -137,6 +141,11 @@ class Schedule:
 
     def update(self) -> None:
         self._site().edit(image=f"redoubt-server:{self.stage.world.now_ms}")
+
+    def begin_surge(self) -> None:
+        """Let the next faults strike at a random step of an update with additional members."""
+        self.update()
+        self.stage.run(self.random.randrange(0, 6_000, 250))
 
     def change_replicas(self) -> None:
         site = self._site()

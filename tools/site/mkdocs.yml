@@ -43,6 +43,7 @@ nav:
           - how-to/storage.md
           - how-to/durability.md
           - how-to/scheduling.md
+          - how-to/zone-local-reads.md
           - how-to/customization.md
           - how-to/job-pods.md
           - how-to/service-mesh.md

@@ -164,6 +164,11 @@ spec:
                 description: '`Cluster` distributes the hash slots across shards and requires cluster-aware
                   clients. `Replicated` runs one master with replicas and works with any Redis client.
                   Changing the topology causes a rolling update. Defaults to `Cluster`.'
+              standalone:
+                type: boolean
+                description: In the Replicated topology, refuses cluster commands as a standalone Redis
+                  does. Cluster clients then cannot connect. Changes apply without a restart. Defaults
+                  to `false`.
               hibernate:
                 type: boolean
                 description: 'Hibernates the cluster: the operator saves the data, stops all Pods and
@@ -999,6 +1004,10 @@ spec:
               update:
                 type: object
                 properties:
+                  surge:
+                    type: boolean
+                    description: Adds a member to a shard before a rolling update removes one, if there
+                      is room. Defaults to `false`.
                   maxConcurrentShards:
                     type: integer
                     format: int32
@@ -1033,7 +1042,7 @@ spec:
                 - rule: '!has(self.maxConcurrentMigrations) || !has(self.movesAtOnce)'
                   message: movesAtOnce is the deprecated name of maxConcurrentMigrations, so set only
                     maxConcurrentMigrations
-                description: Concurrency limits for rolling updates and resharding.
+                description: Settings for rolling updates and resharding.
               maintenanceWindow:
                 type: object
                 properties:
@@ -1811,6 +1820,10 @@ spec:
                     x-kubernetes-validations:
                     - rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                       message: expected a domain such as cluster.local
+                  zoneLocalReads:
+                    type: boolean
+                    description: Makes the Service `<cluster>-replicas` prefer the client's zone. Needs
+                      Kubernetes 1.31. Defaults to `false`.
                 description: IP families, `appProtocol` and the cluster domain.
               monitor:
                 type: object
@@ -3178,6 +3191,32 @@ spec:
                   retryAt:
                     type: string
                     description: Time of the next attempt.
+              surge:
+                type: object
+                description: State of `update.surge`.
+                properties:
+                  revision:
+                    type: string
+                    description: Target revision.
+                  message:
+                    type: string
+                    description: Why a member has no room.
+                  since:
+                    type: string
+                    description: Start of the wait.
+                  skipped:
+                    type: boolean
+                    description: The wait has ended without room.
+                  pendingPods:
+                    type: array
+                    description: UIDs of waiting Pods.
+                    items:
+                      type: string
+                  respreading:
+                    type: array
+                    description: Shards that restore their spread.
+                    items:
+                      type: integer
               keptCopies:
                 type: array
                 description: Volumes and files that may have writes which the cluster lacks.
@@ -3437,6 +3476,11 @@ spec:
                 description: '`Cluster` distributes the hash slots across shards and requires cluster-aware
                   clients. `Replicated` runs one master with replicas and works with any Redis client.
                   Changing the topology causes a rolling update. Defaults to `Cluster`.'
+              standalone:
+                type: boolean
+                description: In the Replicated topology, refuses cluster commands as a standalone Redis
+                  does. Cluster clients then cannot connect. Changes apply without a restart. Defaults
+                  to `false`.
               hibernate:
                 type: boolean
                 description: 'Hibernates the cluster: the operator saves the data, stops all Pods and
@@ -4272,6 +4316,10 @@ spec:
               update:
                 type: object
                 properties:
+                  surge:
+                    type: boolean
+                    description: Adds a member to a shard before a rolling update removes one, if there
+                      is room. Defaults to `false`.
                   maxConcurrentShards:
                     type: integer
                     format: int32
@@ -4306,7 +4354,7 @@ spec:
                 - rule: '!has(self.maxConcurrentMigrations) || !has(self.movesAtOnce)'
                   message: movesAtOnce is the deprecated name of maxConcurrentMigrations, so set only
                     maxConcurrentMigrations
-                description: Concurrency limits for rolling updates and resharding.
+                description: Settings for rolling updates and resharding.
               maintenanceWindow:
                 type: object
                 properties:
@@ -5084,6 +5132,10 @@ spec:
                     x-kubernetes-validations:
                     - rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                       message: expected a domain such as cluster.local
+                  zoneLocalReads:
+                    type: boolean
+                    description: Makes the Service `<cluster>-replicas` prefer the client's zone. Needs
+                      Kubernetes 1.31. Defaults to `false`.
                 description: IP families, `appProtocol` and the cluster domain.
               monitor:
                 type: object
@@ -6451,6 +6503,32 @@ spec:
                   retryAt:
                     type: string
                     description: Time of the next attempt.
+              surge:
+                type: object
+                description: State of `update.surge`.
+                properties:
+                  revision:
+                    type: string
+                    description: Target revision.
+                  message:
+                    type: string
+                    description: Why a member has no room.
+                  since:
+                    type: string
+                    description: Start of the wait.
+                  skipped:
+                    type: boolean
+                    description: The wait has ended without room.
+                  pendingPods:
+                    type: array
+                    description: UIDs of waiting Pods.
+                    items:
+                      type: string
+                  respreading:
+                    type: array
+                    description: Shards that restore their spread.
+                    items:
+                      type: integer
               keptCopies:
                 type: array
                 description: Volumes and files that may have writes which the cluster lacks.

@@ -15,6 +15,7 @@ from typing import Final
 
 from redoubt.backup.times import parse_time
 from redoubt_operator.kubectl.operations import RESULT_TIMEOUT_S
+from redoubt_operator.kubectl.restart import RESTART_TIMEOUT_S
 from redoubt_operator.kubectl.rotation import DEFAULT
 from redoubt_operator.kubectl.top import SORT_KEYS
 from redoubt_operator.kubectl.top_users import USER_SORT_KEYS
@@ -27,6 +28,7 @@ VERBS: Final = {
     "console": "Port-forward to the web console",
     "connect": "Run redoubt-cli against a cluster",
     "report": "Collect diagnostics for a bug report",
+    "restart": "Replace all Pods in a rolling update",
     "switchover": "Promote a replica to master of its shard",
     "promote": "Make a standby site the primary site",
     "rebalance": "Rebalance slots by memory usage and load",
@@ -51,6 +53,7 @@ DETAILS: Final = {
         ("demo", "demo GET greeting", "demo -- --bigkeys", "demo -- --user app --askpass"),
     ),
     "report": ("The archive holds manifests, Events and logs, but no Secrets.", ("demo",)),
+    "restart": ("The command waits for the end of the update.", ("demo", "demo --no-wait")),
     "switchover": ("The command waits for the result.", ("demo 0", "demo 0/demo-0-1")),
     "promote": (
         (
@@ -91,7 +94,9 @@ DETAILS: Final = {
     ),
 }
 DEFAULT_NAMESPACE: Final = "redoubt-system"
-MUTATING_VERBS: Final = frozenset({"switchover", "promote", "rebalance", "backup", "restore", "rotate"})
+MUTATING_VERBS: Final = frozenset(
+    {"restart", "switchover", "promote", "rebalance", "backup", "restore", "rotate"}
+)
 DEPRECATED_SORT_KEYS: Final = {"full": "memory-percent", "behind": "lag"}
 HELP_COLUMNS: Final = 78
 GLOBAL_FLAGS: Final = ("-n", "--namespace", "--context", "--kubeconfig")
@@ -203,6 +208,8 @@ def _add_own(verb: str, added: argparse.ArgumentParser) -> None:
             _add_cutover(added)
         case "promote":
             _add_promote(added)
+        case "restart":
+            _add_waiting(added, "the restart is unfinished", RESTART_TIMEOUT_S)
         case "events":
             add("-w", "--watch", action="store_true", help="keep printing new Events")
         case "report":
@@ -249,9 +256,13 @@ def _add_promote(added: argparse.ArgumentParser) -> None:
     added.add_argument("--force", action="store_true", help=about)
     about = "with --force: promote this site although another standby has more writes"
     added.add_argument("--accept-stale", action="store_true", help=about)
+    _add_waiting(added, "the site is not the primary", RESULT_TIMEOUT_S)
+
+
+def _add_waiting(added: argparse.ArgumentParser, failure: str, default_s: float) -> None:
     waiting = added.add_mutually_exclusive_group()
-    about = f"fail if the site is not the primary after this time (default: {RESULT_TIMEOUT_S:g})"
-    waiting.add_argument("--timeout", type=_seconds, default=RESULT_TIMEOUT_S, metavar="SECONDS", help=about)
+    about = f"fail if {failure} after this time (default: {default_s:g})"
+    waiting.add_argument("--timeout", type=_seconds, default=default_s, metavar="SECONDS", help=about)
     waiting.add_argument("--no-wait", action="store_true", help="exit as soon as the request is submitted")
 
 

@@ -36,6 +36,7 @@ from redoubt_operator.kubectl.kubeconfig import KubeconfigError, connect
 from redoubt_operator.kubectl.operations import Outcome, Refused
 from redoubt_operator.kubectl.passthrough import connect_command, cutover_command, kubectl, show_console
 from redoubt_operator.kubectl.promotion import Promotion, promote
+from redoubt_operator.kubectl.restart import restart
 from redoubt_operator.kubectl.restore import RestoreOptions, begin_restore, follow_restore
 from redoubt_operator.kubectl.staleness import operator_warning
 from redoubt_operator.kubectl.terminal import open_console, print_lines, width_of
@@ -193,6 +194,9 @@ async def _operate(kube: Kube, namespace: str, options: argparse.Namespace, cons
         timeout_s = None if options.no_wait else options.timeout
         wanted = Promotion(namespace, options.name, options.force, timeout_s, options.accept_stale)
         outcome = await promote(kube, wanted, _print_progress)
+    elif options.verb == "restart":
+        timeout_s = None if options.no_wait else options.timeout
+        outcome = await restart(kube, namespace, options.name, timeout_s, _print_progress)
     elif options.verb == "restore":
         outcome = await _restore(kube, namespace, options)
     else:

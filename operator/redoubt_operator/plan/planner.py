@@ -26,8 +26,10 @@ from redoubt_operator.plan.backup.bootstrap import (
     with_bootstrap_access,
 )
 from redoubt_operator.plan.backup.volume_adoption import annotate_volumes
+from redoubt_operator.plan.config.availability_zone import reconcile_availability_zones
 from redoubt_operator.plan.config.config_map import reconcile_config_map
 from redoubt_operator.plan.config.live_config import Difference, reconcile_live_config
+from redoubt_operator.plan.config.standalone import reconcile_standalone
 from redoubt_operator.plan.config.user_limits import reconcile_user_limits
 from redoubt_operator.plan.copies.guard import guard
 from redoubt_operator.plan.copies.ledger import record_discarded_writes
@@ -75,6 +77,8 @@ from redoubt_operator.plan.rollout.maintenance import with_maintenance_window
 from redoubt_operator.plan.rollout.master_spread import spread_masters
 from redoubt_operator.plan.rollout.node_drain import move_masters_off_cordoned_nodes
 from redoubt_operator.plan.rollout.rolling_update import replace_outdated_pods
+from redoubt_operator.plan.rollout.surge import with_surge
+from redoubt_operator.plan.rollout.surge_capacity import handle_surge_capacity, with_surge_capacity
 from redoubt_operator.plan.rollout.topology_change import next_topology_step
 from redoubt_operator.plan.rollout.unformed_shards import update_unformed_shard
 from redoubt_operator.plan.scaling.autoscaling import autoscale, with_autoscaled_size
@@ -121,7 +125,9 @@ def plan(
     draft = Draft(restore=bootstrap_status(spec, seen), ends_voting=step.ends_voting)
     view = with_maintenance_window(effective, view, draft, now_s)
     working = last_working_spec(user_spec, effective, view, origin.text)
+    view = with_surge_capacity(effective, view, now_s)
     view = with_fallback(user_spec, effective, view, working, now_s)
+    view = with_surge(effective, view, now_s)
     draft.guard = partial(guard, effective, view, now_s)
     differences: tuple[Difference, ...] = ()
     is_paused = seen.meta.annotations.get(ANNOTATION_PAUSED) == "true"
@@ -153,6 +159,8 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     configure_sites(spec, view, draft)
     reconcile_durability(spec, view, draft)
     reconcile_user_limits(spec, view, draft)
+    reconcile_standalone(spec, view, draft)
+    reconcile_availability_zones(spec, view, draft)
     overridden = handle_override_request(view, draft, now_s)
     if should_hibernate(spec, view, draft, now_s):
         reconcile_services(spec, view, draft)
@@ -167,6 +175,7 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     handle_site_requests(spec, view, draft, now_s)
     report_site_problems(spec, view, draft, now_s)
     pause_update(view, draft)
+    handle_surge_capacity(view, draft)
     meet_members(view, draft)
     forget_removed_members(view, draft)
 

@@ -21,7 +21,7 @@ from redoubt_operator.resource.maxmemory import (
 from redoubt_operator.resource.restart_values import RESTART_VALUES
 from redoubt_operator.resource.spec import ClusterSpec, PersistenceMode
 from redoubt_operator.resource.tls import PARTIAL_CHAIN, TlsMode
-from redoubt_operator.resource.topology import PROTOCOL, sentinel_directives
+from redoubt_operator.resource.topology import HIDDEN, PROTOCOL, sentinel_directives
 
 MEMORY_LIMIT: Final = "memory-limit"
 LUA_LIMIT: Final = "lua-memory-limit"
@@ -59,6 +59,7 @@ _DEFAULTS: Final[tuple[tuple[str, str], ...]] = (
 
 ENDPOINT_TYPE: Final = "cluster-preferred-endpoint-type"
 HOST_NAME: Final = "cluster-announce-hostname"
+ZONE: Final = "availability-zone"
 
 EXTERNAL_PORT: Final = "external-port"
 EXTERNAL_ADDRESSES: Final = "external-addresses"
@@ -105,7 +106,7 @@ def watched_directives(spec: ClusterSpec) -> tuple[str, ...]:
     named = {HOST_NAME: ""} if advertises_hostnames(spec) else {}
     named |= {EXTERNAL_PORT: "", EXTERNAL_ADDRESSES: ""}
     named |= dict.fromkeys((MEMORY_LIMIT, LUA_LIMIT, BACKLOG_SIZE, OUTPUT_LIMIT), "")
-    named[user_limits.DIRECTIVE] = ""
+    named |= dict.fromkeys((user_limits.DIRECTIVE, HIDDEN, ZONE), "")
     if spec.tls.mode is not TlsMode.OFF:
         named[PARTIAL_CHAIN] = ""
     if spec.durability.is_synchronous:

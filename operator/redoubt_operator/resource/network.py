@@ -50,6 +50,12 @@ class Network:
             max_length=128,
         ),
     )
+    zone_local_reads: bool = field(
+        default=False,
+        metadata=about(
+            "Makes the Service `<cluster>-replicas` prefer the client's zone. Needs Kubernetes 1.31."
+        ),
+    )
 
     @property
     def may_use_secondary_ip(self) -> bool:

@@ -54,7 +54,8 @@ RESERVED: Final[tuple[str, ...]] = (
 
 WITHHELD: Final = frozenset(
     {
-        # Set by `spec.expose` and `spec.topology`.
+        # Set by `spec.expose`, `spec.standalone` and `spec.topology`.
+        "cluster-hidden",
         "cluster-protocol",
         "external-addresses",
         "external-port",

@@ -251,8 +251,12 @@ class PodTemplate(PodExtensions):
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """Concurrency limits for rolling updates and resharding."""
+    """Settings for rolling updates and resharding."""
 
+    surge: bool = field(
+        default=False,
+        metadata=about("Adds a member to a shard before a rolling update removes one, if there is room."),
+    )
     shards_at_once: int = field(
         default=4,
         metadata=about(
@@ -297,6 +301,13 @@ class ClusterSpec:
             "`Cluster` distributes the hash slots across shards and requires cluster-aware clients. "
             "`Replicated` runs one master with replicas and works with any Redis client. Changing the "
             "topology causes a rolling update."
+        ),
+    )
+    standalone: bool = field(
+        default=False,
+        metadata=about(
+            "In the Replicated topology, refuses cluster commands as a standalone Redis does. Cluster "
+            "clients then cannot connect. Changes apply without a restart."
         ),
     )
     hibernate: bool = field(
@@ -423,7 +434,7 @@ class ClusterSpec:
         default_factory=Placement, metadata=about("Anti-affinity and zone spreading of the Pods.")
     )
     update: Update = field(
-        default_factory=Update, metadata=about("Concurrency limits for rolling updates and resharding.")
+        default_factory=Update, metadata=about("Settings for rolling updates and resharding.")
     )
     maintenance_window: MaintenanceWindow | None = field(
         default=None,

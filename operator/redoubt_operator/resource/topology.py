@@ -13,6 +13,7 @@ from redoubt_operator.model import names
 from redoubt_operator.model.observation import Unknown
 
 PROTOCOL: Final = "cluster-protocol"
+HIDDEN: Final = "cluster-hidden"
 ONE_SHARD: Final = "the Replicated topology has one shard, so remove shards or set topology to Cluster"
 
 

@@ -14,6 +14,7 @@ from redoubt_operator.plan.config.live_config import (
     unknown_directives,
     unsettled_directives,
 )
+from redoubt_operator.plan.config.standalone import standalone_directives
 from redoubt_operator.plan.config.user_limits import user_limit_directives
 from redoubt_operator.plan.core.conditions import age_s
 from redoubt_operator.plan.core.draft import WAITING_S, Draft
@@ -47,7 +48,9 @@ def reconcile_config_map(spec: ClusterSpec, view: ClusterView, draft: Draft, now
     durability = durability_directives(spec, view)
     limits = user_limit_directives(spec, view, draft)
     further = {**external_directives(spec, view, lines), **durability, **limits}
-    own = durability.keys() | limits.keys()
+    standalone = standalone_directives(spec, view)
+    further |= standalone
+    own = durability.keys() | limits.keys() | standalone.keys()
     wanted = objects.config_map(spec, meta, left_out - own, unsettled - own, live, further)
     if objects.TLS_CONFIG_FILE in (live.get("data") or {}).keys() - wanted["data"].keys():
         draft.do(

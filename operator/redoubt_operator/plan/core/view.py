@@ -352,6 +352,18 @@ class Fallback:
 
 
 @dataclass(frozen=True, slots=True)
+class Surge:
+    """The additional members of a rolling update with `spec.update.surge`."""
+
+    shards: frozenset[int] = frozenset()  # The shards that should have an additional member now.
+    respreading: frozenset[int] = frozenset()  # The shards that also replace their last outdated member.
+    pending_uids: frozenset[str] = frozenset()  # The additional Pods for which no node has room.
+    shortage: str = ""  # Why an additional member cannot start.
+    shortage_since: str = ""  # Set while no other shard is about to make room.
+    is_skipped: bool = False  # The rest of this update adds no members.
+
+
+@dataclass(frozen=True, slots=True)
 class ClusterView:
     """The whole cluster as the planner sees it."""
 
@@ -374,6 +386,7 @@ class ClusterView:
     pods_deferred: frozenset[str] = frozenset()  # Names of Pods whose replacement waits for the window.
     fallback: Fallback | None = None
     update_pause: Mapping[str, Any] | None = None  # status.pausedUpdate
+    surge: Surge = Surge()
 
     @property
     def servers(self) -> tuple[Server, ...]:

@@ -6,6 +6,7 @@ replicas that stay.
 
 A shard without replicas gets a temporary replica when its only Pod is outdated or on a cordoned node, so that
 a switchover can precede the deletion. A synchronous shard gets one if its writes need every replica.
+With `spec.update.surge`, other shards get one during their update (rollout/surge.py).
 A member with the last working template stands in for each Pod that halts a rolling update.
 """
 
@@ -17,7 +18,7 @@ from redoubt_operator.model.actions import CreateClaim, CreatePod, DeleteClaim
 from redoubt_operator.plan.auth.passwords import is_record_ours
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard, matches_storage
-from redoubt_operator.plan.failover.candidates import is_on_cordoned_node
+from redoubt_operator.plan.failover.candidates import is_on_cordoned_node, zone_of
 from redoubt_operator.plan.manifests import objects, pods
 from redoubt_operator.plan.manifests.pods import GRACE_PERIOD_S
 from redoubt_operator.plan.owned.disruption_budgets import allows_eviction
@@ -39,12 +40,13 @@ def members_wanted(spec: ClusterSpec, view: ClusterView, shard: Shard) -> int:
 
 
 def _regular_members(spec: ClusterSpec, view: ClusterView, shard: Shard) -> int:
-    temporary = int(_needs_temporary_replica(spec, view, shard))
+    temporary = int(needs_temporary_replica(spec, view, shard) or shard.index in view.surge.shards)
     stand_ins = 0 if shard.master is None else len(view.failing_members(shard))
     return spec.members_per_shard + max(temporary, stand_ins)
 
 
-def _needs_temporary_replica(spec: ClusterSpec, view: ClusterView, shard: Shard) -> bool:
+def needs_temporary_replica(spec: ClusterSpec, view: ClusterView, shard: Shard) -> bool:
+    """Return whether a shard cannot replace a member without an additional replica."""
     if shard.master is None:
         return False
     if shard.is_synchronous and spec.replicas_per_shard == spec.durability.replicas:
@@ -176,7 +178,7 @@ def remove_surplus_member(spec: ClusterSpec, view: ClusterView, shard: Shard, dr
         if len(shard.staying) == wanted and len(shard.healthy_replicas) == wanted - 1:
             _delete_volumes(shard, draft)
         return
-    victim = _surplus(view, shard, wanted)
+    victim = _surplus(spec, view, shard, wanted)
     if victim is None:
         draft.block(
             Blocker(
@@ -200,15 +202,30 @@ def remove_surplus_member(spec: ClusterSpec, view: ClusterView, shard: Shard, dr
     draft.do(pod_deletion(victim, because, uses_eviction=is_counted), WAITING_S)
 
 
-def _surplus(view: ClusterView, shard: Shard, wanted: int) -> Server | None:
-    """Choose the replica to remove. Prefer a Pod that must be replaced anyway, then the highest serial."""
+def _surplus(spec: ClusterSpec, view: ClusterView, shard: Shard, wanted: int) -> Server | None:
+    """Choose the replica to remove. Prefer a Pod that must be replaced anyway, then the highest serial.
+
+    After a surge, the members that stay must cover as many zones and nodes as possible.
+    """
+
+    def rank(server: Server) -> tuple[bool, int, int, int]:
+        rest = [one for one in shard.staying if one is not server]
+        zones, nodes = spread_of(view, rest) if spec.update.surge else (0, 0)
+        return not must_be_replaced(view, server), -zones, -nodes, -server.serial
+
     others = [one for one in shard.staying if one is not shard.master]
-    others.sort(key=lambda one: (not must_be_replaced(view, one), -one.serial))
+    others.sort(key=rank)
     for victim in others:
         staying = [one for one in shard.healthy_replicas if one is not victim]
         if len(staying) >= max(min(wanted - 1, 1), shard.replicas_required):
             return victim
     return None
+
+
+def spread_of(view: ClusterView, servers: Iterable[Server]) -> tuple[int, int]:
+    """Count the zones and the nodes in which these members run."""
+    placed = [one for one in servers if one.pod.node]
+    return len({zone_of(view, one) for one in placed}), len({one.pod.node for one in placed})
 
 
 def _delete_volumes(shard: Shard, draft: Draft) -> None:

@@ -168,6 +168,14 @@ def external_address(spec: ClusterSpec, view: ClusterView) -> str:
     return "" if address is None else _format_address(address)
 
 
+def lacks_external_address(spec: ClusterSpec, view: ClusterView, shard: Shard) -> bool:
+    """Return whether external clients could reach a shard's master, but not each possible successor."""
+    if spec.expose is None or spec.topology is Topology.REPLICATED:
+        return False
+    lacking = [one for one in shard.staying if _address_of(spec.expose, one, view) is None]
+    return bool(lacking) and shard.master not in lacking
+
+
 def _format_address(address: Address) -> str:
     host, port = address
     return f"{f'[{host}]' if ':' in host else host}:{port}"

@@ -8,16 +8,19 @@ that the live Service already has, and new settings follow in the next reconcile
 from typing import Any, Final
 
 from redoubt_operator.model.custom_metadata import CustomMetadata, recorded, with_metadata
-from redoubt_operator.model.observation import Manifest
+from redoubt_operator.model.names import LABEL_ROLE
+from redoubt_operator.model.observation import Manifest, Role
 from redoubt_operator.plan.manifests.objects import contains
 from redoubt_operator.resource.spec import ClusterSpec
 
 CLIENT_PORTS: Final = ("redis", "sentinel")
+SAME_ZONE: Final = "PreferClose"  # The newer name, PreferSameZone, needs Kubernetes 1.34.
 
 
 def with_service_settings(service: Manifest, spec: ClusterSpec, live: Manifest | None) -> Manifest:
     """Return a Service with the user's settings. `live` is the existing Service of that name."""
-    body, settings = service["spec"], _settings(spec)
+    body = service["spec"]
+    settings = _settings(spec, is_for_reads=body["selector"].get(LABEL_ROLE) == Role.REPLICA.value)
     if live is not None and not contains(live.get("spec"), {"selector": body["selector"]}):
         settings = recorded(live["metadata"])
     ports = [
@@ -27,11 +30,15 @@ def with_service_settings(service: Manifest, spec: ClusterSpec, live: Manifest |
     return with_metadata({**service, "spec": {**settings.get("spec", {}), **body, "ports": ports}}, settings)
 
 
-def _settings(spec: ClusterSpec) -> CustomMetadata:
+def _settings(spec: ClusterSpec, *, is_for_reads: bool) -> CustomMetadata:
     network = spec.network
     return {
         **spec.object_metadata.services.custom,
-        "spec": _given(ipFamilyPolicy=network.ip_family_policy, ipFamilies=list(network.ip_families)),
+        "spec": _given(
+            ipFamilyPolicy=network.ip_family_policy,
+            ipFamilies=list(network.ip_families),
+            trafficDistribution=SAME_ZONE if is_for_reads and network.zone_local_reads else None,
+        ),
         "port": _given(appProtocol=network.app_protocol),
     }
 

@@ -134,6 +134,8 @@ def _failure(view: ClusterView, server: Server, now_s: float) -> str:
     """Return a phrase that says how an updated Pod has failed for `HALTED_S`, or ""."""
     if not server.is_staying or not _is_updated(view, server) or now_s - server.pod.created_at_s < HALTED_S:
         return ""
+    if server.pod.uid in view.surge.pending_uids:
+        return ""
     is_mounting = server.state is ServerState.STARTING and server.pod.uid in view.seen.warnings
     waiting = "has not started" if is_mounting or not server.pod.node else ""
     return stuck_reason(server) or crash_reason(view, server, now_s) or waiting

@@ -32,6 +32,7 @@ from redoubt_operator.plan.members.member_count import (
     must_be_replaced,
 )
 from redoubt_operator.plan.members.pod_repair import STUCK_S, crash_reason, stuck_reason
+from redoubt_operator.plan.network.external_access import lacks_external_address
 from redoubt_operator.plan.owned.disruption_budgets import (
     allows_eviction,
     eviction_blocked_for_s,
@@ -53,7 +54,7 @@ BUDGET_TIMEOUT_S: Final = 15.0  # A budget that blocks for longer is not just wa
 
 def replace_outdated_pods(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> None:
     """Take the next step of the rolling update in every eligible shard."""
-    outdated = [shard for shard in view.shards if any(is_outdated(view, one) for one in shard.staying)]
+    outdated = outdated_shards(view)
     if not outdated or not draft.can_create_pods or (view.fallback and view.fallback.is_paused):
         return
     draft.requeue(WAITING_S)
@@ -64,9 +65,24 @@ def replace_outdated_pods(spec: ClusterSpec, view: ClusterView, draft: Draft, no
             draft.block(_roll_halted(server, reason))
         return
     starting = _nodes_with_starts(spec, view, now_s)
-    for shard in _shards_to_update(spec, view, outdated, draft, now_s):
+    if not _is_canary_ready(view, now_s) and any(not is_outdated(view, one) for one in view.servers):
+        draft.requeue(SOON_S)
+    for shard in _shards_to_update(spec, view, outdated, now_s):
         if not draft.is_busy(shard.index) and not view.is_moving(shard.index):
             _update_shard(spec, view, shard, draft, now_s, starting)
+
+
+def outdated_shards(view: ClusterView) -> list[Shard]:
+    """Return the shards that have a member to replace."""
+    return [shard for shard in view.shards if any(is_outdated(view, one) for one in shard.staying)]
+
+
+def shards_in_update(spec: ClusterSpec, view: ClusterView, now_s: float) -> list[Shard]:
+    """Return the shards in which `replace_outdated_pods` may take a step now."""
+    outdated = outdated_shards(view)
+    if not outdated or (view.fallback and view.fallback.is_paused) or _halted_by(view, now_s):
+        return []
+    return [one for one in _shards_to_update(spec, view, outdated, now_s) if not view.is_moving(one.index)]
 
 
 def _nodes_with_starts(spec: ClusterSpec, view: ClusterView, now_s: float) -> set[str]:
@@ -101,6 +117,8 @@ def _update_shard(
         else:
             draft.block(_roll_waits(shard, wanted, now_s))
         return
+    if shard.index in view.surge.shards and lacks_external_address(spec, view, shard):
+        return  # The load balancer of the additional member can take minutes.
     replicas = [one for one in ready if is_outdated(view, one)]
     if replicas:
         granted = next((one for one in replicas if is_eviction_pending(view, shard, one)), None)
@@ -192,7 +210,7 @@ def _halted_by(view: ClusterView, now_s: float) -> tuple[Server, str, bool] | No
     for shard in view.shards:
         ready = (shard.master, *caught_up_replicas(shard))
         for one in shard.servers:
-            if is_outdated(view, one) or not one.is_staying:
+            if is_outdated(view, one) or not one.is_staying or one.pod.uid in view.surge.pending_uids:
                 continue
             age_s = now_s - one.pod.created_at_s
             if reason := stuck_reason(one):
@@ -234,13 +252,12 @@ def _roll_waits(shard: Shard, wanted: int, now_s: float) -> Blocker:
 
 
 def _shards_to_update(
-    spec: ClusterSpec, view: ClusterView, outdated: list[Shard], draft: Draft, now_s: float
+    spec: ClusterSpec, view: ClusterView, outdated: list[Shard], now_s: float
 ) -> list[Shard]:
     """Return the eligible shards: only the canary's shard at first, and then up to the concurrency limit."""
     begun = [shard for shard in outdated if any(not is_outdated(view, one) for one in shard.staying)]
     if not _is_canary_ready(view, now_s):
         if any(not is_outdated(view, one) for one in view.servers):
-            draft.requeue(SOON_S)
             return [shard for shard in begun if len(caught_up_replicas(shard)) < len(shard.staying) - 1]
         return _canary_shard(spec, outdated)
     waiting = [shard for shard in outdated if shard not in begun]
@@ -267,7 +284,15 @@ def _canary_shard(spec: ClusterSpec, outdated: list[Shard]) -> list[Shard]:
     ]
     unsynced = [shard for shard in outdated if any(_is_unsynced(one) for one in shard.staying)]
     able = [shard for shard in outdated if shard.is_complete and shard.master is not None]
-    return [*changing, *unsynced, *able][:1]
+    # The volume of an additional member exists before its Pod, and makes the shard incomplete.
+    surging = [
+        shard
+        for shard in outdated
+        if spec.update.surge
+        and shard.master is not None
+        and (shard.unmounted or len(shard.staying) > spec.members_per_shard)
+    ]
+    return [*changing, *surging, *unsynced, *able][:1]
 
 
 def _is_unsynced(server: Server) -> bool:

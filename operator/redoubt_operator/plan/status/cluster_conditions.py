@@ -151,8 +151,7 @@ def _reconciling(
     if scaling := _scaling(spec, view, draft):
         return Reconciling.SHARDS_CHANGE(scaling)
     wrong = [one for one in view.shards if len(one.servers) != members_wanted(spec, view, one)]
-    if wrong or draft.busy:
-        indexes = sorted({shard.index for shard in wrong} | draft.busy)
+    if indexes := sorted({shard.index for shard in wrong} | draft.busy | view.surge.shards):
         message = f"Members are changing in {named('shard', indexes)}."
         return Reconciling.MEMBERS_CHANGE(message)
     if any(one.found is not None or one.directive not in spec.config for one in differences):

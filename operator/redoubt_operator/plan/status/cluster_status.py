@@ -40,6 +40,8 @@ from redoubt_operator.plan.network.external_access import external_address
 from redoubt_operator.plan.owned.api_errors import optional_secret_notes
 from redoubt_operator.plan.owned.name_conflicts import primary_service_note
 from redoubt_operator.plan.rollout.maintenance import describe_maintenance, maintenance_warnings
+from redoubt_operator.plan.rollout.surge import describe_surge
+from redoubt_operator.plan.rollout.surge_capacity import surge_note
 from redoubt_operator.plan.scaling.hibernation import (
     HIBERNATED,
     HIBERNATING,
@@ -159,6 +161,7 @@ def _optional_fields(
         "lastSwitchover": draft.switchover or seen.status.get("lastSwitchover"),
         "lastDataLossOverride": draft.override or seen.status.get("lastDataLossOverride"),
         "pausedUpdate": view.update_pause,
+        "surge": describe_surge(view),
         "replacedVolumes": replaced_volumes(view),
         "lastFailover": _last_failover(seen),
     }
@@ -173,6 +176,7 @@ def _notes(spec: ClusterSpec, view: ClusterView) -> list[str]:
         connection_secret_note(view.seen),
         *optional_secret_notes(view),
         primary_service_note(spec, view.seen),
+        surge_note(view),
     )
     return [one for one in notes if one]
 

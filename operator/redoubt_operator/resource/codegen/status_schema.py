@@ -87,6 +87,7 @@ def status_schema() -> Schema:
             **_remark_schemas(),
             **_stored_spec_schemas(),
             "pausedUpdate": _paused_update_schema(),
+            "surge": _surge_schema(),
             "keptCopies": _kept_copies_schema(),
             "replacedVolumes": _replaced_volumes_schema(),
             "maintenance": _maintenance_schema(),
@@ -133,6 +134,22 @@ def _paused_update_schema() -> Schema:
         "description": "Rolling update that waits for a retry.",
         "properties": properties,
     }
+
+
+def _surge_schema() -> Schema:
+    properties = {
+        "revision": text("Target revision."),
+        "message": text("Why a member has no room."),
+        "since": text("Start of the wait."),
+        "skipped": {"type": "boolean", "description": "The wait has ended without room."},
+        "pendingPods": {"type": "array", "description": "UIDs of waiting Pods.", "items": {"type": "string"}},
+        "respreading": {
+            "type": "array",
+            "description": "Shards that restore their spread.",
+            "items": {"type": "integer"},
+        },
+    }
+    return {"type": "object", "description": "State of `update.surge`.", "properties": properties}
 
 
 def _replaced_volumes_schema() -> Schema:

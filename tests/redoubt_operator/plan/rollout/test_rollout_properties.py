@@ -117,6 +117,7 @@ SPECS = st.fixed_dictionaries(
         "shards": st.sampled_from([1, 3]),
         "replicasPerShard": st.sampled_from([0, 1, 2]),
         "storage": st.sampled_from([None, {"size": "1Gi"}]),
+        "update": st.sampled_from([None, {"surge": True}]),
     }
 ).map(lambda spec: {**SMALL, **{name: value for name, value in spec.items() if value is not None}})
 

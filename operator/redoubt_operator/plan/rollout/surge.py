@@ -1,0 +1,67 @@
+"""Choose the shards that have an additional member during a rolling update (`spec.update.surge`).
+
+The rule only raises a shard's member count. rolling_update.py removes a member only while all wanted members
+are in sync, so the shard keeps its usual number of copies. The count drops when the last outdated member
+leaves, and the additional member takes its place.
+
+The scheduler may have put the additional member next to another one. If the shard would lose a zone or a node
+in that way, the last member is replaced too, and member_count.py then removes one of the two neighbours.
+"""
+
+from dataclasses import replace
+from typing import Any
+
+from redoubt_operator.plan.core.view import ClusterView, Shard
+from redoubt_operator.plan.members.member_count import is_outdated, spread_of
+from redoubt_operator.plan.rollout.rolling_update import outdated_shards, shards_in_update
+from redoubt_operator.plan.rollout.surge_capacity import recorded_surge
+from redoubt_operator.resource.spec import ClusterSpec
+
+
+def with_surge(spec: ClusterSpec, view: ClusterView, now_s: float) -> ClusterView:
+    """Return the view with the shards that should have an additional member."""
+    if not spec.update.surge or view.surge.is_skipped:
+        return view
+    begun = [one for one in outdated_shards(view) if len(one.staying) > spec.members_per_shard]
+    # A degraded shard is repaired first, and the update removes none of its healthy members meanwhile.
+    due = [
+        one
+        for one in shards_in_update(spec, view, now_s)
+        if len(one.healthy_replicas) >= spec.replicas_per_shard
+    ]
+    respreading = [one for one in view.shards if _must_respread(spec, view, one)]
+    shards = (one for one in (*begun, *due, *respreading) if one.master is not None and not one.is_empty)
+    surge = replace(
+        view.surge,
+        shards=frozenset(one.index for one in shards),
+        respreading=frozenset(one.index for one in respreading),
+    )
+    return replace(view, surge=surge)
+
+
+def describe_surge(view: ClusterView) -> dict[str, Any]:
+    """Return `status.surge`, which holds the facts that the Pods do not show."""
+    surge = view.surge
+    fields = {
+        "message": surge.shortage,
+        "since": surge.shortage_since,
+        "skipped": surge.is_skipped,
+        "pendingPods": sorted(surge.pending_uids),
+        "respreading": sorted(surge.respreading),
+    }
+    given = {name: value for name, value in fields.items() if value}
+    return {"revision": view.revision, **given} if given else {}
+
+
+def _must_respread(spec: ClusterSpec, view: ClusterView, shard: Shard) -> bool:
+    """Return whether a shard needs a member in the zone or on the node of its last outdated member."""
+    count = spec.members_per_shard
+    if shard.is_empty:
+        return False
+    updated = [one for one in shard.staying if not is_outdated(view, one)]
+    if len(updated) == len(shard.staying):
+        is_recorded = shard.index in recorded_surge(view).get("respreading", ())
+        return is_recorded and len(shard.healthy_replicas) < count
+    pairs = zip(spread_of(view, updated), spread_of(view, shard.staying), strict=True)
+    is_placed = sum(bool(one.pod.node) for one in updated) >= count
+    return is_placed and any(later < min(now, count) for later, now in pairs)
