@@ -22,7 +22,7 @@ jobs:
     permissions:
       contents: read
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - run: tools/base-image check
       - run: |
           : "${REGISTRY:?Set the repository variable REGISTRY.}"
@@ -46,12 +46,12 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
         python: [cp311, cp312, cp313, cp314]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - run: REDOUBT_REVISION=${GITHUB_SHA::8} pipx run --spec 'cibuildwheel>=4.3,<5' cibuildwheel --output-dir wheelhouse
         env:
           CIBW_BUILD: ${{ matrix.python }}-manylinux_*
           CIBW_ARCHS: native
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: wheel-${{ matrix.python }}-${{ matrix.runner }}
           path: wheelhouse/*.whl
@@ -72,11 +72,11 @@ jobs:
     env:
       ARCHITECTURE: ${{ matrix.architecture }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - run: printf 'VERSION=%s\nHOST=%s\n' "${GITHUB_REF_NAME#v}" "${REGISTRY%%/*}" >>"$GITHUB_ENV"
       - run: tools/image
       - run: tools/check-images images
-      - uses: docker/login-action@v3
+      - uses: docker/login-action@v4
         with:
           registry: ${{ env.HOST }}
           username: ${{ secrets.REGISTRY_USER }}
@@ -84,7 +84,7 @@ jobs:
       - run: |
           for name in redoubt-server redoubt-operator; do docker tag "$name:$VERSION" "$name:$VERSION-$ARCHITECTURE"; done
           VERSION=$VERSION-$ARCHITECTURE tools/publish "$REGISTRY" >"images/images-$ARCHITECTURE.txt"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: images-${{ matrix.architecture }}
           path: images
@@ -103,12 +103,12 @@ jobs:
       NAME: ${{ matrix.name }}
     steps:
       - uses: sigstore/cosign-installer@v3
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           pattern: images-*
           merge-multiple: true
       - run: printf 'VERSION=%s\nHOST=%s\n' "${GITHUB_REF_NAME#v}" "${REGISTRY%%/*}" >>"$GITHUB_ENV"
-      - uses: docker/login-action@v3
+      - uses: docker/login-action@v4
         with:
           registry: ${{ env.HOST }}
           username: ${{ secrets.REGISTRY_USER }}
@@ -130,9 +130,9 @@ jobs:
     env:
       PIP_CONSTRAINT: ${{ github.workspace }}/constraints.txt
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       # pip selects the plugin's packages for this Python, so it must be the oldest that the plugin supports.
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
       - uses: sigstore/cosign-installer@v3
@@ -140,14 +140,14 @@ jobs:
       - run: IMAGES=0 WHEELS=0 tools/release dist
         env:
           ADDRESS: ${{ github.server_url }}/${{ github.repository }}/releases/download/${{ github.ref_name }}
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           pattern: "{wheel,images}-*"
           path: dist
           merge-multiple: true
       - run: printf 'HOST=%s\n' "${REGISTRY%%/*}" >>"$GITHUB_ENV"
       # helm and cosign use docker's credentials.
-      - uses: docker/login-action@v3
+      - uses: docker/login-action@v4
         with:
           registry: ${{ env.HOST }}
           username: ${{ secrets.REGISTRY_USER }}

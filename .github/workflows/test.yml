@@ -18,7 +18,7 @@ jobs:
       image: python:3.11-bookworm # The tests download reference servers and tools from Debian.
       options: --privileged --init # The test cluster runs its Pods in namespaces.
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # The upgrade tests install released commits.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
