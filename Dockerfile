@@ -1,6 +1,6 @@
 # Builds two images: `--target server` and `--target operator`.
 #
-# Both images have the same compiled, profile-guided wheel, which is built once. The operator image needs it because
+# Both images have the same compiled wheel, which is built once. The operator image needs it because
 # job Pods run that image and start a temporary server, which must hold a full shard. Each image contains
 # Python and one virtual environment without pip. Both run as user 10001 with a read-only root file system. The server
 # writes only to /data. /usr/share/doc/redoubt has the SBOM and the third-party notices.
@@ -9,8 +9,7 @@
 # BASE      a Debian-like image with python3 >= 3.11; `tools/lock` pins the default by digest
 # REVISION  the abbreviated commit for `redoubt-server --version`, because the build context has no .git
 # VERSION   the release version for the image label
-# OPT_LEVEL the optimization level of the C compiler; 1 builds faster
-# PROFILED  1 for the profile-guided build, 0 for the faster plain build
+# BUILD     release for the profile-guided server, or quick for a slower server that compiles sooner
 
 ARG BASE=python:3.11-slim-bookworm@sha256:0a310eeecf4e1f5a0743f9a6520c90c88d089c903ca5fd283f501e3a805f5f89
 # The licenses of everything that an image adds to its base. The build fails if a component needs another license.
@@ -30,19 +29,28 @@ WORKDIR /build
 COPY tools/locks/compile.lock ./
 RUN python3 -m venv venv && venv/bin/pip install --require-hashes --only-binary :all: --no-compile -r compile.lock
 
+# This stage only fills the build cache. It sees neither the operator nor the commit, so that a change of those does
+# not compile the server again.
 FROM tools AS compiled
-COPY pyproject.toml setup.py README.md LICENSE ./
+COPY pyproject.toml setup.py LICENSE tools/build-wheel ./
 COPY server server
-COPY operator operator
 COPY bench bench
-ARG REVISION=00000000
-ARG OPT_LEVEL=2
-ARG PROFILED=1
+ARG BUILD=release
+ENV REDOUBT_CACHE=/build/cache
 # The build downloads the source of Lua with pip, from the same index as the packages above.
-RUN REDOUBT_REVISION=${REVISION} REDOUBT_MYPYC=1 REDOUBT_OPT_LEVEL=${OPT_LEVEL} REDOUBT_PROFILED=${PROFILED} \
-    venv/bin/pip wheel --no-deps --no-build-isolation --wheel-dir dist .
+RUN case ${BUILD} in \
+      release) echo REDOUBT_PROFILED=1 ;; \
+      quick) echo REDOUBT_OPT_LEVEL=1 ;; \
+      *) echo "BUILD must be release or quick." >&2; exit 1 ;; \
+    esac >setting \
+ && mkdir operator && touch README.md \
+ && env "$(cat setting)" ./build-wheel venv/bin/python . draft && rm -rf draft *.egg-info
 
 FROM compiled AS assembly
+COPY README.md ./
+COPY operator operator
+ARG REVISION=00000000
+RUN env "$(cat setting)" REDOUBT_REVISION=${REVISION} ./build-wheel venv/bin/python . dist
 COPY --from=base /var/lib/dpkg/status base/status
 COPY tools/locks locks
 COPY tools/container container
@@ -60,12 +68,14 @@ ARG BASE
 ARG SERVER_LICENSES
 ARG REVISION=00000000
 ARG VERSION=
+ARG BUILD=release
 LABEL org.opencontainers.image.title="redoubt-server" \
       org.opencontainers.image.description="Redis-compatible in-memory data store" \
       org.opencontainers.image.licenses="${SERVER_LICENSES}" \
       org.opencontainers.image.base.name="${BASE}" \
       org.opencontainers.image.version="${VERSION}" \
-      org.opencontainers.image.revision="${REVISION}"
+      org.opencontainers.image.revision="${REVISION}" \
+      dev.redoubt.optimization="${BUILD}"
 COPY --from=server-files /opt/redoubt-server /opt/redoubt-server
 COPY --from=server-files /build/doc /usr/share/doc/redoubt
 # The Python images have no bytecode for the standard library, and a container cannot write any. This run writes the
@@ -86,12 +96,14 @@ ARG BASE
 ARG OPERATOR_LICENSES
 ARG REVISION=00000000
 ARG VERSION=
+ARG BUILD=release
 LABEL org.opencontainers.image.title="redoubt-operator" \
       org.opencontainers.image.description="Kubernetes operator of Redoubt clusters" \
       org.opencontainers.image.licenses="${OPERATOR_LICENSES}" \
       org.opencontainers.image.base.name="${BASE}" \
       org.opencontainers.image.version="${VERSION}" \
-      org.opencontainers.image.revision="${REVISION}"
+      org.opencontainers.image.revision="${REVISION}" \
+      dev.redoubt.optimization="${BUILD}"
 COPY --from=operator-files /opt/redoubt-operator /opt/redoubt-operator
 COPY --from=operator-files /build/doc /usr/share/doc/redoubt
 RUN for program in operator backup server; do "/opt/redoubt-operator/bin/redoubt-$program" --version || exit 1; done

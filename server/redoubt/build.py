@@ -22,6 +22,14 @@ def source_revision() -> str:
         return checked_out(os.path.dirname(os.path.dirname(package)))
 
 
+def optimization() -> str:
+    """Return "release", "plain" or "quick" for a compiled server, and otherwise an empty string."""
+    try:
+        return _text(os.path.dirname(os.path.abspath(__file__)), "optimization.txt")
+    except OSError:
+        return ""
+
+
 def checked_out(root: str) -> str:
     """Return the abbreviated commit of the checkout at `root`, or zeros if there is none.
 

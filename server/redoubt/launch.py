@@ -15,6 +15,8 @@ OWN = ("redoubt", "redoubt_operator")
 
 def server() -> int | None:
     """Run `redoubt-server`."""
+    if sys.platform != "linux":
+        sys.exit(f"redoubt-server runs only on Linux, and this system is {sys.platform}. Use a container.")
     return _run("redoubt-server", "redoubt.main", "server")
 
 

@@ -18,7 +18,7 @@ from typing import Final
 import uvloop
 
 from redoubt.access.users import UsersError
-from redoubt.build import BUILD, source_revision
+from redoubt.build import BUILD, optimization, source_revision
 from redoubt.cluster.model.nodes_conf import CorruptNodes
 from redoubt.command_table.declare import ORIGINALS, rename
 from redoubt.config import file as config_file
@@ -102,8 +102,9 @@ def main(damage_path: str = "") -> int:
 
 
 def version_line() -> str:
-    """Return what --version prints."""
-    return f"Redoubt server v={REDOUBT_VERSION} sha={source_revision()} build={BUILD}"
+    """Return what --version prints. Scripts rely on `build` being the last field."""
+    level = f" optimization={optimization()}" if optimization() else ""
+    return f"Redoubt server v={REDOUBT_VERSION} sha={source_revision()}{level} build={BUILD}"
 
 
 def serve(config: Config, damage_path: str) -> int:

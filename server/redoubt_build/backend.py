@@ -3,6 +3,7 @@
 By default a wheel is compiled if this machine can compile it, and interpreted otherwise. REDOUBT_MYPYC=0 asks
 for an interpreted wheel. REDOUBT_MYPYC=1 asks for a compiled wheel and makes any failure an error.
 A missing Lua source is always an error: a network fault must not select the weaker sandbox.
+On other systems than Linux, only REDOUBT_MYPYC=0 gives a wheel, because a backend cannot see the extras.
 
 An editable install is always interpreted, because a `.so` file beside a `.py` file hides every later edit.
 """
@@ -44,6 +45,9 @@ Settings = dict[str, str | list[str] | None] | None
 
 REQUIRED: Final = "1"
 DISABLED: Final = "0"
+NEEDS_LINUX: Final = """The Redoubt server runs only on Linux, and this system is {system}.
+To run the server here, use a container: make image
+To install only the kubectl plugin, run: REDOUBT_MYPYC=0 pip install '.[kubectl]'"""
 
 
 def get_requires_for_build_wheel(config_settings: Settings = None) -> list[str]:
@@ -75,6 +79,8 @@ def build_wheel(
 def _should_compile() -> bool:
     if _mode() == DISABLED:
         return False
+    if sys.platform != "linux":
+        sys.exit(NEEDS_LINUX.format(system=sys.platform))
     reason = obstacle()
     if reason and _mode() == REQUIRED:
         sys.exit(f"REDOUBT_MYPYC=1 requires the compiled server, but {reason}")

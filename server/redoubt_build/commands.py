@@ -6,7 +6,6 @@ decides whether to compile, so metadata, sdist and editable builds never start a
 
 from __future__ import annotations
 
-import logging
 import os
 import subprocess
 import tempfile
@@ -23,8 +22,10 @@ from setuptools.command.sdist import sdist
 from redoubt_build import cache
 from redoubt_build.extensions import Build
 from redoubt_build.modules import ROOT
+from redoubt_build.progress import report
 
 REVISION_FILE: Final = "revision.txt"
+OPTIMIZATION_FILE: Final = "optimization.txt"
 
 _is_compiling = False
 
@@ -78,10 +79,13 @@ class CompileServer(build_ext):  # type: ignore[misc]
             return
         target = Path(self.build_lib)
         build = Build(Path(self.build_temp), target)
+        (target / "redoubt").mkdir(parents=True, exist_ok=True)
+        (target / "redoubt" / OPTIMIZATION_FILE).write_text(build.optimization, encoding="ascii")
         key = cache.key(build.describe())
         if cache.restore(key, target):
-            self.announce(f"reusing the cached build {key}", level=logging.INFO)
+            report(f"The server is unchanged: reusing the cached build {key}")
             return
+        report(f"Starting the {build.optimization} build on {build.jobs} CPUs")
         build.run()
         try:
             cache.store(key, target)

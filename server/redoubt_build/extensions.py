@@ -26,6 +26,7 @@ from setuptools import Extension
 
 from redoubt_build import lua_source
 from redoubt_build.modules import HOT, ROOT, SERVER, cython_modules, is_among, mypyc_modules
+from redoubt_build.progress import counted, report
 from redoubt_build.toolchain import Toolchain
 
 # For each REDOUBT_OPT_LEVEL, the flag for hot modules, for other modules and for Cython modules.
@@ -69,6 +70,8 @@ class Build:
             raise ValueError(f"REDOUBT_OPT_LEVEL must be one of {', '.join(LEVELS)}, not {level!r}")
         self.hot_flag, self.cold_flag, self.cython_flag = LEVELS[level]
         self.is_profiled = os.environ.get("REDOUBT_PROFILED") == "1"
+        # The name of this build in `redoubt-server --version`.
+        self.optimization = "quick" if int(level) < 2 else "release" if self.is_profiled else "plain"
         self.work = work.resolve()
         self.target = target.resolve()
         self.toolchain = Toolchain()
@@ -87,13 +90,13 @@ class Build:
             # Cython and mypyc use one CPU, so the others compile the Cython modules meanwhile.
             counting = self._counting_flags() if self.is_profiled else []
             kernels, started = [], []
-            for name in cython_modules():
+            for name in counted("Translating the Cython modules", cython_modules()):
                 kernels.append(self._cythonize(name))
                 started.append(self._start(kernels[-1], [self.cython_flag, *counting]))
             library, *shims = self._mypycify()
             flags = self.toolchain.precompile(self.work / "shim.h", ["Python.h"], ["-O0"])
             started += [self._start(shim, flags) for shim in shims]
-            for job in started:
+            for job in counted("Compiling the extension modules", started):
                 job.result()
             if self.is_profiled:
                 self._build_profiled(library, kernels)
@@ -117,6 +120,7 @@ class Build:
         from mypyc.build import mypycify
 
         paths = [f"server/redoubt/{name}.py" for name in mypyc_modules()]
+        report(f"Translating {len(paths)} modules with mypyc, which takes a minute or two")
         flags = [*MYPY_FLAGS, f"--cache-dir={self.work / 'mypy'}"]
         return list(mypycify([*flags, *paths], multi_file=True, target_dir=str(self.work)))
 
@@ -142,7 +146,7 @@ class Build:
             else:  # mypyc's runtime
                 flags[source] = hot
         flags |= dict.fromkeys(self._batches(cold_modules), cold)
-        self.toolchain.link(self._compile(flags), [], self._path(library))
+        self.toolchain.link(self._compile("Compiling the server", flags), [], self._path(library))
 
     def _batches(self, modules: list[Path]) -> Iterator[Path]:
         """Concatenate C files. mypyc prefixes each name with its module, so names cannot collide."""
@@ -163,9 +167,9 @@ class Build:
                 trained.append(source)
             else:
                 once[source] = common
-        others = self._compile(once)
+        others = self._compile("Pass 1 of 3, compiling the untrained modules", once)
         counting = [*common, *self._counting_flags()]
-        objects = self._compile(dict.fromkeys(trained, counting))
+        objects = self._compile("Pass 2 of 3, compiling for the training", dict.fromkeys(trained, counting))
         self.toolchain.link([*objects, *others], counting, self._path(library))
         self._train()
         using = [f"-fprofile-use={self.work / 'counts'}", "-fprofile-partial-training"]
@@ -173,9 +177,10 @@ class Build:
         started = [self._start(one, [self.cython_flag, *using]) for one in kernels]
         # A command passes through a dozen modules, and only the linker can inline across them.
         inlining = [*common, *using, "-flto"]
-        objects = self._compile(dict.fromkeys(trained, inlining))
+        objects = self._compile("Pass 3 of 3, compiling with the profile", dict.fromkeys(trained, inlining))
         for job in started:
             job.result()
+        report("Linking with optimization across modules, which takes several minutes")
         self.toolchain.link([*objects, *others], [*common, f"-flto={self.jobs}"], self._path(library))
 
     def _counting_flags(self) -> list[str]:
@@ -185,13 +190,14 @@ class Build:
         # pip's build isolation provides the server's dependencies through PYTHONPATH.
         paths = [str(self.target), str(ROOT), *filter(None, [os.environ.get("PYTHONPATH")])]
         environment = {**os.environ, "PYTHONPATH": os.pathsep.join(paths)}
-        for workload in TRAINING:
+        for workload in counted("Running the training workloads", TRAINING):
             subprocess.run([sys.executable, "-B", "-m", *workload], cwd=ROOT, env=environment, check=True)
 
-    def _compile(self, flags: dict[Path, list[str]]) -> list[Path]:
+    def _compile(self, title: str, flags: dict[Path, list[str]]) -> list[Path]:
         """Compile each C file with its flags, largest first so that all CPUs finish together."""
         by_size = sorted(flags, key=os.path.getsize, reverse=True)
-        return list(self.pool.map(lambda source: self.toolchain.compile(source, flags[source]), by_size))
+        jobs = [self.pool.submit(self.toolchain.compile, source, flags[source]) for source in by_size]
+        return [job.result() for job in counted(title, jobs)]
 
     def _path(self, extension: Extension) -> Path:
         return self.target / f"{extension.name.replace('.', '/')}{sysconfig.get_config_var('EXT_SUFFIX')}"

@@ -46,7 +46,7 @@ def main() -> int:
             else:
                 look_at_image(found, Path(name).name, version, revision, release)
                 said = run(f"{registry.address}/{name}@{digest}", Path(name).name)
-                server = f"Redoubt server v={version} sha={revision} build=compiled"
+                server = f"Redoubt server v={version} sha={revision} optimization=release build=compiled"
                 expect(said, server if name.endswith("server") else f"redoubt-operator {version}")
                 print(f"  {name}:{tag}: {found['os']}/{found['architecture']}, {said}")
     return 0
@@ -57,6 +57,7 @@ def look_at_image(found: Any, name: str, version: str, revision: str, release: P
     expect((found["os"], found["architecture"]), ("linux", ARCHITECTURES[platform.machine()]))
     settings, labels = found["config"], found["config"]["Labels"]
     expect((settings["User"], settings["Entrypoint"]), ("10001:10001", [name]))
+    expect(labels["dev.redoubt.optimization"], "release")
     expect(set(settings["ExposedPorts"]), PORTS[name])
     said = [labels.get(f"org.opencontainers.image.{key}") for key in ("title", "version", "revision")]
     expect(said, [name, version, revision])

@@ -66,12 +66,22 @@ def report_of(project: Path, wheel: str) -> str:
 
 @pytest.mark.slow
 def test_a_wheel_is_compiled_by_default_and_the_next_build_uses_the_cache(project: Path) -> None:
-    wheel = result_of(call(project, "build_wheel('dist')", {}))
+    first = call(project, "build_wheel('dist')", {})
+    assert "] Compiling the server: 1 of " in first.stderr
+    wheel = result_of(first)
     assert "-linux_" in wheel
     assert report_of(project, wheel) == "compiled cython"
+    (project / "operator" / "redoubt_operator").mkdir()
+    (project / "operator" / "redoubt_operator" / "__init__.py").touch()
     again = call(project, "build_wheel('dist')", {})
     assert report_of(project, result_of(again)) == "compiled cython"
     assert "reusing the cached build" in again.stdout + again.stderr
+    assert (project / "installed" / "redoubt_operator").is_dir()
+    script = "from redoubt import build; print(build.optimization())"
+    assert (
+        subprocess.check_output([sys.executable, "-ES", "-c", script], cwd=project / "installed")
+        == b"quick\n"
+    )
 
 
 def test_linking_a_c_file_uses_the_precompiled_header(tmp_path: Path, monkeypatch) -> None:
@@ -147,6 +157,20 @@ def test_an_impossible_request_fails_with_advice(
     done = call(project, "build_wheel('dist')", variables)
     assert done.returncode == 1
     assert message in done.stderr and "Traceback" not in done.stderr
+
+
+def test_another_system_than_linux_gets_a_wheel_only_for_the_tools(project: Path) -> None:
+    hook = "get_requires_for_build_wheel(setattr(backend.sys, 'platform', 'darwin'))"
+    refused = call(project, hook, {})
+    assert refused.returncode == 1
+    assert "runs only on Linux" in refused.stderr and "REDOUBT_MYPYC=0" in refused.stderr
+    assert result_of(call(project, hook, {"REDOUBT_MYPYC": "0"})) == "[]"
+
+
+def test_the_server_refuses_to_start_on_another_system_than_linux() -> None:
+    script = "import sys; from redoubt import launch; sys.platform = 'darwin'; launch.server()"
+    done = subprocess.run([sys.executable, "-c", script, "--version"], capture_output=True, text=True)
+    assert done.returncode == 1 and done.stderr.startswith("redoubt-server runs only on Linux")
 
 
 def test_an_editable_install_is_interpreted_even_if_compiling_is_required(project: Path) -> None:

@@ -139,7 +139,8 @@ def test_an_installed_server_answers_the_installed_command_line(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.delenv("PYTHONPATH", raising=False)
-    monkeypatch.delenv("REDOUBT_MYPYC", raising=False)
+    for name in ("REDOUBT_MYPYC", "REDOUBT_OPT_LEVEL", "REDOUBT_PROFILED"):
+        monkeypatch.delenv(name, raising=False)
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
     extras = ("server", "cli", "compile") if build == "compiled" else ("server", "cli")
@@ -163,7 +164,8 @@ def test_an_installed_server_answers_the_installed_command_line(
         return done.stdout.strip()
 
     monkeypatch.setenv("REDOUBT_SERVER", str(python.with_name("redoubt-server")))
-    version = f"Redoubt server v={PROJECT['version']} sha={revision} build={build}"
+    level = " optimization=plain" if build == "compiled" else ""
+    version = f"Redoubt server v={PROJECT['version']} sha={revision}{level} build={build}"
     assert said_by("redoubt-server", "--version") == version
     with server_process() as server:
         port = str(server.port)
