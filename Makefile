@@ -19,10 +19,13 @@ NATIVE := $(addprefix tests/redoubt/,data resp core scripting runtime/test_monot
 # Images of Python set it for containers. Here each of many short processes would compile the same sources:
 # a server starts in 0.2 s of CPU time instead of 0.6, and the tests are imported in 5 s instead of 14.
 unexport PYTHONDONTWRITEBYTECODE
-.PHONY: help install compiled demo docs test proof check format mutants soak chaos bench bench-server bench-operator bench-scale image release-check clean
+# The targets share the environments, and each uses all CPUs.
+.NOTPARALLEL:
+MAKEFLAGS += $(if $(KEEP_GOING),--keep-going)
+.PHONY: help install compiled demo docs test test-e2e proof lint check format mutants soak chaos bench bench-server bench-operator bench-scale image deploy undeploy release-check clean
 
 help: ## list the targets
-	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
+	@grep -E '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
 
 ifeq ($(REDOUBT_MYPYC),1)
 install: $(VENV)/.installed $(COMPILED_MARK) ## make .venv (REDOUBT_MYPYC=1: and the compiled .venv-compiled)
@@ -45,12 +48,15 @@ demo: $(VENV)/.demo ## start a control plane, the operator and a cluster, then k
 	@REDOUBT_COMPILED=$$({ $(MAKE) -sq compiled || $(MAKE) -sq compiled REDOUBT_OPT_LEVEL=1; } && echo 1) \
 	  $(BIN)/python -u -m devcluster.demo
 
-check: $(VENV)/.installed ## the fast loop: format, lint, types, layers, tidy, unit tests
+lint: $(VENV)/.installed ## check format, lint, types and layers
 	@$(BIN)/ruff format --check --quiet $(SOURCES) || { echo "run: make format"; exit 1; }
 	@$(BIN)/ruff check --quiet $(SOURCES)
 	@$(BIN)/mypy --no-error-summary --scripts-are-modules server/redoubt server/redoubt_build operator/redoubt_operator \
 	  devcluster testbed campaigns bench tools/site tools/container $(SCRIPTS)
 	@$(BIN)/lint-imports --no-logo >$(VENV)/lint-imports.log 2>&1 || { cat $(VENV)/lint-imports.log; exit 1; }
+	@echo "No findings."
+
+check: lint ## the fast loop: lint and all unit tests, without compiling the server
 	@$(BIN)/python -m pytest -n 2 -m "$(FAST)" tests
 	@$(if $(NATIVE),$(BIN)/python -m pytest -n 2 -p tests.native -m "$(FAST)" $(NATIVE))
 
@@ -62,8 +68,11 @@ format: $(VENV)/.installed ## format the sources
 	@$(BIN)/ruff check --quiet --fix-only $(SOURCES)
 	@$(BIN)/ruff format --quiet $(SOURCES)
 
-test: $(VENV)/.installed ## run all tests, and download what they need
+test: $(VENV)/.installed ## test every layer, and download what the tests need
 	@tools/test
+
+test-e2e: $(VENV)/.installed ## run the long scenarios and all tests on Kubernetes
+	@tools/test e2e
 
 proof: $(VENV)/.installed ## repeat kills, upgrades and recoveries for hours (STEPS=... selects steps)
 	@tools/proof $(STEPS)
@@ -107,8 +116,14 @@ bench-scale: $(VENV)/.installed $(COMPILED_MARK) ## benchmark 1,000 simulated no
 release-check: $(VENV)/.installed ## build all release artifacts into dist/ without publishing them
 	@tools/release
 
-image: ## build both images with docker or buildah (BASE=... for another base image)
+image: ## build both images with docker or buildah (BUILD=quick: sooner, but a slower server)
 	@tools/image
+
+deploy: ## build the images, push them to REGISTRY=..., and install the operator in the kubectl context
+	@tools/deploy install
+
+undeploy: ## remove the operator, but keep the CRDs, the clusters and their data
+	@tools/deploy remove
 
 # The benchmarks run Redis 7.0's programs by name.
 bench-server bench-operator: export PATH := $(PATH):$(CURDIR)/$(VENV)/redis

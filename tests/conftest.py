@@ -1,4 +1,4 @@
-"""Settings that all tests share: Hypothesis, third-party programs and the selection of `proof` tests."""
+"""Settings that all tests share: Hypothesis, third-party programs, markers and failure reports."""
 
 import gc
 import os
@@ -11,12 +11,7 @@ from redoubt.data.knn import libraries
 from testbed import reference_servers, utilities
 from testbed.simulator.hash_seed import pin_hash_seed
 from tests.effort import IS_PROOF
-
-# These tests run the server's code in the test process, so `make test` runs them against both builds.
-SERVER_TESTS = tuple(
-    f"tests/{name}"
-    for name in ("redoubt/", "sim/", "differential/", "follow/", "recovery/", "compatibility/test_files.py")
-)
+from tests.selection import derived_markers
 
 # An example can be slow on a busy machine. The timeout of each test catches a hang.
 # `make test` repeats the same examples in every run. `make proof` searches for new ones.
@@ -31,6 +26,25 @@ if not IS_PROOF:
 utilities.extend_path()
 # Test modules import faiss before any server limits its threads, and OpenMP threads spin on a busy machine.
 libraries.limit_threads()
+
+
+class EarlyFailures:
+    """Prints each failure when it happens. pytest's own report comes only at the end of a long run."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        self.config = config
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        terminal = self.config.pluginmanager.getplugin("terminalreporter")
+        if report.failed and terminal is not None:
+            reason = str(getattr(report.longrepr, "reprcrash", None) or report.longrepr)
+            terminal.write(f"\nFAILING {report.nodeid} ({report.when})\n  {reason[:2000]}\n", flush=True)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if not hasattr(config, "workerinput"):
+        config.pluginmanager.register(EarlyFailures(config))
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -52,8 +66,9 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    if item.nodeid.startswith(SERVER_TESTS):
-        item.add_marker("server")
+    path = item.nodeid.partition("::")[0].removeprefix("tests/")
+    for name in derived_markers(path, {mark.name for mark in item.iter_markers()}):
+        item.add_marker(name)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

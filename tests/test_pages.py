@@ -24,7 +24,7 @@ DEFINED = re.compile(r"^def (test_\w+)", re.MULTILINE)
 
 # A command as a page prints it: in a shell block, or between backticks.
 PRINTED = re.compile(r"^ *```sh\n(.*?)^ *```$|`([^`\n]+)`", re.MULTILINE | re.DOTALL)
-MADE = re.compile(r"\bmake((?: [a-z]+(?:-[a-z]+)*)+)")
+MADE = re.compile(r"\bmake((?: [a-z]+(?:-[a-z0-9]+)*)+)")
 MODULE = re.compile(r"python -m ((?:bench|devcluster|redoubt|redoubt_operator|tests)\b[\w.]*)([^#;]*)")
 
 
@@ -86,7 +86,7 @@ def printed(pattern: re.Pattern[str]) -> set[tuple[str, ...]]:
 
 
 def test_every_printed_word_after_make_is_a_target() -> None:
-    targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
+    targets = set(re.findall(r"^([a-z0-9-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
     named = {word for (words,) in printed(MADE) for word in words.split()}
     assert "install" in named
     assert sorted(named - targets) == []

@@ -1,7 +1,7 @@
 """Download or build every third-party program that the tests need: `python -m tests.programs`.
 
-Tests also get their programs at first use. `make test` runs this module first, so that a download neither
-counts toward a test's timeout nor fails late in the run.
+Tests also get their programs at first use. `tools/test` runs this module first, so that a download neither
+counts toward a test's timeout nor fails late in the run. `--basic` gets only the programs of `make test`.
 """
 
 from __future__ import annotations
@@ -36,16 +36,18 @@ def build_go_programs() -> None:
 
 def main() -> int:
     utilities.extend_path()
-    jobs: list[Callable[[], object]] = [
-        build_go_programs,
+    basic: list[Callable[[], object]] = [
         toolchain.binaries,
-        utilities.browser,
         *(partial(reference_servers.reference_program, name) for name in reference_servers.REFERENCE_SERVERS),
         *(
             partial(utilities.program, one)
             for one in utilities.DEBIAN_PACKAGES
             if one not in utilities.BROWSERS
         ),
+    ]
+    others: list[Callable[[], object]] = [
+        build_go_programs,
+        utilities.browser,
         toolchain.helm,
         s3.program,
         packages.python_of_clients,
@@ -56,6 +58,7 @@ def main() -> int:
         partial(commits.build, "9e8ae098"),
         *(partial(golang.download_module, module) for module in modules.WITH_CRDS),
     ]
+    jobs = basic if "--basic" in sys.argv else others + basic
     with ThreadPoolExecutor(DOWNLOADS_AT_ONCE) as pool:
         errors = [error for job in [pool.submit(job) for job in jobs] if (error := job.exception())]
     for message in dict.fromkeys(map(str, errors)):
