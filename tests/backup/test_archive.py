@@ -430,7 +430,7 @@ def test_a_deleted_timeline_is_replaced_by_a_new_base_backup(store):
         assert contents([target]) == {b"key": b"value"}
 
 
-def test_a_shutdown_loses_no_write_and_the_timeline_goes_on_afterwards(store):
+def test_a_shutdown_loses_no_write_and_the_timeline_resumes_after_a_restart(store):
     with server_process("--bind", HOST, "--save", "3600 1") as source:
         with archiving(store, address(source)):
             connection, acknowledged = source.connect(), 0

@@ -56,12 +56,14 @@ def test_backups_are_made_listed_verified_restored_and_deleted(
         ),
     ],
 )
-def test_without_credentials_nobody_is_asked_for_any(url: str, given: dict[str, str], needed: str) -> None:
+def test_a_cloud_store_without_credentials_is_refused_before_any_request(
+    url: str, given: dict[str, str], needed: str
+) -> None:
     with pytest.raises(TransferError, match=needed) as caught:
         Store(StoreOptions(url, endpoint="http://127.0.0.1:1", credentials=given))
     assert caught.value.reason is Reason.STORE_FORBIDDEN
 
 
-def test_a_store_of_another_kind_is_none() -> None:
+def test_an_unknown_store_scheme_is_refused() -> None:
     with pytest.raises(TransferError, match=r"expected a directory, or s3://BUCKET\[/PREFIX\], gs://BUCKET"):
         Store(StoreOptions("ftp://bucket"))

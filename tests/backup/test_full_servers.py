@@ -139,7 +139,7 @@ def test_a_large_value_never_overwrites_the_key_of_another_client(servers: list[
     assert ask(target, "GET", "large") == b"theirs"
 
 
-def test_a_user_who_may_only_restore_sends_a_large_value_at_once(servers: list[ServerProcess]) -> None:
+def test_a_user_with_minimal_permissions_can_restore_a_large_value(servers: list[ServerProcess]) -> None:
     target = servers[1]
     ask(target, "ACL", "SETUSER", "few", "on", ">secret", "~*", "+info", "+get", "+set", "+del", "+restore")
     assert restore_into(target, MemoryPoint([(0, b"large", bytes(5 << 20), 0)]), "few").verified == 1

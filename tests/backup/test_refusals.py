@@ -147,7 +147,7 @@ def test_another_key_opens_nothing(server: ServerProcess, tmp_path: Path) -> Non
 
 
 @pytest.mark.skipif(bool(why_no_sized_volumes()), reason=why_no_sized_volumes())
-def test_a_full_disk_is_said_and_cleaned_up(server: ServerProcess, tmp_path: Path) -> None:
+def test_a_full_disk_fails_the_backup_and_leaves_no_files(server: ServerProcess, tmp_path: Path) -> None:
     command = f"{sys.executable} -m redoubt.backup create --store {tmp_path} --from {address(server)}"
     script = f"mount -t tmpfs -o size=1m full {tmp_path} && {command}; echo $?; find {tmp_path} -type f"
     done = subprocess.run(
@@ -164,7 +164,7 @@ def test_a_full_disk_is_said_and_cleaned_up(server: ServerProcess, tmp_path: Pat
     )
 
 
-def test_a_killed_backup_is_none_and_is_cleared_away_later(server: ServerProcess, tmp_path: Path) -> None:
+def test_the_next_backup_removes_the_files_of_a_killed_backup(server: ServerProcess, tmp_path: Path) -> None:
     words = ["create", "--store", tmp_path, "--from", address(server), "--name", "half", "--bandwidth", "64K"]
     killed = Program(BACKUP, words)
     # At this rate the backup takes 30 seconds, and its only part is written at the end.
@@ -202,7 +202,7 @@ def test_asked_again_with_its_id_a_backup_is_not_made_twice(server: ServerProces
     assert backup(*create, "--verify").stdout.endswith(" ms, 20 keys verified\n")
 
 
-def test_of_several_users_the_first_who_may_logs_in(tmp_path: Path) -> None:
+def test_a_list_of_users_is_tried_until_one_authenticates(tmp_path: Path) -> None:
     (tmp_path / "password").write_text("secret\n")
     create = (
         "create",

@@ -59,7 +59,7 @@ def test_whole_pieces_before_a_place_are_given_up() -> None:
     assert (made.start, made.read(20, 100)) == (20, b"x" * 10)
 
 
-def test_a_reader_waits_for_what_comes_and_for_the_end() -> None:
+def test_a_spool_reader_blocks_until_data_arrives_or_the_spool_closes() -> None:
     made = Spool(0)
     threading.Timer(0.01, made.append, [b"late"]).start()
     assert made.read(0, 100, wait_s=30) == b"late"

@@ -207,7 +207,7 @@ def trouble(endpoint: str) -> TransferError:
         (500, "InternalError", Reason.STORE_FAILED),
     ],
 )
-def test_what_a_store_refuses_has_a_word_of_its_own(status: int, code: str, reason: Reason) -> None:
+def test_each_store_error_maps_to_its_reason(status: int, code: str, reason: Reason) -> None:
     with answering(status, code) as endpoint:
         assert trouble(endpoint).reason is reason
 
@@ -225,7 +225,7 @@ def test_a_store_that_is_gone_or_silent_is_given_up() -> None:
     assert error.reason is Reason.STORE_UNREACHABLE and "the store is unreachable" in str(error)
 
 
-def test_without_credentials_nobody_is_asked_for_any() -> None:
+def test_an_s3_store_without_credentials_is_refused_before_any_request() -> None:
     with pytest.raises(
         TransferError,
         match=r"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_ROLE_ARN and .* must be set",
@@ -234,7 +234,9 @@ def test_without_credentials_nobody_is_asked_for_any() -> None:
     assert caught.value.reason is Reason.STORE_FORBIDDEN
 
 
-def test_what_the_environment_says_of_aws_does_not_count(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_aws_endpoint_variables_do_not_override_the_configured_endpoint(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     with answering(404, "NoSuchBucket") as intended, answering(507, "InsufficientStorage") as ambient:
         monkeypatch.setenv("AWS_ENDPOINT_URL_S3", ambient)
         monkeypatch.setenv("AWS_ENDPOINT", ambient)

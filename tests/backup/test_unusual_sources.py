@@ -110,7 +110,7 @@ def test_a_backup_waits_for_a_lagging_replica_and_then_reads_the_master(
     assert ([one.role for one in made.shards], made.keys) == ([role], ask(master, "DBSIZE"))
 
 
-def test_an_interrupted_snapshot_says_what_happened_to_the_server(tmp_path: Path) -> None:
+def test_an_interrupted_snapshot_reports_a_server_restart(tmp_path: Path) -> None:
     class Restarting(Progress):
         def enter(self, step: str) -> None:
             if step == "Copying":

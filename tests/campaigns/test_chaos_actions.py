@@ -148,7 +148,7 @@ def test_a_victim_that_was_gone_is_named_with_the_reason() -> None:
     assert do(actions_on(Empty()), "a frozen master") == "chaos-0 (no pod chaos-0 runs here)"
 
 
-def test_a_seed_draws_the_same_actions_whatever_the_rounds_meet() -> None:
+def test_a_seed_draws_the_same_actions_for_any_number_of_pods() -> None:
     drawn = []
     for pods in (3, 12):
         actions = actions_on(FakePlatform(pods))
@@ -162,7 +162,7 @@ def test_a_seed_draws_the_same_actions_whatever_the_rounds_meet() -> None:
     assert drawn[0] == drawn[1]
 
 
-def test_what_the_platform_lacks_is_never_drawn() -> None:
+def test_unsupported_faults_are_never_drawn() -> None:
     actions = actions_on(
         FakePlatform(lacking={fault: "none here" for fault in Fault if fault != Fault.DELETE})
     )

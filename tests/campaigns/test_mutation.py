@@ -34,7 +34,7 @@ def tree(tmp_path: Path) -> Path:
     return root
 
 
-def test_each_condition_and_number_is_made_wrong_and_what_does_not_run_is_left_alone() -> None:
+def test_conditions_and_numbers_are_mutated_only_in_executable_code() -> None:
     assert [(mutant.line, mutant.change) for mutant in mutants_in("ages.py", SOURCE)] == [
         (2, "3  ->  6"),
         (6, "age >= LIMIT and (not is_new)  ->  age >= LIMIT or not is_new"),
@@ -54,7 +54,7 @@ def test_a_place_is_a_file_or_a_line_of_it(tree: Path) -> None:
     assert [mutant.number for mutant in select_mutants(tree, ["ages.py:2"], (TARGET,))] == [0]
 
 
-def test_another_file_is_refused_with_those_that_can_be_chosen() -> None:
+def test_an_unsupported_file_is_refused_with_the_list_of_targets() -> None:
     with pytest.raises(SystemExit, match=r"README\.md is none of .*: .*plan/planner\.py"):
         main(["README.md"])
 
@@ -75,7 +75,7 @@ def test_every_pattern_of_a_target_matches_a_file() -> None:
 
 
 @pytest.mark.process
-def test_who_survives_is_told_and_the_tree_stays_as_it_was(
+def test_surviving_mutants_are_reported_and_the_source_is_restored(
     tree: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     found = list(survivors(tree, select_mutants(tree, [], (TARGET,)), 2, (TARGET,)))

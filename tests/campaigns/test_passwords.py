@@ -28,7 +28,7 @@ class Members:
 
 
 @pytest.mark.process
-def test_a_refused_login_is_told_and_a_busy_api_ends_nothing() -> None:
+def test_the_login_checker_records_refusals_and_survives_a_busy_api() -> None:
     with server_process("--requirepass", PASSWORD) as server:
         found = []
         for password in (PASSWORD, "wrong"):

@@ -67,7 +67,7 @@ def client(
 
 
 @pytest.mark.process
-def test_a_client_records_what_it_was_told(server: ServerProcess) -> None:
+def test_a_register_client_records_each_reply_in_its_history(server: ServerProcess) -> None:
     plain = client(server)
     assert plain.read("k") and plain.write("k") and plain.read("k")
     assert [(one.writes, one.value) for one in plain.history] == [

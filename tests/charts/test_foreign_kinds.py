@@ -74,7 +74,7 @@ def test_monitors_and_alerts_are_accepted_by_the_kinds_of_prometheus_operator(
         bare.apply(manifest, "--validate=strict")
 
 
-def test_every_object_of_the_page_has_its_judge() -> None:
+def test_every_gitops_example_has_a_schema_of_the_documented_version() -> None:
     assert {group(one) for one in OURS} == set(MODULES)
     page = (Path(__file__).resolve().parents[2] / "docs" / "how-to/gitops.md").read_text()
     for module, _ in MODULES.values():

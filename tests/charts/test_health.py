@@ -86,7 +86,7 @@ def test_a_spec_that_the_operator_has_not_seen_is_not_current(
     [{"auth": {"secretName": "nowhere"}}, {"image": "redoubt-server:missing"}],
     ids=["secret", "image"],
 )
-def test_what_waits_for_a_person_has_failed_until_the_person_comes(
+def test_a_stalled_cluster_is_degraded_until_its_spec_is_corrected(
     installed: Installed, namespace: str, judge: Judge, fault: Json
 ) -> None:
     apply_and_reach(installed, judge, resource("cache", namespace, LONE | fault), ("Failed", "Degraded"))

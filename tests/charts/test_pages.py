@@ -18,7 +18,7 @@ def test_the_readme_of_a_chart_names_every_value(chart) -> None:
     assert set(yaml.safe_load((chart / "values.yaml").read_text())) <= named
 
 
-def test_every_alert_has_a_section_that_begins_with_what_to_type() -> None:
+def test_every_alert_has_a_runbook_section_that_begins_with_a_command() -> None:
     alerts = yaml.safe_load((OPERATOR_CHART / "files" / "alerts.yaml").read_text())
     _, *sections = re.split(
         r"^## ", (ROOT / "docs" / "troubleshooting/alerts.md").read_text(), flags=re.MULTILINE

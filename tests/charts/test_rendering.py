@@ -56,7 +56,7 @@ def kustomized(folder: Path = ROOT / "manifests") -> list[Json]:
     return parsed(done.stdout)
 
 
-def test_the_operators_chart_says_what_the_manifests_say(render: Render) -> None:
+def test_the_operator_chart_renders_the_same_objects_as_the_manifests(render: Render) -> None:
     manifests = comparable(kustomized())
     # helm makes the namespace itself (--create-namespace); it cannot be part of a release that lives in it.
     del manifests[f"Namespace/{SYSTEM}"]
@@ -66,7 +66,7 @@ def test_the_operators_chart_says_what_the_manifests_say(render: Render) -> None
         assert charted[key] == manifest, key
 
 
-def test_a_release_installs_by_kubectl_what_the_page_shows_for_a_registry(tmp_path: Path) -> None:
+def test_the_release_manifest_equals_the_documented_kustomize_overlay(tmp_path: Path) -> None:
     shutil.copytree(ROOT / "manifests", tmp_path / "manifests")
     [kustomization] = documents("getting-started/installation.md")
     (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump(kustomization))
@@ -88,7 +88,7 @@ def test_a_release_installs_by_kubectl_what_the_page_shows_for_a_registry(tmp_pa
 @pytest.mark.parametrize(
     "sample", sorted((ROOT / "manifests" / "samples").glob("*.yaml")), ids=lambda p: p.stem
 )
-def test_the_clusters_chart_says_what_the_samples_say(render: Render, sample: Any) -> None:
+def test_the_cluster_chart_renders_each_sample(render: Render, sample: Any) -> None:
     [manifest] = yaml.safe_load_all(sample.read_text())
     rendered = render(CLUSTER_CHART, manifest["metadata"]["name"], "default", **manifest["spec"])
     del rendered[0]["metadata"]["namespace"]
@@ -284,7 +284,7 @@ def test_alerts_link_their_sections_where_the_address_of_the_page_is_known(rende
     }
 
 
-def test_dashboards_come_with_the_label_that_grafanas_sidecar_looks_for(render: Render) -> None:
+def test_dashboards_have_the_grafana_sidecar_label(render: Render) -> None:
     name = "ConfigMap/redoubt-operator-dashboards"
     assert name not in comparable(render(OPERATOR_CHART, "redoubt-operator"))
     rendered = comparable(render(OPERATOR_CHART, "redoubt-operator", dashboards={"enabled": True}))[name]

@@ -141,7 +141,7 @@ def test_tracked_key_is_announced_when_another_client_changes_it(
     assert len(heard) == 1
 
 
-def test_cache_of_the_library_forgets_what_another_client_changes(
+def test_a_write_by_another_client_invalidates_the_client_side_cache(
     replicated: ServerProcess, redis: Redis
 ) -> None:
     redis.mset({"k": "old", "other": "old"})

@@ -15,7 +15,7 @@ from tests.redoubt.harness import Harness
 
 @pytest.mark.process
 @pytest.mark.parametrize("name", ["redis-8.0", "redis-8.8", "valkey-9"])
-def test_what_newer_servers_have_is_there_or_named_as_absent(name: str) -> None:
+def test_each_command_of_newer_servers_exists_or_is_documented_as_absent(name: str) -> None:
     with redis_process(program=reference_program(name)) as judge:
         client = judge.connect()
         rows = client.ask("COMMAND")
@@ -31,7 +31,7 @@ def named_as_absent() -> set[str]:
     return set(re.findall(r"`([A-Z][A-Z -]+)`", text[text.index("## Unsupported features") :]))
 
 
-def test_what_is_named_as_absent_is_unknown() -> None:
+def test_commands_documented_as_absent_are_unknown() -> None:
     client = Harness().connect()
     for words in map(str.split, named_as_absent() - {"DEBUG"}):
         reply = client.ask(*words, "x", "y", "z")

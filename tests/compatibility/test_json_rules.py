@@ -171,7 +171,7 @@ def test_a_replica_its_aof_and_its_replica_have_the_rules_of_the_master(
 
 
 @pytest.mark.parametrize("reply", [REFUSED, b"+OK\r\n"], ids=["redis", "release"])
-def test_after_a_failover_the_rules_are_those_of_the_new_master(reply: bytes) -> None:
+def test_a_replica_uses_the_json_rules_of_its_new_master_after_a_failover(reply: bytes) -> None:
     master = replica_of(of_redis(b"8.8.0"))
     master.link.close()
     master.accept()

@@ -130,7 +130,7 @@ def test_a_cluster_that_serves_is_left_as_it_is(path: Path) -> None:
 
 
 @pytest.mark.parametrize("path", files("moving"))
-def test_slots_under_way_go_on_as_the_old_journal_says(path: Path) -> None:
+def test_slot_migrations_continue_from_the_journal_of_a_released_operator(path: Path) -> None:
     async def scenario() -> None:
         async with taken(path) as cluster:
             assert cluster.losses() == []

@@ -53,7 +53,7 @@ def test_a_commit_becomes_an_image_with_programs_and_manifests_of_its_own(
     assert find_image("redoubt-server:0.1.0").entrypoint != image.entrypoint
 
 
-def test_a_build_that_was_cut_off_is_no_image_and_begins_anew(
+def test_an_interrupted_build_gives_no_image_and_can_be_repeated(
     commit: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def cut_off(commit: str, target: Path) -> None:
@@ -71,13 +71,13 @@ def test_a_build_that_was_cut_off_is_no_image_and_begins_anew(
     assert commits.is_built(commit) is True
 
 
-def test_a_commit_that_the_repository_lacks_is_named_with_what_brings_it(commit: str) -> None:
+def test_the_error_for_a_missing_commit_suggests_git_fetch(commit: str) -> None:
     with pytest.raises(commits.CommitMissing, match=r"commit 1234567 is not in .*git fetch --unshallow"):
         commits.build("1234567")
 
 
 @pytest.mark.parametrize("word", ["helm4", "--output=x", "8F977E9", "8f977e"])
-def test_what_is_no_hash_is_not_given_to_git(word: str, commit: str) -> None:
+def test_an_invalid_commit_hash_is_refused(word: str, commit: str) -> None:
     with pytest.raises(commits.CommitMissing, match="is not a commit hash"):
         commits.build(word)
 

@@ -54,7 +54,7 @@ def test_a_killed_container_restarts_without_back_off_in_the_same_pod(
 
 
 @pytest.mark.parametrize(("policy", "phase"), [("Never", "Failed"), ("OnFailure", "Running")])
-def test_restart_policy_decides_what_a_failure_means(
+def test_the_restart_policy_decides_the_phase_of_a_failed_pod(
     cluster: DevCluster, namespace: str, run_pod: Maker, policy: str, phase: str
 ) -> None:
     run_pod("once", "exit 1", restartPolicy=policy)
@@ -343,7 +343,7 @@ def test_exec_has_input_output_and_exit_status(cluster: DevCluster, namespace: s
     assert cluster.kubectl("exec", "shell", "-n", namespace, "--", "hostname") == "shell\n"
 
 
-def test_what_a_container_writes_for_its_end_is_in_the_status(
+def test_the_termination_message_appears_in_the_container_status(
     cluster: DevCluster, run_pod: Maker, container_status: Status
 ) -> None:
     run_pod("last", "echo done > /run/words", restartPolicy="Never", terminationMessagePath="/run/words")

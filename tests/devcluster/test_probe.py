@@ -16,7 +16,7 @@ def verdicts(kind: str, results: str, **spec: int) -> list[bool | None]:
     return found
 
 
-def test_defaults_are_those_of_the_api() -> None:
+def test_probe_defaults_match_the_kubernetes_api() -> None:
     assert ProbeSpec.of("readiness", {}) == ProbeSpec("readiness", {}, 0, 10, 1, 1, 3)
 
 

@@ -98,7 +98,7 @@ def test_commands_run_inside_with_its_environment_and_its_files(
     in_container(scenario)
 
 
-def test_a_stopped_container_goes_on_when_continued(
+def test_a_stopped_container_resumes_on_sigcont(
     in_container: Callable[[Scenario], None], tmp_path: Path
 ) -> None:
     async def scenario(spec: LaunchSpec) -> None:

@@ -116,7 +116,7 @@ def test_a_needed_path_behind_a_closed_directory_is_shown_alone() -> None:
     assert "/home" not in found
 
 
-def test_a_needed_path_that_everybody_can_reach_changes_nothing() -> None:
+def test_a_world_readable_path_needs_no_extra_bind_mount() -> None:
     assert binds(["/home/me/project"]) == binds([])
 
 

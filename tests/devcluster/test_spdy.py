@@ -41,7 +41,7 @@ def test_streams_open_with_headers_that_share_one_compression() -> None:
         Frame(5, SYN_REPLY),
     ],
 )
-def test_what_is_written_is_read_again(frame: Frame) -> None:
+def test_a_frame_survives_a_round_trip(frame: Frame) -> None:
     assert list(Framing().feed(Framing().pack(frame))) == [frame]
 
 

@@ -89,7 +89,7 @@ def test_an_unknown_version_is_refused_with_the_known_ones(monkeypatch: pytest.M
         toolchain.binaries()
 
 
-def test_what_is_missing_is_built_once_into_the_cache(tmp_path: Path) -> None:
+def test_missing_programs_are_built_once_into_the_cache(tmp_path: Path) -> None:
     found = toolchain.binaries()
     assert set(found) == set(toolchain.PROGRAMS)
     assert all(Path(path).is_relative_to(tmp_path / "cache") for path in found.values())

@@ -51,12 +51,12 @@ REGEXES = r"""
 
 
 @pytest.mark.parametrize("name", SCRIPTS)
-def test_replies_and_notifications_are_those_of_redis(servers: Servers, name: str) -> None:
+def test_replies_and_notifications_match_redis(servers: Servers, name: str) -> None:
     compare_in_every_context(servers, lines_of(SCRIPTS[name]))
     assert events_of(servers[1], SCRIPTS[name]) == events_of(servers[0], SCRIPTS[name])
 
 
-def test_declarations_are_those_of_redis(servers: Servers) -> None:
+def test_command_info_matches_redis(servers: Servers) -> None:
     with fresh_pair(servers, 2) as pair:
         for line in lines_of(EVERY_COMMAND).splitlines():
             pair.compare("COMMAND", "INFO", line.split()[0])

@@ -189,7 +189,7 @@ def shape(argument: dict[str, Any]) -> dict[str, Any]:
 
 
 @REFERENCE_SERVERS
-def test_command_docs_are_those_of_redis(judge: Declarations) -> None:
+def test_command_docs_match_redis(judge: Declarations) -> None:
     found: dict[tuple[str, str], Any] = {}
     for name, row in ours().items():
         if name not in judge.docs or name.endswith("|help"):
@@ -215,7 +215,7 @@ def is_wanted(name: str, doc: dict[str, Any]) -> bool:
 
 
 @REFERENCE_SERVERS
-def test_every_command_is_there_except_those_listed(judge: Declarations) -> None:
+def test_only_the_listed_redis_commands_are_missing(judge: Declarations) -> None:
     wanted = {name for name, doc in judge.docs.items() if is_wanted(name, doc)}
     assert len(wanted) > 350
     assert wanted - set(ours()) == {name for name in MISSING if name in wanted}

@@ -86,12 +86,12 @@ def lines_of(script: str) -> str:
 
 
 @pytest.mark.parametrize("name", SCRIPTS)
-def test_replies_are_those_of_redis(servers: Servers, name: str) -> None:
+def test_replies_match_redis(servers: Servers, name: str) -> None:
     compare_in_every_context(servers, lines_of(SCRIPTS[name]))
 
 
 @pytest.mark.parametrize("servers", ["valkey-9"], indirect=True)
-def test_delifeq_replies_are_those_of_valkey(servers: Servers) -> None:
+def test_delifeq_replies_match_valkey(servers: Servers) -> None:
     compare_in_every_context(servers, lines_of(DELIFEQ))
 
 
@@ -116,18 +116,18 @@ def _messages_before_end(subscriber: Connection) -> list[list[bytes]]:
 
 
 @pytest.mark.parametrize("name", SCRIPTS)
-def test_notifications_are_those_of_redis(servers: Servers, name: str) -> None:
+def test_notifications_match_redis(servers: Servers, name: str) -> None:
     assert events_of(servers[1], SCRIPTS[name]) == events_of(servers[0], SCRIPTS[name])
 
 
-def test_declarations_and_key_flags_are_those_of_redis(servers: Servers) -> None:
+def test_command_info_and_key_flags_match_redis(servers: Servers) -> None:
     with fresh_pair(servers, 2) as pair:
         pair.compare("COMMAND", "INFO", "DELEX", "DIGEST", "MSETEX", "INCREX")
         for line in lines_of(KEY_CALLS).splitlines():
             pair.compare("COMMAND", "GETKEYSANDFLAGS", *line.split())
 
 
-def test_the_eviction_policies_are_those_of_redis(servers: Servers) -> None:
+def test_the_eviction_policies_match_redis(servers: Servers) -> None:
     with fresh_pair(servers, 2) as pair:
         for policy in ("nosuch", "allkeys-lrm", "volatile-lrm", "noeviction"):
             pair.compare("CONFIG", "SET", "maxmemory-policy", policy)

@@ -117,7 +117,7 @@ VALUES = (
 
 
 @pytest.mark.parametrize("reference", ["redis-7.0", "redis-8.8"])
-def test_each_directive_takes_clips_and_refuses_what_redis_does(reference: str) -> None:
+def test_each_directive_validates_values_as_redis_does(reference: str) -> None:
     differences = []
     with redis_process(program=reference_program(reference)) as server:
         at = server.connect()

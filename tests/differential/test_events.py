@@ -180,7 +180,7 @@ OVERWRITERS = """
 """
 
 
-def test_what_comes_across_an_expired_key_notifies_alike() -> None:
+def test_commands_on_an_expired_key_send_the_same_notifications_as_redis() -> None:
     words = ("--notify-keyspace-events", "AKEmn", "--enable-debug-command", "yes")
     with redis_process(*words) as judge, server_process(*words) as ours:
         both = Witnesses((judge, ours), 2)

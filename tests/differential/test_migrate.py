@@ -98,7 +98,7 @@ def test_payloads_are_taken_by_the_other(servers: Servers, source_kind: str, tar
         assert there.ask("OBJECT", "ENCODING", key) == at.ask("OBJECT", "ENCODING", key)
 
 
-def test_errors_are_those_of_redis(servers: Servers) -> None:
+def test_migrate_errors_match_redis(servers: Servers) -> None:
     ours, real = servers.start("ours"), servers.start("real")
     target = servers.start("real")
     holder = target.connect()
@@ -162,7 +162,7 @@ def test_no_write_is_lost_while_its_key_moves_to_and_fro(servers: Servers) -> No
     assert next(int(value) for value in values if value is not None) == counted
 
 
-def test_a_stopped_target_blocks_only_who_asked(servers: Servers) -> None:
+def test_migrate_to_a_frozen_target_blocks_only_its_caller_and_writes_to_its_key(servers: Servers) -> None:
     source, target = servers.start("ours"), servers.start("real")
     at, other = source.connect(), source.connect()
     at.ask("MSET", "k", "v", "other", "x")
@@ -182,9 +182,7 @@ def test_a_stopped_target_blocks_only_who_asked(servers: Servers) -> None:
 @pytest.mark.parametrize(
     ("master_kind", "replica_kind"), [("ours", "real"), ("real", "ours"), ("ours", "ours")]
 )
-def test_replicas_follow_what_is_restored_and_moved(
-    servers: Servers, master_kind: str, replica_kind: str
-) -> None:
+def test_restore_and_migrate_are_replicated(servers: Servers, master_kind: str, replica_kind: str) -> None:
     master, target = servers.start(master_kind, "--repl-diskless-sync-delay", "0"), servers.start("ours")
     replica = servers.start(replica_kind, "--replicaof", f"127.0.0.1 {master.port}")
     at, copy, there = master.connect(), replica.connect(), target.connect()
@@ -202,7 +200,9 @@ def test_replicas_follow_what_is_restored_and_moved(
 
 
 @pytest.mark.parametrize("kind", ["ours", "real"])
-def test_keys_are_gone_for_what_follows_in_a_transaction_or_a_script(servers: Servers, kind: str) -> None:
+def test_migrate_deletes_keys_before_the_next_command_of_a_transaction_or_script(
+    servers: Servers, kind: str
+) -> None:
     source, target = servers.start(kind), servers.start("real")
     at, there = source.connect(), target.connect()
     for key in ("a", "b", "c"):

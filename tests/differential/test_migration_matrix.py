@@ -282,7 +282,7 @@ def test_a_field_ttl_reaches_a_connected_replica_or_is_refused_by_name(name: str
 
 
 @pytest.mark.parametrize("name", ["redis-7.0", "redis-8.0"])
-def test_a_full_sync_tells_redis_7_4_from_redis_7_0(name: str) -> None:
+def test_a_full_sync_distinguishes_redis_7_4_from_redis_7_0(name: str) -> None:
     with beside(name) as (reference, ours):
         if name == "redis-8.0":  # This setting gives the handshake of Redis 7.4.
             assert ask(reference, "CONFIG", "SET", "repl-rdb-channel", "no") == OK

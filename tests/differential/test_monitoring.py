@@ -83,7 +83,7 @@ def test_every_field_of_redis_server_is_there(ours: list[dict[str, tuple[str, st
 
 
 @pytest.mark.process
-def test_what_flows_between_master_and_replica_is_counted(ours: list[dict[str, tuple[str, str]]]) -> None:
+def test_info_counts_replication_traffic(ours: list[dict[str, tuple[str, str]]]) -> None:
     master, replica = ours
     assert int(master["total_net_repl_output_bytes"][1]) > 100
     assert int(replica["total_net_repl_input_bytes"][1]) > 100

@@ -154,7 +154,7 @@ def test_info_counts_hashes_with_fields_that_expire(servers: tuple[ServerProcess
         assert subexpiry(pair.ours) == b"1"
 
 
-def test_whoever_leaves_no_trace_leaves_none_by_writing_either() -> None:
+def test_writes_under_client_no_touch_leave_the_same_lfu_counters_as_redis() -> None:
     """LFU's counters say it at once: 5 for a new key, 6 after one access."""
     words = ("--maxmemory-policy", "allkeys-lfu", "--lfu-decay-time", "0")
     with (

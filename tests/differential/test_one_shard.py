@@ -109,7 +109,7 @@ def compare_replica(shard: Nodes, pair: Pair) -> None:
 
 
 @pytest.mark.parametrize("resp", [2, 3])
-def test_what_depends_on_the_cluster_is_answered_alike(
+def test_cluster_dependent_commands_match_redis(
     shard: Nodes, servers: tuple[ServerProcess, ServerProcess], resp: int
 ) -> None:
     with fresh_pair(servers, resp) as pair:

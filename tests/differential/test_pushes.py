@@ -212,7 +212,7 @@ def is_hello(reply: Any) -> bool:
 
 
 @pytest.mark.parametrize("name", SCRIPTS)
-def test_clients_are_told_the_same(servers: tuple[ServerProcess, ServerProcess], name: str) -> None:
+def test_pushes_and_replies_match_redis(servers: tuple[ServerProcess, ServerProcess], name: str) -> None:
     rooms = [Room(server) for server in servers]
     rooms[0].number_like(rooms[1])
     rooms[1].number_like(rooms[0])

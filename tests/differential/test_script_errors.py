@@ -41,7 +41,7 @@ def counted(client: Connection, script: str) -> list[str]:
     return [line for line in lines if line.startswith(("errorstat_", "total_error_replies"))]
 
 
-def test_an_error_is_counted_once_whatever_the_script_makes_of_it() -> None:
+def test_a_script_error_is_counted_once_as_in_redis() -> None:
     ours = Harness().connect()
     with redis_process() as server:
         judge = server.connect()

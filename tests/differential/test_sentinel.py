@@ -125,7 +125,7 @@ def comparable(reply: Any) -> Any:
     return [(name, value if name in SAME else None) for name, value in pairs]
 
 
-def test_a_sentinel_and_the_shard_itself_tell_the_same(watched: Watched) -> None:
+def test_sentinel_replies_match_a_real_sentinel(watched: Watched) -> None:
     judge, ours = Connection(watched.judge), Connection(watched.ports[1])
     for question in (["MASTERS"], ["MASTER", "mymaster"], ["REPLICAS", "mymaster"], ["SLAVES", "mymaster"]):
         replies = [connection.ask("SENTINEL", *question) for connection in (judge, ours)]

@@ -194,7 +194,7 @@ def test_a_redis_8_master_is_replicated_exactly(servers: tuple[ServerProcess, Se
             assert stream_state(follower, key) == stream_state(master, key)
 
 
-def test_what_waiting_consumers_were_given_reaches_a_replica() -> None:
+def test_deliveries_to_blocked_consumers_are_replicated() -> None:
     with server_process() as ours, redis_process() as replica:
         client, follower = ours.connect(), replica.connect()
         client.ask("XGROUP", "CREATE", "s", "g", "$", "MKSTREAM")

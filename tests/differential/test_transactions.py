@@ -129,7 +129,7 @@ def test_watched_keys_whose_ttl_changes_count_as_changed(
 
 
 @pytest.mark.parametrize("before", [*NO_CHANGES, "a group"])
-def test_what_changes_nothing_counts_as_in_redis(
+def test_writes_without_effect_abort_a_watched_transaction_as_in_redis(
     servers: tuple[ServerProcess, ServerProcess], before: str
 ) -> None:
     pair, other = Pair(*servers), Pair(*servers)

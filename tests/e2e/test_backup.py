@@ -171,7 +171,7 @@ def test_a_backup_under_a_writer_comes_back_with_another_number_of_shards(
             restored.delete()
 
 
-def test_a_backup_outlives_its_pod_and_the_operator_and_a_refused_one_is_told(
+def test_a_backup_outlives_its_pod_and_the_operator_and_reports_a_refusal(
     platform: Platform, serving: Deployment, endpoint: str
 ) -> None:
     place = {"bucket": "backups", "endpoint": endpoint, "credentialsSecretName": "store"}

@@ -91,19 +91,19 @@ def test_first_questions_are_answered_without_a_click(broken: Broken, question: 
     expect(line.locator("dd")).to_have_text(re.compile(told))
 
 
-def test_who_serves_which_slots_and_where_stands_in_the_table(broken: Broken) -> None:
+def test_the_member_table_shows_slots_role_and_node(broken: Broken) -> None:
     row = broken.page.get_by_role("row").filter(has_text=broken.heir)
     expect(row).to_contain_text(re.compile(r"00-5460.*masterServingnode-\d"))
 
 
-def test_what_happened_is_told_with_its_time(broken: Broken) -> None:
+def test_the_event_list_shows_a_failover_with_its_time(broken: Broken) -> None:
     told = broken.page.get_by_role("listitem").filter(has_text="MasterChanged").first
     message = f"The master of shard 0 changed from Pod {broken.killed} to Pod {broken.heir}."
     expect(told).to_contain_text(message)
     expect(told.locator("time")).to_have_text(re.compile(r"\d\d:\d\d:\d\d"))
 
 
-def test_who_is_slow_is_one_click_away(broken: Broken, shared: Deployment) -> None:
+def test_the_latency_panel_shows_slow_commands_and_indexes(broken: Broken, shared: Deployment) -> None:
     broken.page.get_by_text("Latency, slow log and memory").click()
     row = broken.page.get_by_role("region", name="Latency and memory").get_by_role("row")
     # The page shows the slowest commands since its last poll, so the writes must continue.
@@ -117,7 +117,7 @@ def test_who_is_slow_is_one_click_away(broken: Broken, shared: Deployment) -> No
     broken.page.get_by_text("Latency, slow log and memory").click()
 
 
-def test_what_a_node_would_take_along_is_one_click_away(broken: Broken) -> None:
+def test_the_node_view_groups_pods_by_node(broken: Broken) -> None:
     view = broken.page.get_by_role("button", name="By node")
     view.click()
     expect(broken.page.locator(".nodes > li").first).to_contain_text(re.compile(r"node-\d zone \S+"))
@@ -134,7 +134,7 @@ def test_what_a_node_would_take_along_is_one_click_away(broken: Broken) -> None:
         pytest.param(1300, "dark", marks=pytest.mark.proof),
     ],
 )
-def test_page_is_for_everybody(broken: Broken, width: int, scheme: str) -> None:
+def test_the_page_passes_the_accessibility_checks(broken: Broken, width: int, scheme: str) -> None:
     page = broken.page
     page.emulate_media(color_scheme=scheme)  # type: ignore[arg-type]
     page.set_viewport_size({"width": width, "height": 900})
@@ -180,7 +180,7 @@ def test_each_shard_shows_its_durability(broken: Broken, shared: Deployment) -> 
     expect(column).to_have_count(0)
 
 
-def test_order_needs_the_rights_of_who_gives_it(broken: Broken, shared: Deployment) -> None:
+def test_an_action_needs_the_rbac_permissions_of_its_user(broken: Broken, shared: Deployment) -> None:
     kubectl = shared.platform.kubectl
     for person in ("looker", "keeper"):
         kubectl("create", "serviceaccount", person)

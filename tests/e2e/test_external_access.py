@@ -44,7 +44,7 @@ def node_ports(deployment: Deployment) -> dict[str, int]:
     return {one["metadata"]["name"]: one["spec"]["ports"][0]["nodePort"] for one in listed["items"]}
 
 
-def test_each_member_tells_clients_from_outside_the_ports_of_the_nodes(deployment: Deployment) -> None:
+def test_each_member_advertises_node_ports_to_external_clients(deployment: Deployment) -> None:
     deployment.apply(shards=2, replicasPerShard=REPLICAS, resources=RESOURCES, expose={"type": "NodePort"})
     deployment.wait_ready()
     ports = node_ports(deployment)
@@ -104,7 +104,7 @@ def test_clients_are_led_from_one_port_of_a_node_to_all_others(deployment: Deplo
         ({"expose": {"type": "Gateway", "gateway": {"name": "edge", "domain": "a.b"}}}, GATEWAY_TLS),
     ],
 )
-def test_the_api_refuses_a_way_in_that_cannot_be(platform: Platform, spec: dict[str, Any], said: str) -> None:
+def test_the_api_refuses_invalid_external_access(platform: Platform, spec: dict[str, Any], said: str) -> None:
     resource = {
         "apiVersion": "redoubt.dev/v1alpha1",
         "kind": "RedoubtCluster",

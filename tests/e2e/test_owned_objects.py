@@ -64,7 +64,7 @@ def test_a_volume_goes_with_its_shard_and_the_other_grows_once_its_class_lets_it
     deployment.wait_until(is_kept_and_larger, TIMEOUT_S, "the volume is larger, and outlives the cluster")
 
 
-def test_what_others_made_stays_and_what_people_changed_is_set_right(deployment: Deployment) -> None:
+def test_foreign_objects_stay_and_edited_owned_objects_are_repaired(deployment: Deployment) -> None:
     name, namespace = deployment.name, deployment.namespace
     container = {"name": "main", "image": "redoubt-server:missing-theirs", "securityContext": RESTRICTED}
     security = {"runAsNonRoot": True, "runAsUser": 10001, "seccompProfile": {"type": "RuntimeDefault"}}

@@ -56,7 +56,7 @@ def test_a_quota_is_named_and_when_it_is_raised_the_cluster_is_ready_and_its_ser
         platform.kubectl("delete", "namespace", NAMESPACE, "--wait=false")
 
 
-def test_what_keeps_pods_from_running_is_told_and_when_it_is_corrected_they_run(
+def test_pod_start_failures_appear_as_blockers_until_corrected(
     deployment: Deployment,
 ) -> None:
     def evidence(reason: str) -> str:

@@ -34,7 +34,7 @@ def write(directory: Path, *events: dict[str, Any], end: str = "") -> None:
     (directory / "1.log").write_text("".join(f"{json.dumps(one)}\n" for one in events) + end)
 
 
-def test_each_request_of_the_operator_counts_once_and_those_of_others_do_not(tmp_path: Path) -> None:
+def test_only_operator_requests_are_counted_and_each_only_once(tmp_path: Path) -> None:
     write(
         tmp_path,
         event(1, PATCH_STATUS),
@@ -56,7 +56,7 @@ def test_rights_without_use_and_requests_without_a_right_are_named(tmp_path: Pat
     ]
 
 
-def test_what_was_taken_away_from_a_running_operator_is_no_refusal(tmp_path: Path) -> None:
+def test_a_revoked_permission_does_not_count_as_a_forbidden_request(tmp_path: Path) -> None:
     rights = {GET_PODS, PATCH_STATUS}
     write(tmp_path, event(1, GET_PODS), event(2, PATCH_STATUS), event(3, GET_PODS, decision="forbid"))
     assert complaints(list(requests(tmp_path)), rights) == []
@@ -64,7 +64,7 @@ def test_what_was_taken_away_from_a_running_operator_is_no_refusal(tmp_path: Pat
     assert complaints(list(requests(tmp_path)), rights) == ["refused: get nodes in shop"]
 
 
-def test_an_empty_directory_and_a_foreign_file_are_errors_that_say_so(
+def test_an_empty_directory_and_a_foreign_log_give_clear_errors(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(str(tmp_path)) == 1

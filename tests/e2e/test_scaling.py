@@ -122,7 +122,7 @@ def test_the_operator_and_a_server_are_killed_during_moves_and_it_converges(
         assert rounds.lost == []
 
 
-def test_lesson_6_scale_in_with_a_silent_shard_blocks_and_goes_on_when_it_answers(
+def test_lesson_6_scale_in_waits_for_an_unreachable_shard_and_then_resumes(
     deployment: Deployment, needs: Callable[..., None]
 ) -> None:
     needs(Fault.FREEZE)

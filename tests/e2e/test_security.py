@@ -13,7 +13,7 @@ from tests.e2e.conftest import RESOURCES
 pytestmark = pytest.mark.cluster
 
 
-def test_applications_go_on_from_plain_text_to_the_last_changed_password(
+def test_clients_see_no_error_while_tls_is_enabled_and_passwords_rotate(
     deployment: Deployment, tmp_path: Path
 ) -> None:
     scenario = SecurityScenario(deployment, tmp_path)

@@ -15,7 +15,7 @@ from tests.e2e.conftest import RESOURCES
 pytestmark = [pytest.mark.cluster, pytest.mark.proof]
 
 
-def test_clients_go_on_while_a_cluster_gets_tls_and_plain_text_ends_last(
+def test_clients_keep_working_while_tls_is_enabled_and_then_required(
     deployment: Deployment, tmp_path: Path
 ) -> None:
     spec = {"shards": 1, "replicasPerShard": 1, "resources": RESOURCES}

@@ -20,18 +20,18 @@ from redoubt.follow.calls import flushes_slot, keys_in, moves_slots, parts, with
         ("XGROUP CREATE s g 0", "s", "s"),
     ],
 )
-def test_keys_are_found_and_those_that_change(line: str, keys: str, written: str) -> None:
+def test_keys_in_returns_all_keys_and_the_written_keys(line: str, keys: str, written: str) -> None:
     found = keys_in(line.encode().split())
     assert found is not None
     assert (b" ".join(found.all).decode(), b" ".join(found.written).decode()) == (keys, written)
 
 
-def test_of_an_unknown_command_nothing_is_said() -> None:
+def test_keys_in_returns_none_for_an_unknown_or_malformed_command() -> None:
     assert keys_in([b"TS.ADD", b"key", b"*", b"1"]) is None
     assert keys_in([b"ZUNIONSTORE", b"d", b"many", b"a"]) is None
 
 
-def test_what_falls_apart_by_keys() -> None:
+def test_only_commands_with_independent_keys_are_split() -> None:
     assert parts([b"DEL", b"a", b"b"]) == [[b"DEL", b"a"], [b"DEL", b"b"]]
     assert parts([b"MSETNX", b"a", b"1", b"b", b"2"]) == [[b"SET", b"a", b"1"], [b"SET", b"b", b"2"]]
     assert parts([b"RENAME", b"a", b"b"]) is None

@@ -91,7 +91,7 @@ def test_from_valkey_through_its_sentinel_with_several_databases() -> None:
         assert [everything([target], database)[b"where"] for database in range(3)] == [b"12", b"11", b"10"]
 
 
-def test_it_can_be_seen_and_told_while_the_source_is_emptied() -> None:
+def test_the_control_key_survives_a_flush_or_swap_on_the_source() -> None:
     with redis_process(*AT_ONCE) as source, server_process(*AT_ONCE) as target:
         connection = source.connect()
         with following(address(source), target) as follow:
@@ -133,7 +133,7 @@ def test_databases_are_left_out(is_copied: bool) -> None:
         assert everything(target) == {b"where": b"after 0", b"only 0": b"after", b"moved": b"1"}
 
 
-def test_from_a_server_that_lets_nobody_be_its_replica() -> None:
+def test_a_source_that_denies_psync_is_migrated_in_scan_passes() -> None:
     with redis_process(*AT_ONCE) as source, cluster(3) as target:
         assert ask(source, "ACL", "SETUSER", "default", "-psync", "-sync").text == b"OK"
         writer = Writer(source, 1)
@@ -162,7 +162,7 @@ def test_writers_that_are_not_held_long_enough_lose_nothing() -> None:
         assert everything(target) == everything([source])
 
 
-def test_who_is_killed_goes_on_where_it_was() -> None:
+def test_a_killed_follower_resumes_from_its_offset() -> None:
     with redis_process(*AT_ONCE) as source, cluster(3) as target:
         writer = Writer(source, 1)
         with following(address(source), target[0]) as first:
@@ -176,7 +176,7 @@ def test_who_is_killed_goes_on_where_it_was() -> None:
         assert everything(target) == everything([source])
 
 
-def test_a_source_that_has_forgotten_where_we_were_is_copied_anew() -> None:
+def test_a_changed_replication_id_causes_a_new_full_sync() -> None:
     with redis_process(*AT_ONCE, "--enable-debug-command", "yes") as source, cluster(3) as target:
         writer = Writer(source, 1)
         with following(address(source), target[0]) as follow:
@@ -194,7 +194,7 @@ def test_a_source_that_has_forgotten_where_we_were_is_copied_anew() -> None:
         assert everything(target) == everything([source])
 
 
-def test_a_second_cluster_goes_on_alone_when_the_first_is_lost() -> None:
+def test_the_target_can_take_over_after_the_source_is_lost() -> None:
     with redis_process(*AT_ONCE) as source, cluster(3) as target:
         writer = Writer(source, 1)
         with following(address(source), target[0]) as follow:

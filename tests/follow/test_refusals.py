@@ -34,7 +34,7 @@ def test_a_target_with_data_keeps_them() -> None:
         assert (ask(target, "GET", "mine"), ask(target, "GET", "theirs")) == (None, b"1")
 
 
-def test_who_does_not_answer_is_named() -> None:
+def test_an_unavailable_source_or_follower_is_named_in_the_error() -> None:
     nobody = f"127.0.0.1:{free_port()}"
     with server_process(*AT_ONCE, "--requirepass", "secret") as locked, server_process(*AT_ONCE) as target:
         with following(nobody, target) as follow:

@@ -52,7 +52,7 @@ def test_the_exporter_finds_each_field_with_a_number_or_a_state(info: dict[str, 
     } == {}
 
 
-def test_lines_with_several_figures_are_taken_apart(info: dict[str, str]) -> None:
+def test_info_lines_with_several_values_parse_as_key_value_pairs(info: dict[str, str]) -> None:
     """Telegraf splits them at commas and then at the equals sign; Datadog divides by the number of keys."""
     for name, wanted in (
         ("db0", {"keys", "expires", "avg_ttl"}),

@@ -98,7 +98,7 @@ def test_published_images_are_pulled_by_name_tag_and_digest(registry: Registry, 
         (["127.0.0.1:1/x", "/no/chart.tgz"], {"IMAGES": "0"}, "Chart /no/chart.tgz was not found."),
     ],
 )
-def test_what_cannot_be_published_is_named(
+def test_publish_fails_with_a_message_for_invalid_input(
     words: list[str], environment: dict[str, str], said: str, tmp_path: Path
 ) -> None:
     done = publish(*words, **storage_in(tmp_path), **environment)

@@ -66,7 +66,7 @@ def test_the_comparison_notices_a_difference(change: str | Command, expected: di
     assert {key: text.split(",")[0] for key, text in found.items()} == expected
 
 
-def test_only_what_expired_before_the_read_ended_may_be_missing() -> None:
+def test_only_keys_that_expired_before_the_read_ended_may_be_missing() -> None:
     expected = {
         (0, b"key"): Entry("string", b"", 100),
         (0, b"hash"): Entry("hash", {b"field": b""}, 0, ((b"field", 100),)),

@@ -118,7 +118,7 @@ def test_a_wrong_rule_is_refused_and_changes_nothing(rule: str, text: bytes) -> 
 
 
 @given(st.lists(PERMISSIONS, max_size=10))
-def test_what_a_file_says_makes_the_same_selector_again(rules: list[bytes]) -> None:
+def test_a_selector_survives_a_round_trip_through_the_acl_file_format(rules: list[bytes]) -> None:
     made = Selector(False)
     for rule in rules:
         try:

@@ -120,12 +120,12 @@ def test_every_command_without_a_key_is_denied_or_classified() -> None:
     assert sorted(name for name in reachable if not name.endswith("|help")) == sorted(classified)
 
 
-def test_the_manual_lists_what_is_shared() -> None:
+def test_the_manual_lists_the_commands_that_tenants_share() -> None:
     listed = {name.lower().replace(" ", "|") for name in re.findall("`([^`]+)`", PAGE.read_text())}
     assert set(SHARED.split()) <= listed
 
 
-def test_a_team_cannot_use_what_belongs_to_another_team() -> None:
+def test_a_tenant_cannot_use_the_resources_of_another_tenant() -> None:
     server = SearchServer()
     admin, billing, web = server.connect(), log_in(server, "billing"), log_in(server, "web")
     admin.ask("FUNCTION", "LOAD", LIBRARY)

@@ -88,7 +88,7 @@ def test_replies_are_shown_as_by_redis_cli(server: ServerProcess, options: list[
 
 @pytest.mark.differential
 @pytest.mark.process
-def test_options_errors_and_exit_codes_are_those_of_redis_cli(server: ServerProcess, tmp_path: Path) -> None:
+def test_options_errors_and_exit_codes_match_redis_cli(server: ServerProcess, tmp_path: Path) -> None:
     (tmp_path / "script.lua").write_text("return {KEYS[1], KEYS[2], ARGV[1]}")
     for line, stdin in LINES:
         words = ["-p", str(server.port), *line.format(directory=tmp_path).split(" ")]
@@ -123,7 +123,7 @@ def test_client_reply_does_not_make_it_wait(server: ServerProcess) -> None:
 
 
 @pytest.mark.process
-def test_a_new_connection_goes_on_where_the_old_one_was(server: ServerProcess) -> None:
+def test_a_reconnect_keeps_the_selected_database(server: ServerProcess) -> None:
     to_server = ["-p", str(server.port)]
     with subprocess.Popen(
         [*OURS, *to_server], stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment()
@@ -140,7 +140,7 @@ def test_a_new_connection_goes_on_where_the_old_one_was(server: ServerProcess) -
 
 
 @pytest.mark.process
-def test_what_follows_a_lost_transaction_is_not_run_on_its_own(server: ServerProcess) -> None:
+def test_commands_after_a_disconnect_in_multi_are_not_retried(server: ServerProcess) -> None:
     with canned_server([b"+OK\r\n"]) as port:
         said, error, code = run(OURS, ["-p", str(port)], b"MULTI\nDEL precious\n")
     assert (said, code) == (b"OK\n", 1)
@@ -161,7 +161,7 @@ def test_a_socket_and_an_address_are_other_ways_to_the_server(tmp_path: Path) ->
 
 @pytest.mark.process
 @pytest.mark.differential
-def test_encrypted_connections_are_those_of_redis_cli(ca: Authority) -> None:
+def test_tls_connections_behave_as_in_redis_cli(ca: Authority) -> None:
     port = str(free_port())
     with redis_process("--tls-port", port, *ca.directives()):
         known = ["-p", port, *ca.cli_words()]

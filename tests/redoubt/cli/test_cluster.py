@@ -103,7 +103,7 @@ def test_after_a_join_it_is_waited_until_all_nodes_see_the_same_slots(
         wait_until_agreed(cluster)
 
 
-def test_help_and_wrong_uses_are_those_of_redis_cli() -> None:
+def test_help_and_usage_errors_match_redis_cli() -> None:
     for words in (["help"], ["nosuch"], ["check"], ["check", "127.0.0.1:1"], ["check", "nowhere"]):
         expected, code = run(["redis-cli"], ["--cluster", *words])
         assert run(OURS, ["--cluster", *words])[1] == code, words

@@ -36,7 +36,7 @@ HINTS = {
 
 
 @pytest.mark.parametrize("line", HINTS, ids=repr)
-def test_a_hint_is_what_may_still_come(line: str) -> None:
+def test_a_hint_shows_the_remaining_arguments(line: str) -> None:
     assert hint(MANUAL, line.split(), not line.endswith(" ")) == HINTS[line]
 
 
@@ -74,7 +74,7 @@ def test_both_protocols_say_the_same() -> None:
     }
 
 
-def test_help_tells_of_a_command_a_group_or_the_prompt() -> None:
+def test_help_describes_a_command_a_group_or_the_prompt() -> None:
     assert help_text(MANUAL, ["get"], is_coloured=False).startswith("\n  GET key\n  summary: ")
     assert help_text(MANUAL, ["get"], is_coloured=False).endswith("\n  group: string\n\n")
     assert "\n  CONFIG RESETSTAT \n" in help_text(MANUAL, ["config"], is_coloured=False)

@@ -218,7 +218,7 @@ CASES = [
 @pytest.mark.process
 @pytest.mark.differential
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.optimization)
-def test_advice_that_is_taken_saves_what_was_promised(target: Target, case: Case) -> None:
+def test_applied_advice_saves_the_estimated_memory(target: Target, case: Case) -> None:
     if case.is_for_redis and target.is_ours:
         pytest.skip("saves nothing here")
     target.ask("FLUSHALL")
@@ -250,7 +250,7 @@ def test_idle_keys_are_found_and_a_few_samples_stand_for_all(target: Target) -> 
     assert abs(saved - advice.saved_bytes) <= TOLERANCE * saved + advice.margin_bytes, (saved, advice)
 
 
-def test_names_are_taken_apart_into_words_and_what_tells_them_apart() -> None:
+def test_key_names_are_grouped_into_patterns_with_distinct_short_forms() -> None:
     users = [f"user:{name}:mail".encode() for name in "abcdefghijklmnopqrstuvwxyz"]
     names = patterns([*users, b"user:a7:seen", b"update:9", b"unit:9", b"plain"])
     assert {name.pattern for name in names.values()} == {
@@ -264,7 +264,7 @@ def test_names_are_taken_apart_into_words_and_what_tells_them_apart() -> None:
     assert names[b"unit:9"].short != names[b"update:9"].short
 
 
-def test_advice_is_written_with_figures_the_most_first() -> None:
+def test_advice_is_formatted_with_its_savings() -> None:
     one = Advice("shorten key names", 3 << 20, 1 << 10, 9, "user:* as u:*")
     assert format_advice([one], 12 << 20).splitlines()[3:] == [
         "    3.00M +- 1.00K (25 %): shorten key names, 9 keys",
@@ -274,7 +274,7 @@ def test_advice_is_written_with_figures_the_most_first() -> None:
 
 
 @pytest.mark.process
-def test_the_mode_prints_and_ends_with_zero_or_says_what_is_wrong(
+def test_memory_advice_exits_with_zero_or_reports_the_error(
     target: Target, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert run(Options(port=target.port)) == 0

@@ -113,7 +113,7 @@ def test_redis_cli_pipes_inline_and_resp_commands_and_counts_the_errors(server: 
     assert server.connect().ask("MGET", "piped:1", "piped:2") == ["\u00fc".encode(), b"two words"]
 
 
-def test_figures_stand_in_the_columns_of_redis_cli(server: ServerProcess) -> None:
+def test_stat_columns_match_redis_cli(server: ServerProcess) -> None:
     shown = []
     for program in (OURS, THEIRS):
         words = ["stdbuf", "-oL", *program, "-p", str(server.port), "--stat", "-i", "0.05"]
@@ -164,14 +164,14 @@ def test_a_silent_server_is_given_up() -> None:
     assert found[1:] == (b"No replies for 0.5 seconds: exiting.\n", 1)
 
 
-def test_the_spectrum_colours_what_happened() -> None:
+def test_the_latency_spectrum_colors_each_bucket_by_its_share() -> None:
     assert len(SIGNS) == len(LIMITS_US) + 1
     counts = [0] * len(SIGNS)
     counts[1], counts[2] = 999, 1
     assert row(counts).startswith("\x1b[38;5;0m\x1b[48;5;0m.\x1b[48;5;196m-\x1b[48;5;233m*\x1b[48;5;0m#")
 
 
-def test_the_spectrum_looks_like_that_of_redis_cli(server: ServerProcess) -> None:
+def test_the_latency_spectrum_matches_redis_cli(server: ServerProcess) -> None:
     shown = []
     for program in (OURS, THEIRS):
         words = ["stdbuf", "-oL", *program, "-p", str(server.port), "--latency-dist", "-i", "0.1"]

@@ -29,7 +29,9 @@ def terminal(server: ServerProcess, tmp_path: Path) -> Iterator[Terminal]:
 
 
 @pytest.mark.process
-def test_the_prompt_tells_database_and_transaction(server: ServerProcess, terminal: Terminal) -> None:
+def test_the_prompt_shows_the_database_and_the_transaction_state(
+    server: ServerProcess, terminal: Terminal
+) -> None:
     for line, prompt in (
         ("select 2", r"OK\n.*\[2\]>"),
         ("multi", r"OK\n.*\[2\]\(TX\)>"),

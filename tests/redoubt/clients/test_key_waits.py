@@ -44,7 +44,7 @@ def assert_nothing_left(harness: Harness) -> None:
         ("BZMPOP 0 1 z MAX", "ZADD z 1 a 2 b", "ZPOPMAX z 1"),
     ],
 )
-def test_what_is_taken_is_propagated_as_a_decision(wait: str, push: str, told: str) -> None:
+def test_a_blocking_pop_is_propagated_as_its_nonblocking_form(wait: str, push: str, told: str) -> None:
     recorded = Recorded()
     assert recorded.propagates(push) == [push]
     assert recorded.propagates(wait) == [told]
@@ -93,7 +93,7 @@ def test_wait_that_is_unblocked_with_an_error_is_not_answered_again() -> None:
     assert harness.node.state.replication.master.waiters == []
 
 
-def test_who_waits_is_shown() -> None:
+def test_blocked_clients_appear_in_client_list_and_info() -> None:
     harness = Harness()
     client, other = harness.connect(), harness.connect()
     client.send(b"BLPOP a b 0\r\n")
@@ -118,7 +118,7 @@ def test_a_move_waits_while_its_target_is_carried_away() -> None:
     assert_nothing_left(harness)
 
 
-def test_who_waits_for_a_key_of_a_slot_that_leaves_is_told_where_it_went() -> None:
+def test_a_blocked_client_gets_moved_when_its_slot_is_reassigned() -> None:
     stage = Stage(ALONE)
     stage.talk(300)
     popper, other = stage.connect(), stage.connect()
@@ -129,7 +129,7 @@ def test_who_waits_for_a_key_of_a_slot_that_leaves_is_told_where_it_went() -> No
     assert popper.replies() == [ErrorReply(b"MOVED 5061 10.0.0.2:6379")]
 
 
-def test_who_waits_for_a_key_when_the_cluster_goes_down_is_told() -> None:
+def test_a_blocked_client_gets_clusterdown_when_the_cluster_fails() -> None:
     stage = Stage(ALONE)
     stage.talk(300)
     popper, other = stage.connect(), stage.connect()
@@ -139,7 +139,7 @@ def test_who_waits_for_a_key_when_the_cluster_goes_down_is_told() -> None:
     assert popper.replies() == [ErrorReply(b"CLUSTERDOWN The cluster is down")]
 
 
-def test_who_waits_at_a_master_that_becomes_a_replica_is_sent_to_its_successor() -> None:
+def test_a_demoted_master_redirects_its_blocked_clients() -> None:
     stage = Stage(ALONE)
     stage.talk(300)
     popper, waiter = stage.connect(), stage.connect()

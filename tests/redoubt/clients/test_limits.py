@@ -7,7 +7,7 @@ from redoubt.clients.reserve import TOO_MANY
 from tests.redoubt.harness import Harness
 
 
-def test_one_client_too_many_is_told_and_closed() -> None:
+def test_a_client_above_maxclients_gets_an_error_and_is_closed() -> None:
     harness = Harness("--maxclients", "2")
     harness.connect()
     harness.connect()
@@ -51,7 +51,7 @@ def test_unsent_output_over_the_hard_limit_ends_the_connection() -> None:
     assert harness.node.state.statistics.output_limit_disconnections == 1
 
 
-def test_who_monitors_without_reading_is_limited_like_a_subscriber() -> None:
+def test_a_monitor_client_has_the_pubsub_output_limit() -> None:
     harness = Harness("--client-output-buffer-limit", "pubsub", "100000", "0", "0")
     monitor, client = harness.connect(), harness.connect()
     monitor.ask("MONITOR")

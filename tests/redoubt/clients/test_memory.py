@@ -67,7 +67,7 @@ def test_a_pipeline_is_held_at_half_of_the_limit_instead() -> None:
     assert not client.link.is_paused
 
 
-def test_it_is_closed_for_what_it_sends_without_end() -> None:
+def test_a_client_is_evicted_for_a_large_query_buffer() -> None:
     harness = Harness("--maxmemory-clients", "2mb")
     client = harness.connect()
     client.send(b"*2\r\n$3\r\nGET\r\n$%d\r\n" % (4 * MEGABYTE))
@@ -112,7 +112,7 @@ def test_a_limit_below_128_kib_lets_clients_talk() -> None:
     assert evicted(harness) == 0
 
 
-def test_what_clients_hold_counts_against_maxmemory() -> None:
+def test_client_buffers_count_toward_maxmemory() -> None:
     harness = harness_with_value("--maxmemory", "4mb", "--repl-backlog-size", "16384")
     client = harness.connect()
     assert client.ask("SET", "before", "v") is not None

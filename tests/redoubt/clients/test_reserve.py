@@ -84,7 +84,7 @@ def test_a_login_may_take_several_attempts_and_arrive_in_pieces() -> None:
 
 
 @pytest.mark.parametrize("sent", [b"", b"REDOUBT RESERVE\r\n", b"REDOUBT RESERVE\r\nAUTH wrong\r\n"])
-def test_connections_that_never_log_in_keep_nobody_out(sent: bytes) -> None:
+def test_unauthenticated_connections_cannot_exhaust_the_reserve(sent: bytes) -> None:
     harness, _ = full_server()
     for _ in range(3 * CANDIDATES_MAX):
         harness.connect().send(sent)

@@ -125,7 +125,7 @@ def test_requirepass_is_the_password_of_default_and_may_be_changed() -> None:
     assert isinstance(harness.connect().ask("AUTH", "one"), ErrorReply)
 
 
-def test_a_disabled_default_user_leaves_nobody_in_without_logging_in() -> None:
+def test_a_disabled_default_user_makes_new_clients_authenticate() -> None:
     harness = Harness()
     ask = guests(harness, "+@all", "~*")
     ask("ACL", "SETUSER", "default", "off")
@@ -207,7 +207,7 @@ def test_the_file_replaces_all_users_and_keeps_default() -> None:
         ("user a (+get", "users:1: Unmatched parenthesis in selector definition."),
     ],
 )
-def test_a_wrong_file_changes_nothing_and_all_errors_are_told(text: str, errors: str) -> None:
+def test_an_invalid_acl_file_changes_nothing_and_reports_all_errors(text: str, errors: str) -> None:
     files = {"users": "user alice on"}
     node = configured("aclfile users\n", files=files)
     node.state.config.read_text = lambda path: text
@@ -218,7 +218,7 @@ def test_a_wrong_file_changes_nothing_and_all_errors_are_told(text: str, errors:
     assert node.state.users.names() == [b"alice", b"default"]
 
 
-def test_a_missing_file_is_told() -> None:
+def test_a_missing_acl_file_is_an_error() -> None:
     with pytest.raises(UsersError) as error:
         configured("aclfile gone\n")
     assert "Error loading ACLs, opening file 'gone': No such file or directory" in error.value.text
@@ -237,7 +237,7 @@ def test_load_ends_the_sessions_of_all_but_default() -> None:
     assert (client.is_closed, admin.is_closed) == (True, False)
 
 
-def test_saved_users_are_those_that_are_loaded() -> None:
+def test_acl_load_restores_the_users_of_acl_save() -> None:
     harness = Harness()
     harness.node.state.config.aclfile = "users"
     admin = harness.connect()

@@ -44,7 +44,7 @@ def test_a_new_epoch_does_not_hold_slots_that_it_does_not_claim(told_by: str) ->
     assert made.cluster.topology.nodes[THIRD].slots == target.slots
 
 
-def test_an_update_names_only_what_was_claimed_under_its_epoch() -> None:
+def test_an_update_lists_only_the_slots_claimed_under_its_epoch() -> None:
     made, source, target = after_the_moves("itself")
     assert set(claim(made, target, 1 << 6000, 6)) == {source.slots}
 
@@ -74,14 +74,14 @@ def test_which_slots_are_not_claimed_is_known_after_a_restart() -> None:
 
 
 @pytest.mark.parametrize("number", [1, int(SECOND, 16) << 96 | 16_384, int(SECOND, 16) << 96 | 1 << 16])
-def test_a_file_whose_unclaimed_slots_are_none_is_refused(number: int) -> None:
+def test_nodes_conf_with_invalid_unclaimed_slots_is_refused(number: int) -> None:
     text = nodes_conf.render(stage().cluster.topology).decode().rstrip()
     with pytest.raises(nodes_conf.CorruptNodes, match="redoubt-unclaimed lists no slots of a known node"):
         nodes_conf.parse(f"{text} redoubt-unclaimed {number}\n", 1)
 
 
 @pytest.mark.parametrize("is_failed", [False, True])
-def test_our_slots_go_by_hearsay_under_a_known_epoch_only_to_who_cannot_speak(is_failed: bool) -> None:
+def test_an_update_with_a_known_epoch_takes_our_slots_only_for_a_failed_node(is_failed: bool) -> None:
     made, source, teller = after_the_moves("itself")
     if is_failed:
         message = teller.message(messages.FAIL)

@@ -64,7 +64,7 @@ def test_a_lone_replica_asks_in_the_moment_it_learns_of_the_failure() -> None:
     assert b"vars currentEpoch 4" in made.files["nodes.conf"]
 
 
-def test_the_majority_promotes_and_everybody_is_told() -> None:
+def test_a_majority_of_votes_promotes_the_replica_which_announces_its_slots() -> None:
     made = stage()
     fail(made)
     vote(made.peers[SECOND], 4)
@@ -90,7 +90,7 @@ def test_votes_of_older_epochs_and_of_replicas_do_not_count() -> None:
     assert made.cluster.topology.myself.is_replica
 
 
-def test_the_request_is_repeated_to_whoever_has_not_answered_in_the_same_epoch() -> None:
+def test_a_vote_request_is_repeated_only_to_voters_that_have_not_answered() -> None:
     made = stage()
     fail(made)
     vote(made.peers[SECOND], 4)
@@ -117,7 +117,7 @@ def epochs_asked(made: Stage) -> set[int]:
     return {request.current_epoch for request in requests(made.peers[THIRD])}
 
 
-def test_who_shares_an_epoch_with_a_rival_asks_again_in_the_next_one_soon() -> None:
+def test_a_candidate_with_a_rival_in_its_epoch_soon_retries_in_the_next_epoch() -> None:
     """Two shards that fail over at once take turns instead of losing half a second."""
     made = stage(
         WITH_SIBLING.replace(f"slave {MASTER} 0 1 1 connected\nvars", f"slave {SECOND} 0 1 2 connected\nvars")
@@ -192,7 +192,7 @@ def test_a_sibling_with_older_data_or_a_silent_or_leaving_one_delays_little() ->
         assert len(requests(made.peers[SECOND])) >= 1, change
 
 
-def test_who_may_stand_by_a_list_of_voters() -> None:
+def test_a_candidate_must_be_a_synced_voter_with_the_current_voter_list() -> None:
     for voters, is_synced, version, refusal in [
         ((MASTER, SECOND, THIRD), True, 3, "this node is not a voter"),
         ((ME, MASTER, SECOND), False, 3, "this replica has not completed a sync"),
@@ -232,7 +232,7 @@ def test_force_joins_the_election_under_way_in_its_epoch() -> None:
     assert [(request.current_epoch, request.mflags) for request in found] == [(4, 0), (4, messages.FORCE_ACK)]
 
 
-def test_who_is_forced_waits_for_no_sibling_with_newer_data() -> None:
+def test_a_forced_failover_does_not_wait_for_a_sibling_with_newer_data() -> None:
     made = stage(WITH_SIBLING)
     made.peers[SIBLING].offset = 100
     made.talk(1100)
@@ -262,7 +262,7 @@ def test_a_master_marks_its_data_with_the_epoch_under_which_it_serves() -> None:
     assert made.cluster.state.replication.data_epoch == 4
 
 
-def test_takeover_asks_nobody() -> None:
+def test_takeover_requests_no_votes() -> None:
     made = stage()
     assert made.connect().ask("CLUSTER", "FAILOVER", "TAKEOVER") == SimpleString(b"OK")
     myself = made.cluster.topology.myself
@@ -294,7 +294,7 @@ def test_a_planned_failover_waits_for_the_last_byte_of_the_master() -> None:
     assert request.mflags == messages.FORCE_ACK
 
 
-def test_who_waits_for_its_copy_takes_over_when_it_has_come() -> None:
+def test_a_manual_failover_waits_for_the_full_sync() -> None:
     made = stage()
     made.cluster.state.replication.is_synced = False
     made.cluster.state.replication.offset = 90  # in a different replication stream
@@ -413,7 +413,7 @@ def test_the_history_stands_still_while_a_replica_waits_for_its_end() -> None:
     assert not made.cluster.is_stream_frozen()
 
 
-def test_what_a_successor_said_before_its_promotion_does_not_undo_it() -> None:
+def test_a_delayed_ping_from_before_a_promotion_does_not_undo_the_promotion() -> None:
     made = stage(WITH_SIBLING)
     myself, sibling = made.cluster.topology.myself, made.peers[SIBLING]
     before = sibling.message(messages.PING)

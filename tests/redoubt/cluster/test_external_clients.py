@@ -50,7 +50,7 @@ def test_redirections_and_maps_name_the_address_that_fits_the_port_of_the_client
     assert "192.0.2.3:30003@" in str(outside.ask("CLUSTER", "REPLICAS", ME))
 
 
-def test_a_node_without_an_external_address_is_told_to_nobody_from_outside() -> None:
+def test_a_node_without_an_external_address_is_hidden_from_external_clients() -> None:
     inside, outside = clients(f"{ME}=192.0.2.1:30001")
     assert addresses(outside) == {ME: (b"192.0.2.1", 30001)}
     assert set(addresses(inside)) == {ME, OTHER, COPY}

@@ -45,7 +45,7 @@ def test_a_refused_connection_is_a_suspicion_that_the_voters_hear_at_once() -> N
     assert [entry.node_id for entry in third.got[0].gossip if entry.flags & PFAIL] == [SECOND]
 
 
-def test_the_second_report_makes_the_majority_and_everybody_is_told() -> None:
+def test_a_majority_of_failure_reports_broadcasts_fail() -> None:
     made = stage()
     made.peers[SECOND].die()
     made.exchange()
@@ -57,7 +57,7 @@ def test_the_second_report_makes_the_majority_and_everybody_is_told() -> None:
         ]
 
 
-def test_reports_of_others_alone_fail_nobody_and_replicas_do_not_count() -> None:
+def test_fail_needs_a_local_suspicion_and_ignores_reports_of_replicas() -> None:
     made = stage()
     report(made.peers[THIRD], SECOND, MASTER | PFAIL)
     assert not made.cluster.topology.nodes[SECOND].is_suspected
@@ -138,7 +138,7 @@ def test_a_master_that_hears_no_majority_holds_writes_before_the_timeout_and_the
     assert client.replies() == [DOWN]
 
 
-def test_held_writes_go_on_when_a_majority_has_answered_a_later_ping() -> None:
+def test_held_writes_resume_when_a_majority_has_answered_a_later_ping() -> None:
     made = stage()
     client = made.connect()
     for node_id in (SECOND, THIRD):
@@ -189,7 +189,7 @@ def test_two_peers_refusing_at_once_are_a_lost_majority() -> None:
     assert client.ask("SET", "bar", "1") == DOWN
 
 
-def test_we_tell_a_master_that_its_claim_is_overtaken() -> None:
+def test_a_master_with_an_outdated_slot_claim_receives_an_update() -> None:
     made = stage()
     copy = made.peers[COPY]
     copy.master_id, copy.slots, copy.config_epoch = "", made.peers[SECOND].slots, 7
@@ -204,7 +204,7 @@ def test_we_tell_a_master_that_its_claim_is_overtaken() -> None:
 
 
 @pytest.mark.parametrize("jump_ms", [2 * TIMEOUT_MS, 3_600_000])
-def test_a_jump_of_the_clock_fails_nobody(jump_ms: int) -> None:
+def test_a_clock_jump_causes_no_suspicion(jump_ms: int) -> None:
     made = stage()
     for peer in made.peers.values():
         peer.got.clear()
@@ -219,7 +219,7 @@ def test_a_jump_of_the_clock_fails_nobody(jump_ms: int) -> None:
     assert made.cluster.topology.nodes[SECOND].flags & PFAIL, "failures are noticed by the new clock"
 
 
-def test_each_second_somebody_is_pinged_though_all_are_well() -> None:
+def test_a_healthy_node_sends_one_ping_each_second() -> None:
     made = Stage(FILE)
 
     def pings() -> int:

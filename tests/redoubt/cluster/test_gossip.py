@@ -50,7 +50,7 @@ def tell_of_all(made: Stage, teller: Peer) -> None:
     teller.say(message)
 
 
-def test_who_is_known_to_be_well_needs_no_ping_and_a_majority_is_asked_all_the_same() -> None:
+def test_gossip_saves_pings_but_a_majority_is_still_pinged() -> None:
     made = settled()
     few = pinged(made, TIMEOUT_MS // 3, is_told=True)
     assert len(IDS) // 2 <= len(few) <= len(IDS) * 2 // 3
@@ -58,7 +58,7 @@ def test_who_is_known_to_be_well_needs_no_ping_and_a_majority_is_asked_all_the_s
     assert len(pinged(made, TIMEOUT_MS * 2 // 3, is_told=False)) == len(IDS) - 1
 
 
-def test_in_a_small_cluster_everybody_is_pinged_all_the_same() -> None:
+def test_a_small_cluster_pings_every_node_despite_gossip() -> None:
     few = nodes_conf().splitlines()[:6]
     made = Stage(
         "\n".join([*few, "vars currentEpoch 6 lastVoteEpoch 0", ""]), "--cluster-node-timeout", "3000"
@@ -67,7 +67,7 @@ def test_in_a_small_cluster_everybody_is_pinged_all_the_same() -> None:
     assert len(pinged(made, TIMEOUT_MS * 2 // 3, is_told=True)) == 5
 
 
-def test_what_only_we_can_say_is_told_everybody_at_once() -> None:
+def test_a_changed_hostname_is_broadcast_at_once() -> None:
     made = settled()
     for peer in made.peers.values():
         peer.got.clear()
@@ -78,7 +78,7 @@ def test_what_only_we_can_say_is_told_everybody_at_once() -> None:
     )
 
 
-def test_news_about_others_are_written_down_together_and_our_own_at_once() -> None:
+def test_nodes_conf_batches_changes_of_peers_and_saves_own_changes_at_once() -> None:
     made = settled()
     made.talk(len(IDS))
     somebody = made.peers[SOMEBODY]

@@ -36,7 +36,7 @@ def to_other(client: Client) -> dict[bytes, Any]:
     return row
 
 
-def test_what_waits_to_be_sent_is_counted_and_limited() -> None:
+def test_the_send_buffer_of_a_bus_link_is_reported_and_limited() -> None:
     stage = Stage(HALF)
     stage.talk(300)
     client = stage.connect()

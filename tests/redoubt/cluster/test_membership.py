@@ -23,7 +23,7 @@ from tests.redoubt.harness import Client
     ],
     ids=["announced", "where it spoke from", "very old", "very old, with TLS only"],
 )
-def test_who_asks_to_join_is_dialled_where_it_says_that_it_listens(
+def test_the_sender_of_a_meet_is_dialed_at_its_announced_address(
     ip: str, port: int, tls_port: int, bus_port: int, dialled: tuple[str, int]
 ) -> None:
     stage = Stage(ALONE)
@@ -37,7 +37,7 @@ def test_who_asks_to_join_is_dialled_where_it_says_that_it_listens(
     assert [(dial.host, dial.port) for dial in stage.dials] == [dialled]
 
 
-def test_who_was_invited_is_invited_until_it_knows_us() -> None:
+def test_meet_is_repeated_until_the_peer_knows_this_node() -> None:
     stage = Stage(ALONE)
     stage.connect().ask("CLUSTER", "MEET", "10.0.0.9", 6379)
     stage.advance(200)

@@ -109,7 +109,7 @@ def test_nothing_may_come_within_a_value(then):
 
 
 @pytest.mark.parametrize("kind", ["set", "hash", "timed", "zset", "list", "stream"])
-def test_what_has_come_of_a_value_is_freed_little_by_little_if_the_move_fails(kind):
+def test_a_failed_import_frees_a_partial_value_incrementally(kind):
     maker = Harness()
     run(maker.connect(), making(kind, KEY, 15_000))
     batch = batch_of([(KEY, maker.node.state.keyspaces[0].get(KEY), 0)])

@@ -63,13 +63,13 @@ def test_grants_and_takings_survive_in_nodes_conf() -> None:
 
 
 @pytest.mark.parametrize("word", ["x", f"{NAME}:{ME}:{OTHER}:7:9-3", f"{NAME}:{ME}:{OTHER}:seven:0-3"])
-def test_a_grant_that_nobody_wrote_is_corrupt(word: str) -> None:
+def test_a_malformed_slot_grant_makes_nodes_conf_corrupt(word: str) -> None:
     text = NODES.replace("lastVoteEpoch 0", f"lastVoteEpoch 0 redoubt-slot-grants {word}")
     with pytest.raises(CorruptNodes):
         parse(text, NOW_MS)
 
 
-def test_absorbed_keys_bring_their_sums_and_replace_what_was_there() -> None:
+def test_absorbed_keys_replace_existing_keys_and_update_the_totals() -> None:
     moving, staying = keys_in(100, 110, 200), keys_in(200, 210, 50)
     main = keyspace_with([*staying, *moving[:20]], b"left behind")
     arrived = keyspace_with(moving)
@@ -90,7 +90,7 @@ def test_absorbed_keys_bring_their_sums_and_replace_what_was_there() -> None:
     assert used_memory([main]) == used_memory([Keyspace(0, Random(1), True)])
 
 
-def test_a_snapshot_under_way_does_not_get_what_arrives() -> None:
+def test_a_running_snapshot_excludes_absorbed_keys() -> None:
     staying, moving = keys_in(200, 210, 50), keys_in(100, 110, 50)
     main = keyspace_with(staying)
     copy = Copy(main)
@@ -159,7 +159,7 @@ def test_a_stream_holds_its_slots_and_no_others() -> None:
     assert stream.pending_bytes == 0
 
 
-def test_the_ticks_of_a_node_settle_what_has_arrived() -> None:
+def test_ticks_settle_the_buckets_of_absorbed_keys() -> None:
     harness = Harness("--cluster-enabled", "yes")
     main = harness.node.state.keyspaces[0]
     absorb(main, keyspace_with(keys_in(100, 110, 50)))

@@ -98,7 +98,7 @@ def test_a_node_without_its_role_moves_no_slots() -> None:
     )
 
 
-def test_nothing_to_cancel_is_said_so() -> None:
+def test_cancel_without_a_migration_is_an_error() -> None:
     client = stage_of().connect()
     assert client.ask("CLUSTER", "CANCELSLOTMIGRATIONS") == refused("No migrations ongoing")
 

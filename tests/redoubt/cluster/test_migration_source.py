@@ -129,7 +129,7 @@ def test_a_refusal_of_the_target_is_the_message() -> None:
     assert move.row()["message"] == b"ERR Target node does not agree about current slot ownership"
 
 
-def test_a_target_that_nobody_reaches_fails_the_move() -> None:
+def test_an_unreachable_target_fails_the_migration() -> None:
     stage = stage_of()
     client = stage.connect()
     client.ask("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, 1, "NODE", OTHER)
@@ -170,7 +170,7 @@ def test_a_write_in_the_middle_of_the_snapshot_is_neither_lost_nor_doubled() -> 
     assert final == expected
 
 
-def test_what_expires_is_told_as_del() -> None:
+def test_an_expired_key_is_sent_to_the_target_as_del() -> None:
     move = Move(keys=5)
     move.client.ask("PEXPIRE", move.keys[0], 200)
     move.begin()
@@ -373,7 +373,7 @@ def test_a_target_that_is_never_ready_fails_the_move_in_the_end() -> None:
     assert move.client.ask("SET", move.keys[0], "1") == OK
 
 
-def test_the_grant_is_durable_before_it_is_said() -> None:
+def test_the_grant_is_persisted_before_it_is_sent() -> None:
     move = Move(keys=5)
     move.target.say(b"+OK\r\n")
     move.until_paused()
@@ -463,7 +463,7 @@ def test_a_target_that_has_them_keeps_them() -> None:
     assert move.row()["state"] == b"success"
 
 
-def test_what_is_open_there_stays_open_here() -> None:
+def test_a_grant_stays_pending_while_the_target_reports_no_outcome() -> None:
     move = Move(keys=5)
     move.grant()
     move.stage.end(move.target)
@@ -472,7 +472,7 @@ def test_what_is_open_there_stays_open_here() -> None:
         assert move.row()["state"] == b"failover-granted"
 
 
-def test_a_restarted_source_remembers_what_it_granted() -> None:
+def test_a_restarted_source_keeps_its_slot_grants() -> None:
     move = Move(keys=5)
     move.grant()
     again = Stage(move.stage.files["nodes.conf"].decode())
@@ -513,7 +513,7 @@ def test_the_keys_left_behind_are_removed_in_slices() -> None:
     assert move.client.ask("DBSIZE") == 0
 
 
-def test_cancelling_ends_what_is_not_granted() -> None:
+def test_cancel_ends_all_migrations_that_are_not_yet_granted() -> None:
     move = Move(keys=5)
     move.client.ask("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", LAST + 1, LAST + 9, "NODE", THIRD)
     move.target.say(b"+OK\r\n")

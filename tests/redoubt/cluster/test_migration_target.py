@@ -167,7 +167,7 @@ def test_keys_that_are_due_are_kept_until_the_slots_are_ours() -> None:
     assert client.ask("MGET", gone) == [b"1"]
 
 
-def test_a_flush_of_the_source_leaves_nothing_of_what_came_before() -> None:
+def test_a_flush_of_the_source_discards_the_imported_keys() -> None:
     stage, source, client = importing()
     before, after = keys_in(FIRST, LAST, 2)
     source.keys([(before, b"1", 0)])
@@ -228,7 +228,7 @@ def test_a_target_in_import_mode_has_room_without_maxmemory() -> None:
     assert state_of(client)[0] == b"receiving-snapshot"
 
 
-def test_what_cannot_be_applied_ends_the_import() -> None:
+def test_an_invalid_record_or_command_fails_the_import() -> None:
     stage, source, client = importing()
     source.say("KEYS", NAME, b"\xf7 no such type")
     assert state_of(client)[0] == b"failed"
@@ -307,7 +307,7 @@ def test_the_log_of_finished_moves_is_bounded() -> None:
     assert [row["name"] for row in migrations_at(client)] == [b"3" * 40, b"2" * 40]
 
 
-def test_status_counts_what_arrives() -> None:
+def test_status_counts_running_imports() -> None:
     _, _, client = importing()
     status = client.ask("REDOUBT", "STATUS")
     assert isinstance(status, list)

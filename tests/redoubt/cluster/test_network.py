@@ -209,7 +209,7 @@ def test_a_forgotten_node_stays_away_as_long_as_the_directive_says() -> None:
 
 
 @pytest.mark.parametrize("way", ["", "FORCE", "TAKEOVER"])
-def test_a_planned_failover_reaches_everybody(way: str) -> None:
+def test_all_nodes_learn_of_a_manual_failover(way: str) -> None:
     net = Net(3, 1)
     master = net.masters[0]
     heir = net.replicas[master][0]
@@ -230,7 +230,7 @@ def test_a_manual_failover_of_a_lone_shard_works() -> None:
     net.until(lambda: net.cluster(heir).topology.myself.owns_slots)
 
 
-def test_equal_epochs_are_told_apart() -> None:
+def test_a_config_epoch_collision_is_resolved() -> None:
     net = Net(2, 0)
     first, second = (net.cluster(master) for master in net.masters)
     second.topology.myself.config_epoch = first.topology.myself.config_epoch

@@ -35,7 +35,7 @@ def test_a_file_is_read_with_everything_in_it() -> None:
     assert topology.owners[150] is topology.nodes[B]
 
 
-def test_what_was_read_is_written_back() -> None:
+def test_nodes_conf_survives_a_round_trip() -> None:
     written = nodes_conf.render(nodes_conf.parse(FILE, 1)).decode()
     again = nodes_conf.render(nodes_conf.parse(written, 1)).decode()
     assert written == again

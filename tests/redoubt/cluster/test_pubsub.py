@@ -24,7 +24,7 @@ def stage() -> Stage:
     return made
 
 
-def test_publications_go_to_all_nodes_and_those_of_others_are_delivered() -> None:
+def test_publish_crosses_the_cluster_bus_in_both_directions() -> None:
     cluster = stage()
     client, listener = cluster.connect(), cluster.connect()
     listener.ask("SUBSCRIBE", "news")
@@ -75,7 +75,7 @@ def test_shard_channels_are_routed_by_slot() -> None:
     assert client.ask("SUNSUBSCRIBE") == [b"sunsubscribe", None, 0]
 
 
-def test_subscribers_of_a_slot_that_leaves_are_told_and_let_go() -> None:
+def test_shard_subscribers_are_unsubscribed_when_their_slot_is_reassigned() -> None:
     cluster = stage()
     old, new, client = cluster.connect(), cluster.connect(), cluster.connect()
     new.ask("HELLO", 3)

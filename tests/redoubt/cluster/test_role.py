@@ -47,7 +47,7 @@ def code(reply: object) -> bytes:
     [(EMPTY, AWAITING), (LONE, RESUMING), (MASTER, YIELDING), (REPLICA, ASSIGNED)],
     ids=["no slots", "a master alone in its shard", "a master with a replica", "a replica"],
 )
-def test_what_nodes_conf_says_decides_the_first_phase(nodes_conf: str, phase: str) -> None:
+def test_nodes_conf_decides_the_initial_phase(nodes_conf: str, phase: str) -> None:
     made = Stage(nodes_conf, "--await-role", "yes")
     assert made.cluster.role.phase == phase
 
@@ -70,7 +70,7 @@ def test_without_its_role_a_node_refuses_data_and_orders_of_redis(nodes_conf: st
     assert ask(made, "CLUSTER", "MYID") == ME.encode()
 
 
-def test_who_asks_a_former_master_for_data_waits_for_its_role() -> None:
+def test_data_commands_wait_until_a_restarted_master_has_its_role() -> None:
     made = Stage(LONE, "--await-role", "yes")
     writer, reader, queuer = (made.connect() for _ in range(3))
     writer.send(encode_command([b"SET", b"bar", b"1"]))
