@@ -83,7 +83,7 @@ def test_data_commands_wait_until_a_restarted_master_has_its_role() -> None:
     assert [writer.replies(), code(reader.replies()[0]), queuer.replies()] == [[OK], b"MOVED", [QUEUED]]
 
 
-def test_who_asks_a_replaced_master_for_data_is_sent_to_its_successor() -> None:
+def test_a_replaced_master_redirects_waiting_clients_to_the_new_master() -> None:
     made = Stage(MASTER, "--await-role", "yes")
     client = made.connect()
     client.send(encode_command([b"SET", b"bar", b"1"]))
@@ -93,7 +93,7 @@ def test_who_asks_a_replaced_master_for_data_is_sent_to_its_successor() -> None:
     assert client.replies() == [ErrorReply(b"MOVED 5061 10.0.0.2:6379")]
 
 
-def test_who_has_waited_too_long_for_the_role_is_disconnected_and_asks_others() -> None:
+def test_a_client_is_disconnected_after_waiting_too_long_for_the_role() -> None:
     made = Stage(MASTER, "--await-role", "yes")
     first, second = made.connect(), made.connect()
     first.send(encode_command([b"GET", b"{bar}"]))
@@ -107,7 +107,7 @@ def test_who_has_waited_too_long_for_the_role_is_disconnected_and_asks_others() 
     assert second.is_closed
 
 
-def test_who_comes_long_after_the_start_is_told_at_once() -> None:
+def test_clients_get_loading_once_the_startup_wait_has_passed() -> None:
     made = Stage(MASTER, "--await-role", "yes")
     made.advance(ROLE_WAITS_MS - 100)
     client = made.connect()

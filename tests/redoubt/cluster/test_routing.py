@@ -62,7 +62,7 @@ def test_redirections_name_the_host_or_nothing_as_configured() -> None:
         assert client.ask("GET", "foo") == ErrorReply(b"MOVED 12182 %s:6379" % shown)
 
 
-def test_a_leaving_slot_serves_what_is_still_here_and_asks_for_the_rest() -> None:
+def test_a_migrating_slot_serves_present_keys_and_sends_ask_for_others() -> None:
     client = node(HALF)
     client.ask("SET", "{bar}1", "here")
     assert client.ask("CLUSTER", "SETSLOT", 5061, "MIGRATING", OTHER) == SimpleString(b"OK")
@@ -79,7 +79,7 @@ def test_a_leaving_slot_serves_what_is_still_here_and_asks_for_the_rest() -> Non
     assert client.ask("GET", "{bar}1") == ErrorReply(b"MOVED 5061 10.0.0.2:6379")
 
 
-def test_an_arriving_slot_serves_only_those_who_were_sent_and_then_takes_a_new_epoch() -> None:
+def test_an_importing_slot_needs_asking_and_bumps_the_epoch_when_assigned() -> None:
     client = node(HALF)
     assert client.ask("CLUSTER", "SETSLOT", 12182, "IMPORTING", OTHER) == SimpleString(b"OK")
     assert client.ask("SET", "foo", "1") == ErrorReply(b"MOVED 12182 10.0.0.2:6379")
@@ -112,7 +112,7 @@ def test_without_coverage_everything_is_down_unless_reads_are_allowed() -> None:
     assert client.ask("GET", "bar") == ErrorReply(b"CLUSTERDOWN Hash slot not served")
 
 
-def test_a_replica_serves_reads_of_its_master_only_to_those_who_asked_for_it() -> None:
+def test_a_replica_serves_reads_only_after_readonly() -> None:
     text = (
         f"{COPY} 10.0.0.3:6379@16379 myself,slave {ME} 0 0 1 connected\n"
         f"{ME} 10.0.0.1:6379@16379 master - 0 1 1 connected 0-16383\n"
@@ -219,7 +219,7 @@ def test_reset_leaves_a_node_that_knows_only_itself() -> None:
     assert "vars currentEpoch 0 lastVoteEpoch 0" in stored
 
 
-def test_the_figures_of_the_cluster_are_scraped() -> None:
+def test_the_metrics_report_cluster_state_size_and_slots() -> None:
     client = node(HALF)
     state = client.harness.node.state
     text = "".join(

@@ -60,7 +60,7 @@ def test_the_master_is_found_by_its_name() -> None:
 
 
 @pytest.mark.parametrize(("kind", "host"), [("hostname", b"shop-0.shop"), ("ip", b"10.0.0.1")])
-def test_the_address_is_what_cluster_clients_would_get(kind: str, host: bytes) -> None:
+def test_sentinel_returns_the_announced_endpoint(kind: str, host: bytes) -> None:
     client = asking(
         "--cluster-announce-hostname",
         "shop-0.shop",
@@ -72,7 +72,7 @@ def test_the_address_is_what_cluster_clients_would_get(kind: str, host: bytes) -
     assert client.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "shop") == [host, b"30001"]
 
 
-def test_a_member_that_knows_no_master_says_so() -> None:
+def test_sentinel_reports_no_master_while_no_slots_are_assigned() -> None:
     client = asking(slots=0)
     assert client.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "shop") == NULL_ARRAY
     assert client.ask("SENTINEL", "MASTERS") == []
@@ -80,7 +80,7 @@ def test_a_member_that_knows_no_master_says_so() -> None:
     assert "master0" not in client.info("sentinel")
 
 
-def test_passwords_are_those_of_the_port_for_data() -> None:
+def test_the_sentinel_port_uses_the_password_of_the_data_port() -> None:
     client = asking("--requirepass", "secret", slots=0)
     refusal = ErrorReply(b"NOAUTH Authentication required.")
     assert client.ask("SENTINEL", "MASTERS") == client.ask("PING") == client.ask("SUBSCRIBE", "x") == refusal
@@ -88,7 +88,7 @@ def test_passwords_are_those_of_the_port_for_data() -> None:
     assert client.ask("PING") == PONG
 
 
-def test_nobody_who_writes_data_can_publish_another_master() -> None:
+def test_data_clients_cannot_publish_to_sentinel_subscribers() -> None:
     client = asking()
     client.ask("SUBSCRIBE", "+switch-master")
     writer = client.harness.connect()
@@ -116,7 +116,7 @@ def test_a_larger_cluster_says_that_it_has_no_single_master() -> None:
     assert "master0" not in client.info("sentinel")
 
 
-def test_who_sends_no_commands_is_told_why_and_closed() -> None:
+def test_a_protocol_error_closes_a_sentinel_connection() -> None:
     client = asking()
     assert client.send(b"*x\r\n").startswith(b"-ERR Protocol error: invalid multibulk length")
     assert client.is_closed

@@ -27,7 +27,7 @@ def stats(client: Client, *words: str | int) -> dict[int, dict[str, int]]:
     }
 
 
-def test_keys_and_bytes_are_those_of_the_slot() -> None:
+def test_slot_stats_count_the_keys_and_bytes_of_each_slot() -> None:
     client = node()
     client.ask("SET", "bar", "x" * 1000)
     client.ask("SET", "{bar}2", "x", "EX", 100)
@@ -51,7 +51,7 @@ def test_only_slots_of_this_shard_are_shown() -> None:
     assert len(stats(client, "ORDERBY", "key-count")) == 8192
 
 
-def test_slots_are_ordered_by_a_figure_and_then_by_number() -> None:
+def test_orderby_sorts_by_the_metric_and_then_by_slot() -> None:
     client = node()
     for number in range(3):
         client.ask("SET", f"{{bar}}{number}", "x")
@@ -132,5 +132,5 @@ def test_the_size_of_a_command_is_that_on_the_wire() -> None:
         ("ORDERBY key-count UP", b"ERR syntax error"),
     ],
 )
-def test_what_is_malformed_is_refused(line: str, error: bytes) -> None:
+def test_malformed_slot_stats_arguments_are_refused(line: str, error: bytes) -> None:
     assert node().ask("CLUSTER", "SLOT-STATS", *line.split()) == ErrorReply(error)

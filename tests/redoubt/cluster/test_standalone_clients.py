@@ -49,7 +49,7 @@ def test_the_operator_sees_a_node_of_a_cluster() -> None:
 
 
 @pytest.mark.parametrize("last", [None, 16382])
-def test_a_master_without_all_slots_serves_nothing_and_says_what_helps(last: int | None) -> None:
+def test_a_master_without_all_slots_replies_loading_with_a_remedy(last: int | None) -> None:
     client = Harness(*ONE_SHARD).connect()
     if last is not None:
         client.ask("CLUSTER", "ADDSLOTSRANGE", 0, last)
@@ -74,11 +74,11 @@ def test_a_master_without_all_slots_serves_nothing_and_says_what_helps(last: int
         "CLUSTER SYNCSLOTS ESTABLISH SOURCE x NAME y SLOTSRANGE 0 1",
     ],
 )
-def test_slots_neither_move_nor_tell_of_their_keys(line: str) -> None:
+def test_slot_migration_and_slot_key_commands_are_refused(line: str) -> None:
     assert serving().ask(*line.split()) == MOVES_NOTHING
 
 
-def test_what_resets_a_node_looks_into_every_database() -> None:
+def test_cluster_reset_and_flushslots_check_every_database() -> None:
     client = serving()
     client.ask("SELECT", 4)
     client.ask("SET", "a", 1)

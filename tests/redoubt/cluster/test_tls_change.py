@@ -96,9 +96,7 @@ def test_nodes_change_to_tls_and_back_without_missing_one_another(nodes: Nodes, 
     assert nodes.read(1, written) == written
 
 
-def test_without_plain_ports_the_cluster_goes_on_and_leads_clients_to_tls(
-    nodes: Nodes, ca: Authority
-) -> None:
+def test_a_cluster_keeps_working_after_its_plaintext_ports_close(nodes: Nodes, ca: Authority) -> None:
     for _ in range(3):
         start(nodes, ca, "ours")
     nodes.meet(2)

@@ -111,7 +111,7 @@ def test_a_node_whose_script_takes_long_answers_the_others(nodes: Nodes, ca: Aut
     assert isinstance(caller.read(), ErrorReply)
 
 
-def test_who_asks_for_the_master_with_tls_is_told_the_port_of_tls(nodes: Nodes, ca: Authority) -> None:
+def test_a_tls_sentinel_client_gets_the_tls_port(nodes: Nodes, ca: Authority) -> None:
     port, listener = free_port(), free_port()
     words = ["--tls-port", str(port), "--tls-cluster", "yes", "--sentinel-port", str(listener)]
     node = nodes.stack.enter_context(server_process(*CLUSTER, *ca.directives(), *words))

@@ -187,7 +187,7 @@ def test_by_a_list_of_voters_a_sibling_votes_unless_its_own_data_or_list_are_new
         assert (messages.AUTH_ACK in candidate.got_kinds()) is (refusal == "")
 
 
-def test_nobody_is_elected_in_an_epoch_that_somebody_else_has() -> None:
+def test_no_vote_is_granted_in_the_config_epoch_of_another_master() -> None:
     made = stage()
     copy, third = made.peers[COPY], made.peers[THIRD]
     third.config_epoch = third.current_epoch = 5  # by an election or an epoch bump
@@ -252,7 +252,7 @@ def assurances(master: Peer) -> list[bool]:
     return [not one.mark_flags & messages.MARK_STALE_CLAIM for one in master.got if one.kind == messages.PONG]
 
 
-def test_a_master_that_wakes_up_after_our_vote_is_not_told_to_go_on() -> None:
+def test_a_master_that_returns_after_our_vote_gets_no_assurance() -> None:
     made = silent_stage()
     copy, master = made.peers[COPY], made.peers[FAILED]
     copy.say(request(copy, 4))

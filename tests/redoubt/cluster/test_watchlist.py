@@ -65,7 +65,7 @@ def test_light_headers_go_only_where_they_were_asked_for_on_the_same_stream(made
     assert set(somebody.signatures) == {b"RCmb"}, "it has come back in an earlier version"
 
 
-def test_a_rumour_has_a_node_pinged_and_only_its_silence_has_it_suspected(made: Stage) -> None:
+def test_overdue_gossip_triggers_a_ping_and_only_a_timeout_causes_pfail(made: Stage) -> None:
     by_silence = sorted(IDS[5:], key=lambda one: made.cluster.topology.nodes[one].heard_ms)
     well, silent = (made.peers[one] for one in by_silence[:2])
     silent.answers = False
@@ -81,7 +81,7 @@ def test_a_rumour_has_a_node_pinged_and_only_its_silence_has_it_suspected(made: 
     assert [node.node_id for node in made.cluster.topology.suspected] == [silent.node_id]
 
 
-def test_who_is_cut_off_notices_it_without_a_rumour(made: Stage) -> None:
+def test_a_partitioned_node_marks_the_cluster_down_without_gossip(made: Stage) -> None:
     for peer in made.peers.values():
         peer.answers = False
     assert made.cluster.availability.is_ok
@@ -89,7 +89,7 @@ def test_who_is_cut_off_notices_it_without_a_rumour(made: Stage) -> None:
     assert not made.cluster.availability.is_ok
 
 
-def test_who_has_missed_a_verdict_is_told_it(made: Stage) -> None:
+def test_fail_is_resent_to_a_node_that_still_gossips_pfail(made: Stage) -> None:
     made.peers[SOMEBODY].die()
     verdict = made.peers[MY_MASTER].message(messages.FAIL)
     verdict.about = SOMEBODY
@@ -99,13 +99,13 @@ def test_who_has_missed_a_verdict_is_told_it(made: Stage) -> None:
     assert [one.about for one in made.peers[TELLER].got if one.kind == messages.FAIL] == [SOMEBODY]
 
 
-def test_who_misses_a_node_at_its_old_address_is_told_the_new_one(made: Stage) -> None:
+def test_gossip_with_an_outdated_address_is_answered_with_the_new_address(made: Stage) -> None:
     tell(made.peers[TELLER], made.peers[SOMEBODY], PFAIL, ip="10.9.9.9")
     told = made.peers[TELLER].got[-1].gossip[-1]
     assert (told.node_id, told.ip, told.flags) == (SOMEBODY, "10.0.1.3", MASTER)
 
 
-def test_who_names_a_master_that_we_do_not_know_is_asked_again_and_again(made: Stage) -> None:
+def test_a_replica_of_an_unknown_master_is_pinged_repeatedly(made: Stage) -> None:
     somebody = made.peers[SOMEBODY]
     somebody.master_id = "e" * 40
     somebody.say(somebody.message(messages.PONG))

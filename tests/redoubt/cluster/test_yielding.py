@@ -30,7 +30,7 @@ def claim(peer: Peer, slots: int, epoch: int) -> None:
     peer.stage.talk(300)
 
 
-def test_a_restarted_master_follows_who_has_taken_its_slots() -> None:
+def test_a_restarted_master_replicates_the_new_owner_of_its_slots() -> None:
     made = yielding()
     claim(made.peers[COPY], 0b11, 5)
     myself = made.cluster.topology.myself
@@ -38,7 +38,7 @@ def test_a_restarted_master_follows_who_has_taken_its_slots() -> None:
     assert (made.cluster.role.phase, myself.master.node_id) == (ASSIGNED, COPY)
 
 
-def test_who_got_slots_from_the_successor_is_not_taken_for_it() -> None:
+def test_a_yielding_master_does_not_replicate_a_later_migration_target() -> None:
     made = yielding()
     claim(made.peers[THIRD], 0b10, 9)
     assert made.cluster.role.phase == YIELDING
@@ -67,7 +67,7 @@ def test_a_master_with_other_slots_is_no_successor() -> None:
     assert made.cluster.role.phase == YIELDING
 
 
-def test_who_has_another_masters_epoch_takes_no_new_one_above_its_successors() -> None:
+def test_a_yielding_master_does_not_bump_its_epoch_on_a_collision() -> None:
     made = yielding()
     claim(made.peers[THIRD], made.peers[THIRD].slots, 4)
     assert made.cluster.topology.myself.config_epoch == 4
@@ -75,7 +75,7 @@ def test_who_has_another_masters_epoch_takes_no_new_one_above_its_successors() -
     assert made.cluster.role.phase == ASSIGNED
 
 
-def test_every_node_is_told_of_the_failure_with_the_first_words() -> None:
+def test_a_yielding_master_announces_its_failure_right_after_the_first_ping() -> None:
     made = yielding()
     for peer in made.peers.values():
         kinds = peer.got_kinds()[:2]

@@ -251,7 +251,7 @@ def test_a_reply_is_no_larger_than_the_dataset(
 
 
 @needs_system_allocator
-def test_who_finds_no_memory_fails_alone() -> None:
+def test_a_failed_allocation_fails_only_its_command() -> None:
     server = CappedServer()
     try:
         client, other = server.connect(), server.connect()
@@ -274,7 +274,7 @@ def test_who_finds_no_memory_fails_alone() -> None:
         server.clean()
 
 
-def test_what_exec_gathers_is_bounded_and_everything_runs(client: Connection) -> None:
+def test_exec_bounds_its_reply_and_still_runs_every_command(client: Connection) -> None:
     client.ask("SETRANGE", "k", 3 * MEGABYTE, "x")
     client.ask("CONFIG", "SET", "client-output-buffer-limit", "normal 10mb 0 0")
     client.ask("MULTI")

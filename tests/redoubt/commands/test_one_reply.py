@@ -78,7 +78,7 @@ def test_a_script_gets_its_reply_at_once(data: st.DataObject) -> None:
 
 
 @pytest.mark.parametrize("line", ["CONFIG REWRITE", "ACL SAVE"])
-def test_what_writes_a_file_is_answered_in_its_place(line: str) -> None:
+def test_a_command_that_writes_a_file_replies_in_order_within_exec(line: str) -> None:
     client = begun(False)
     replies = client.pipeline("MULTI", "PING", line, line, "SET k v", "EXEC", "GET k")
     assert replies[-2:] == [[PONG, OK, OK, OK], b"v"]

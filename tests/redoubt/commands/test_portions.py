@@ -37,7 +37,7 @@ def command(head, element, tail="", count=COUNT):
         (f"HSETEX k EXAT 1 FIELDS {COUNT}", "{name} {value}", ""),
     ],
 )
-def test_the_reply_and_the_data_are_those_of_the_whole_write(head, element, tail):
+def test_a_write_in_portions_gives_the_same_reply_and_data_as_a_whole_write(head, element, tail):
     network, master, replica = pair(*LIMITED)
     whole, results = Harness(), []
     for client in (master.connect(), whole.connect()):

@@ -27,7 +27,7 @@ def shapes(line: str) -> list[str]:
         ("key  value", "key value"),
     ],
 )
-def test_what_repeats_may_be_written_in_two_ways(line: str, same_as: str) -> None:
+def test_both_notations_of_repeated_arguments_parse_alike(line: str, same_as: str) -> None:
     assert shapes(line) == shapes(same_as)
 
 
@@ -108,7 +108,7 @@ def test_a_count_that_does_not_fit_is_malformed(call: str) -> None:
     assert positions("numkeys key [key ...]", call) == [None]
 
 
-def test_a_command_with_keys_must_say_what_it_does_with_them() -> None:
+def test_a_command_with_keys_must_declare_key_flags() -> None:
     with pytest.raises(AssertionError):
         keyspecs.derive(usage.parse("key"), 1, 0)
 

@@ -125,7 +125,7 @@ def test_output_limits_keep_the_classes_that_are_not_named() -> None:
     )
 
 
-def test_what_cannot_be_read_ends_the_start_with_the_place_and_the_reason() -> None:
+def test_an_invalid_config_stops_the_start_with_the_line_and_the_reason() -> None:
     with pytest.raises(FatalConfigError) as error:
         loaded("conf", conf="port 1\nmaxclients x\n")
     assert error.value.text == (
@@ -198,7 +198,7 @@ def test_memory_sizes_have_decimal_and_binary_units(number: int, unit: str) -> N
 
 
 @pytest.mark.parametrize("word", ["kb", "1x", "1 kb", "-1", "1.5gb", "1kbb", "\u0661"])
-def test_what_is_no_memory_size_is_refused(word: str) -> None:
+def test_an_invalid_memory_size_is_refused(word: str) -> None:
     assert parse_memory_size(word) is None
 
 

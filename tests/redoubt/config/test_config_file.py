@@ -107,7 +107,7 @@ def test_arguments_that_redis_refuses_are_refused(words: list[str], text: str) -
         (["--cluster-announce-client-tls-port", "1"], "advertises the same address to clients and nodes"),
     ],
 )
-def test_what_is_not_there_is_refused_with_what_to_do(words: list[str], text: str) -> None:
+def test_an_unsupported_configuration_is_refused_with_a_remedy(words: list[str], text: str) -> None:
     assert text in fatal(*words, a="port 1", s="sentinel monitor a 127.0.0.1 6379 2")
 
 
@@ -142,7 +142,7 @@ def test_names_without_a_meaning_since_long_ago_are_skipped() -> None:
     assert fatal("a.conf", a="list-max-ziplist-entries") == f"'list-max-ziplist-entries'\n{BAD_DIRECTIVE}"
 
 
-def test_an_empty_save_line_forgets_those_before_it() -> None:
+def test_an_empty_save_line_clears_earlier_save_points() -> None:
     assert loaded("a.conf", a='save 5 6\nsave ""\nsave 7 8').show("save") == "7 8"
     assert loaded("a.conf", "--save", "7 8", a="save 5 6").show("save") == "5 6 7 8"
     assert loaded("a.conf", a='save "5 6"').show("save") == "5 6"

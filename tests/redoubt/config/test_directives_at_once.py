@@ -22,7 +22,7 @@ def filled(policy: str) -> tuple[Harness, Client, int]:
     return harness, client, harness.node.maintenance.evictor.counted_bytes()
 
 
-def test_a_lower_maxmemory_evicts_in_slices_though_nobody_writes() -> None:
+def test_a_lower_maxmemory_evicts_in_time_slices_without_a_write() -> None:
     harness, client, used = filled("allkeys-lru")
     assert client.ask("CONFIG", "SET", "maxmemory", used // 4) == OK
     left = [KEYS]
@@ -36,7 +36,7 @@ def test_a_lower_maxmemory_evicts_in_slices_though_nobody_writes() -> None:
     assert len(left) > 2
 
 
-def test_buffers_that_have_grown_evict_though_nobody_writes() -> None:
+def test_grown_client_buffers_cause_eviction_without_a_write() -> None:
     harness, client, used = filled("allkeys-lru")
     client.ask("CONFIG", "SET", "maxmemory", used + 1_000_000)
     harness.advance(100)
@@ -76,7 +76,7 @@ def test_the_replicas_that_a_write_needs_are_asked_for_at_once() -> None:
     assert changed(client, "min-replicas-to-write", "0", "SET", "a", "1") == OK
 
 
-def test_what_a_replica_may_do_changes_at_once() -> None:
+def test_replica_read_and_write_directives_apply_at_once() -> None:
     client = Harness().connect()
     client.ask("REPLICAOF", "master", "6379")
     assert changed(client, "replica-serve-stale-data", "no", "GET", "a") == MASTER_DOWN

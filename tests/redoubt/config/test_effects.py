@@ -34,7 +34,7 @@ def test_info_and_hello_name_the_zone() -> None:
     ("directive", "call"),
     [("lazyfree-lazy-user-flush", ["FLUSHALL"]), ("lazyfree-lazy-user-del", ["DEL", "s"])],
 )
-def test_deletions_free_memory_bit_by_bit_if_told_to(directive: str, call: list[str]) -> None:
+def test_lazyfree_directives_enable_lazy_freeing(directive: str, call: list[str]) -> None:
     client = Harness().connect()
     for value, waiting in (("no", "0"), ("yes", "1")):
         client.ask("CONFIG", "SET", directive, value)

@@ -54,7 +54,7 @@ def values(config: Config) -> dict[str, str]:
     return {name: config.show(name) for name in DIRECTIVES}
 
 
-def test_what_has_not_changed_stays_as_it_was_written() -> None:
+def test_config_rewrite_keeps_unchanged_lines() -> None:
     text = "# first\n\nmaxmemory 1gb\n\n# second\nsave 900 1\nbind 10.0.0.1 -::1\n"
     assert rewrite_config(text, loaded(text), NOBODY) == text
 
@@ -158,7 +158,7 @@ def test_without_a_file_there_is_nothing_to_rewrite() -> None:
     )
 
 
-def test_a_disk_that_refuses_is_told_of() -> None:
+def test_config_rewrite_reports_a_disk_error() -> None:
     harness = Harness()
     client = harness.connect()
     config = harness.node.state.config

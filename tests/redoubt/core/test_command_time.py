@@ -42,7 +42,7 @@ def test_a_lock_that_is_taken_behind_another_clients_slow_command_is_held_for_it
 
 
 @pytest.mark.parametrize("slow", ["MSET slow 1", "EVAL return(redis.call('set','slow',1)) 0"])
-def test_in_a_pipeline_what_follows_a_slow_command_runs_at_its_own_time(slow: str) -> None:
+def test_the_clock_advances_after_a_slow_command_in_a_pipeline(slow: str) -> None:
     _, client = server()
     replies = client.pipeline(
         "SET old 1 PX 300", slow, "GET old", "SET new 1 PX 300", "PEXPIRETIME new", "TIME"
@@ -95,7 +95,7 @@ def test_idle_times_begin_when_the_key_was_used() -> None:
     assert client.pipeline("SET a 1", *["MSET slow 1"] * 5, "GET a", "OBJECT IDLETIME a")[-1] == 0
 
 
-def test_who_waited_for_a_key_is_served_at_the_time_at_which_it_came() -> None:
+def test_an_unblocked_command_uses_the_current_time() -> None:
     harness, client = server()
     client.ask("XGROUP", "CREATE", "slow", "g", "$", "MKSTREAM")
     reader = harness.connect()
@@ -105,7 +105,7 @@ def test_who_waited_for_a_key_is_served_at_the_time_at_which_it_came() -> None:
     assert client.ask("XPENDING", "slow", "g", "-", "+", 9) == [[b"%d-0" % (START_MS + SLOW_MS), b"c", 0, 1]]
 
 
-def test_a_replica_hides_what_has_expired_while_it_was_busy() -> None:
+def test_a_replica_hides_keys_that_expired_during_a_slow_command() -> None:
     _, client = server()
     client.ask("SET", "old", "1", "PX", 300)
     client.ask("REPLICAOF", "master", "6379")

@@ -35,7 +35,7 @@ def test_unknown_commands_and_wrong_arity_are_refused_with_redis_texts() -> None
     assert client.ask("gEt", "a", "b") == ErrorReply(b"ERR wrong number of arguments for 'get' command")
 
 
-def test_a_protocol_error_is_said_and_ends_the_connection() -> None:
+def test_a_protocol_error_is_returned_and_closes_the_connection() -> None:
     client = Harness().connect()
     assert client.send(b"PING\r\n*1\r\n+x\r\nPING\r\n") == (
         b"+PONG\r\n-ERR Protocol error: expected '$', got '+'\r\n"
@@ -123,7 +123,7 @@ def test_gates_stop_the_commands_they_concern_with_redis_texts(
     assert not isinstance(client.ask(*words), ErrorReply)
 
 
-def test_reading_goes_on_where_only_writes_are_refused() -> None:
+def test_write_gates_do_not_block_reads() -> None:
     harness = Harness()
     client = harness.connect()
     harness.node.state.set_gate(GATE_REPLICA | GATE_MIN_REPLICAS, True)
@@ -147,7 +147,7 @@ def test_unauthenticated_clients_have_tight_limits_until_they_authenticate() -> 
     assert client.ask("MSET", *["k"] * 20) == OK
 
 
-def test_replies_that_nobody_wants_are_not_sent() -> None:
+def test_reply_mode_off_sends_no_replies() -> None:
     client = Harness().connect()
     client.session.replies = REPLIES_OFF
     assert client.send(b"SET k 1\r\nGET k\r\n") == b""
@@ -198,7 +198,7 @@ def test_a_command_that_outgrows_the_query_buffer_ends_the_connection() -> None:
     assert harness.node.state.statistics.query_limit_disconnections == 1
 
 
-def test_what_a_blocked_client_sends_is_kept_up_to_a_limit_and_then_run() -> None:
+def test_input_of_a_blocked_client_is_buffered_up_to_a_limit_and_run_later() -> None:
     harness = Harness()
     client = harness.connect()
     holds.block(client.session, Waiter(0), OPERATION)

@@ -102,7 +102,7 @@ def test_replicas_are_sent_everything_before_the_end_and_writes_wait() -> None:
     assert client.received == b""
 
 
-def test_the_deadline_ends_the_patience_with_replicas() -> None:
+def test_shutdown_timeout_ends_the_wait_for_replicas() -> None:
     harness = Harness("--shutdown-timeout", "3")
     harness.node.state.replication = Lagging()
     shut_down(harness)

@@ -82,7 +82,7 @@ def test_slow_commands_of_a_pipeline_are_named_where_each_is_timed() -> None:
     assert logged(client) == [(SLOW_US, b"MSET slow1 v"), (SLOW_US, b"MSET slow2 v")]
 
 
-def test_a_slow_one_among_commands_that_are_not_timed_is_told_with_how_many_it_may_be() -> None:
+def test_a_slow_untimed_batch_is_logged_with_its_command_count() -> None:
     client, _ = slow_server()
     client.pipeline("SET a 1", "SET slow 1", "SET b 1")
     assert logged(client) == [(SLOW_US, b"(one of 3 pipelined commands up to) SET b 1")]
@@ -129,7 +129,7 @@ class SlowMaster(LinkOwner):
         self.clock.us += SLOW_US
 
 
-def test_what_runs_between_the_batches_of_a_turn_is_no_slow_command() -> None:
+def test_work_between_two_batches_is_not_logged_as_a_slow_command() -> None:
     client, clock = slow_server()
     harness = client.harness
     master = harness.connect().session
@@ -162,7 +162,7 @@ def test_a_client_served_within_a_slow_command_is_not_slow_itself() -> None:
     assert logged(client) == [(SLOW_US, b"MSET slow v")]
 
 
-def test_what_exec_runs_is_logged_and_exec_is_not() -> None:
+def test_the_slow_log_has_the_commands_of_a_transaction_but_not_exec() -> None:
     client, _ = slow_server()
     client.pipeline("MULTI", "SET a 1", "MSET slow v", "EXEC")
     assert logged(client) == [(SLOW_US, b"MSET slow v")]
@@ -180,7 +180,7 @@ def test_a_low_threshold_has_every_command_timed_and_zero_logs_all() -> None:
     assert logged(client) == []
 
 
-def test_the_length_of_the_log_is_bounded_and_numbers_go_on() -> None:
+def test_the_slow_log_is_bounded_and_its_ids_survive_a_reset() -> None:
     client, _ = slow_server("--slowlog-max-len", "2")
     for key in ("slow1", "slow2", "slow3"):
         client.ask("SET", key, "v")
@@ -284,7 +284,7 @@ def test_samples_are_kept_by_the_second_and_bounded() -> None:
     assert isinstance(history, list) and len(history) == 160
 
 
-def test_graph_and_doctor_tell_of_the_events() -> None:
+def test_latency_graph_and_doctor_report_recorded_events() -> None:
     client, _ = slow_server("--latency-monitor-threshold", "1")
     assert client.ask("LATENCY", "GRAPH", "command") == ErrorReply(
         b"ERR No samples available for event 'command'"

@@ -19,7 +19,7 @@ def filled(count: int, due_ms: int, database: int = 0) -> Keyspace:
     return keyspace
 
 
-def test_keys_that_nobody_asks_for_are_deleted() -> None:
+def test_active_expiry_deletes_unread_keys() -> None:
     keyspace = filled(1000, NOW_MS - 1)
     expiry = ActiveExpiry([keyspace])
     assert sum(expiry.run(NOW_MS) for _ in range(1000 // KEYS_DELETED_MAX + 1)) == 1000

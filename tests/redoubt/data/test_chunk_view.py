@@ -75,7 +75,7 @@ def test_a_stream_is_read_as_it_was(turns):
     assert read_between(snapshot_view_of(value), turns, change) == expected
 
 
-def test_a_long_list_is_not_copied_and_only_what_changes_is_held():
+def test_a_snapshot_view_of_a_list_holds_only_changed_chunks():
     value, _ = long_list()
     view, last = snapshot_view_of(value), value.chunks[-1]
     assert view.value is value and open_views_of(value) == [view] and view.held_bytes == 0

@@ -69,7 +69,7 @@ def test_every_string_is_read_as_it_was_written(name: str, text: bytes) -> None:
 
 
 @pytest.mark.parametrize("name", ALGORITHMS)
-def test_what_saves_less_than_a_quarter_is_kept_as_it_came(name: str) -> None:
+def test_a_value_stays_uncompressed_unless_a_quarter_is_saved(name: str) -> None:
     compression = made(name)
     text = base64.b64encode(NOISE)
     assert compression.stored(text) is text
@@ -167,7 +167,7 @@ def test_tries_and_readings_are_counted_with_their_time() -> None:
     assert stats.values == 1
 
 
-def test_another_choice_holds_for_what_is_stored_from_then_on() -> None:
+def test_a_changed_algorithm_applies_only_to_new_values() -> None:
     keyspace = Keyspace(0, Random(1), False, made("lz4"))
     keyspace.set(b"old", PAGE)
     assert keyspace.compression.choose("no", 1) == ""

@@ -107,7 +107,7 @@ def test_one_call_has_a_limit_and_says_that_it_is_behind() -> None:
     assert len(keyspace) == 500
 
 
-def test_lru_keeps_what_is_used() -> None:
+def test_lru_keeps_recently_used_keys() -> None:
     keyspace = Keyspace(0, Random(1), False)
     evictor = evictor_of("allkeys-lru", [keyspace])
     fill(keyspace, 3000)
@@ -148,7 +148,7 @@ def test_lru_hit_rate_is_that_of_true_lru_within_a_point() -> None:
     assert abs(hits - true_hits) / accesses < 0.01
 
 
-def test_lfu_keeps_what_is_used_often() -> None:
+def test_lfu_keeps_frequently_used_keys() -> None:
     keyspace = Keyspace(0, Random(1), False)
     keyspace.clock_ms = NOW_MS
     evictor = evictor_of("allkeys-lfu", [keyspace])
@@ -186,7 +186,7 @@ def test_leaving_an_lfu_policy_forgets_the_counters() -> None:
     assert keyspace.buckets[0].writable_stamps().get(b"k", -1) == -1
 
 
-def test_ttl_takes_what_expires_soonest() -> None:
+def test_volatile_ttl_evicts_the_earliest_expiry_first() -> None:
     keyspace = filled(30)
     evictor = evictor_of("volatile-ttl", [keyspace])
     victims: list[bytes] = []
@@ -269,14 +269,14 @@ def test_while_the_ticks_catch_up_large_writes_add_nothing_to_the_excess() -> No
     assert used_memory(harness.node.state.keyspaces) <= before + 2 * 10_000
 
 
-def test_what_clients_are_found_to_hold_is_evicted_in_pieces() -> None:
+def test_a_jump_in_client_memory_is_evicted_incrementally() -> None:
     harness, client = far_behind()
     harness.node.state.client_bytes += 500_000
     client.ask("SET", "new", "value")
     assert harness.node.state.statistics.evicted_keys == VICTIMS_MAX + VICTIMS_KEEPING_PACE
 
 
-def test_what_tables_are_found_to_hold_is_evicted_in_pieces() -> None:
+def test_a_corrected_table_size_is_evicted_incrementally() -> None:
     harness, _ = far_behind()
     harness.node.state.keyspaces[0].bucket_bytes -= 2000  # a sample of buckets that was far too low
     harness.advance(1)

@@ -216,7 +216,7 @@ def test_other_values_and_absent_keys_are_left_alone() -> None:
 
 
 @pytest.mark.skipif(not entries.IS_PACKED, reason="interpreted, no structure lies in its bucket")
-def test_a_change_is_seen_by_whoever_must_know() -> None:
+def test_fast_paths_maintain_snapshots_expiry_and_access_times() -> None:
     """Snapshots, expiry and the orders of use are the business of each change, also of the short ones."""
     model = TextList()
     model.push(b"first", True, LIMITS)

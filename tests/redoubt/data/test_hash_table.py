@@ -53,7 +53,7 @@ def test_one_insert_splits_at_most_one_bucket() -> None:
     assert len(table.buckets) == -(-5000 // KEYS_PER_BUCKET)
 
 
-def test_a_split_keeps_the_order_of_access_and_moves_what_lies_beside_the_values() -> None:
+def test_a_split_keeps_the_key_order_expiry_times_and_stamps() -> None:
     table = Table()
     grow(table, 0, KEYS_PER_BUCKET)
     bucket = table.buckets[0]
@@ -79,7 +79,7 @@ def test_a_merge_undoes_a_split() -> None:
 
 
 @given(st.lists(st.integers(-400, 400), max_size=15), st.integers(0, 500), st.integers(40, 400))
-def test_scan_returns_every_key_that_stays_once_whatever_else_comes_and_goes(
+def test_scan_returns_each_stable_key_once_while_the_table_resizes(
     swings: list[int], staying: int, count: int
 ) -> None:
     table = Table()
@@ -109,7 +109,7 @@ def test_scan_returns_every_key_that_stays_once_whatever_else_comes_and_goes(
 
 
 @pytest.mark.parametrize("count", [7, 10_000])
-def test_a_scan_goes_on_where_it_was_though_every_key_is_used_in_between(count: int) -> None:
+def test_scan_returns_each_key_once_while_buckets_are_reordered(count: int) -> None:
     table = Table()
     grow(table, 0, 1000)
     found: list[bytes] = []
@@ -157,7 +157,7 @@ def test_a_table_reserved_for_its_keys_is_the_one_that_grew(count: int) -> None:
     assert len(reserved.buckets) == buckets
 
 
-def test_what_a_broken_file_claims_reserves_a_limited_table() -> None:
+def test_a_huge_reservation_is_capped() -> None:
     table = Table()
     table.reserve(1 << 62)
     assert len(table.buckets) == 1 + RESERVED_AT_ONCE

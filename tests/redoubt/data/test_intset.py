@@ -27,7 +27,7 @@ def test_an_intset_is_a_sorted_set(steps: list[tuple[bool, int]]) -> None:
     assert intset.numbers(intset.build(sorted(model))) == sorted(model)
 
 
-def test_the_bytes_are_those_of_the_format() -> None:
+def test_an_intset_has_the_redis_encoding() -> None:
     assert intset.build([-1, 5]) == bytes.fromhex("02000000 02000000 ffff 0500")
     assert intset.added(intset.build([5]), 70_000) == bytes.fromhex("04000000 02000000 05000000 70110100")
 

@@ -68,7 +68,7 @@ def test_an_object_follows_a_dict_while_it_grows_and_shrinks(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_the_builder_accepts_exactly_what_the_parser_of_small_text_accepts(seed: int) -> None:
+def test_the_incremental_builder_and_the_small_text_parser_accept_the_same_input(seed: int) -> None:
     random = Random(seed)
     members = [f'"{random.choice("abcdef")}": {json.dumps(value)}' for value in random.sample(CHOICES, 8)]
     text = ("{" + ", ".join(members) + "}").replace("],:", "xyz").encode()

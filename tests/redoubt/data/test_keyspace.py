@@ -344,7 +344,7 @@ def test_a_hash_tag_decides_the_slot(key: bytes, tag: bytes) -> None:
     assert key_slot(key) == crc_hqx(tag, 0) % 16384
 
 
-def test_slots_are_those_of_the_specification() -> None:
+def test_key_slots_match_the_cluster_specification() -> None:
     assert key_slot(b"123456789") == 0x31C3
     assert key_slot(b"foo{}{bar}") == 8363
     assert key_slot(b"") == 0

@@ -46,7 +46,7 @@ def test_the_keys_of_a_database_that_is_flushed_lazily_are_counted() -> None:
     assert lazily(client) == (0, 300)
 
 
-def test_a_snapshot_that_began_before_holds_what_was_unlinked() -> None:
+def test_a_running_snapshot_includes_a_key_that_is_unlinked_later() -> None:
     harness = Harness("--snapshot-mode", "forkless")
     client = harness.connect()
     client.ask("SADD", "large", *[f"member:{number}" for number in range(1000)])
@@ -73,7 +73,7 @@ def members(count: int) -> list[str]:
     ],
     ids=lambda call: call[0],
 )
-def test_a_large_value_goes_little_by_little_whatever_removes_it(call: list[str]) -> None:
+def test_every_removal_of_a_large_value_frees_it_lazily(call: list[str]) -> None:
     harness = Harness()
     client = harness.connect()
     client.ask("SADD", "small", "a")
@@ -137,7 +137,7 @@ FILLINGS = {
 
 
 @pytest.mark.parametrize("kind", FILLINGS)
-def test_what_lies_in_no_table_goes_piece_by_piece_and_leaves_a_copy_whole(kind: str) -> None:
+def test_lazy_freeing_of_a_chunked_value_leaves_its_copy_intact(kind: str) -> None:
     harness = Harness()
     client = harness.connect()
     for call in FILLINGS[kind](members(17_000)):

@@ -120,7 +120,7 @@ def test_a_list_is_a_list_in_chunks_of_any_size(
     st.integers(0, 4),
     st.integers(0, 9),
 )
-def test_positions_are_those_of_the_plain_list(
+def test_positions_match_a_python_list(
     texts: list[bytes], text: bytes, rank: int, count: int, looked_max: int
 ) -> None:
     target, limits = TextList(), limits_of(3, 0)

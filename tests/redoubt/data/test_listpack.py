@@ -40,7 +40,7 @@ def test_a_text_of_any_length_can_be_walked_over_both_ways(length: int) -> None:
     assert listpack.previous_entry(pack, second) == listpack.FIRST
 
 
-def test_the_bytes_are_those_of_the_format() -> None:
+def test_a_listpack_has_the_redis_encoding() -> None:
     assert listpack.build([]) == listpack.EMPTY
     packed = "12000000 0400 816102 0501 dfff02 c12c02 ff"
     assert listpack.build([b"a", b"5", b"-1", b"300"]) == bytes.fromhex(packed)

@@ -45,7 +45,7 @@ def test_sum(first: bytes, second: bytes, expected: bytes) -> None:
     [b"", b".", b"e5", b"1e", b"1_0", b" 1", b"1 ", b"nan", b"1e5000", b"1e-5000", b"0x", b"0x1p20000",
      b"1.2.3", b"9" * 5120, b"1e99999999999999999999"],
 )  # fmt: skip
-def test_what_is_no_number_is_refused(word: bytes) -> None:
+def test_an_invalid_number_is_refused(word: bytes) -> None:
     assert parse(word) is None
 
 

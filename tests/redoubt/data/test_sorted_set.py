@@ -65,7 +65,7 @@ def test_a_sorted_set_is_a_dict_sorted_by_score(
     st.booleans(),
     st.sampled_from([0, 100]),
 )
-def test_ranges_by_score_are_those_of_the_model(
+def test_ranges_by_score_match_the_model(
     model: dict[bytes, float], low: float, high: float, has_low: bool, has_high: bool, members_max: int
 ) -> None:
     target = build(model, members_max)
@@ -79,7 +79,7 @@ def test_ranges_by_score_are_those_of_the_model(
 @given(
     st.sets(MEMBERS, max_size=12), MEMBERS, MEMBERS, st.booleans(), st.booleans(), st.sampled_from([0, 100])
 )
-def test_ranges_by_member_are_those_of_the_model(
+def test_ranges_by_member_match_the_model(
     members: set[bytes], low: bytes, high: bytes, has_low: bool, has_high: bool, members_max: int
 ) -> None:
     target = build(dict.fromkeys(sorted(members), 0.0), members_max)

@@ -17,7 +17,7 @@ from redoubt.data.encodings.stream_id import (
 
 
 @given(st.integers(0, ID_MAX))
-def test_what_is_written_is_read(entry_id: int) -> None:
+def test_a_stream_id_survives_a_round_trip(entry_id: int) -> None:
     assert parse_id(text_of(entry_id), 0) == entry_id
 
 

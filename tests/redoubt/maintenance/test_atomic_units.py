@@ -171,7 +171,7 @@ def test_a_fuller_replica_applies_a_stopped_script_and_its_cleanup_without_a_pas
     assert not replica.node.state.replication.link.session.is_paused
 
 
-def test_a_script_can_delete_what_a_stopped_script_has_left():
+def test_an_allow_oom_script_can_delete_the_keys_of_a_stopped_script():
     _, _, client = server("--maxmemory", "8mb")
     assert STOPPED in client.ask("EVAL", "for i = 1, 900 do redis.call('SETRANGE', i, 4e4, 'x') end", 0).text
     cleanup = "#!lua flags=allow-oom\nfor i = 1, 900 do redis.call('DEL', i) end return redis.call('DBSIZE')"

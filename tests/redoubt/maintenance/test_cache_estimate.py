@@ -45,7 +45,7 @@ def misses(harness: Harness, client: Client) -> list[int]:
 
 
 @pytest.mark.parametrize(("policy", "tolerance"), [("allkeys-lru", 0.02), ("allkeys-lfu", 0.04)])
-def test_a_server_of_another_size_measures_what_was_predicted(policy: str, tolerance: float) -> None:
+def test_a_server_of_another_size_measures_the_predicted_hit_ratio(policy: str, tolerance: float) -> None:
     predicted = replay(*cache(policy), 150)
     assert float(predicted["hit_ratio_at_200_percent"]) > float(predicted["hit_ratio_at_50_percent"]) + 0.08
     for percent in (50, 200):

@@ -403,7 +403,7 @@ def test_commands_that_accumulate_memory_are_refused_only_as_a_last_resort():
         ("PING", "SCRIPT LOAD", False),
     ],
 )
-def test_what_readers_have_registered_goes_before_any_key(first, command, is_disconnected):
+def test_client_registrations_are_dropped_before_any_key_is_evicted(first, command, is_disconnected):
     harness, process, client = server("--maxmemory-policy", "allkeys-lru")
     write(harness.advance, client, range(50))
     reader = harness.connect()

@@ -63,7 +63,7 @@ def hoard_and_vanish(harness: Harness, megabytes: int) -> None:
         client.close()
 
 
-def test_what_buffers_have_taken_goes_back_once(harness: Harness, process: Process) -> None:
+def test_freed_buffer_memory_is_returned_to_the_system_once(harness: Harness, process: Process) -> None:
     harness.advance(2 * PERIOD_MS)
     hoard_and_vanish(harness, 20)
     assert process.given == 0
@@ -83,9 +83,7 @@ def test_after_a_flush_it_goes_back_at_once(harness: Harness, process: Process) 
     assert process.given == 1
 
 
-def test_what_goes_little_by_little_is_given_back_once_all_is_free(
-    harness: Harness, process: Process
-) -> None:
+def test_memory_is_returned_only_after_lazy_freeing_ends(harness: Harness, process: Process) -> None:
     client = harness.connect()
     client.ask("SET", "larger", bytes(20 * MEGABYTE))
     harness.advance(200)

@@ -14,7 +14,7 @@ def importing(harness: Harness) -> Client:
     return client
 
 
-def test_what_has_expired_stays_for_the_import_and_is_hidden_from_others() -> None:
+def test_expired_keys_are_visible_only_to_the_import_source() -> None:
     harness = Harness()
     source, reader = importing(harness), harness.connect()
     source.ask("SET", "session", "1", "PX", 50)
@@ -61,7 +61,7 @@ def test_nothing_is_evicted_meanwhile() -> None:
     assert source.ask("SET", "one more", "value").text == b"OK"
 
 
-def test_only_where_the_mode_is_on_somebody_may_import() -> None:
+def test_client_import_source_needs_import_mode() -> None:
     client = Harness().connect()
     assert client.ask("CLIENT", "IMPORT-SOURCE", "ON").text == b"ERR Server is not in import mode"
     assert client.ask("CLIENT", "IMPORT-SOURCE", "PERHAPS").text == b"ERR syntax error"

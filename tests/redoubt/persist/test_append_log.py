@@ -36,7 +36,7 @@ def test_a_server_begins_with_a_base_and_an_increment_that_the_manifest_names():
     assert made.files[f"{DIRECTORY}/appendonly.aof.1.base.rdb"].startswith(b"REDIS0010")
 
 
-def test_what_was_answered_is_there_after_a_restart():
+def test_acknowledged_writes_survive_a_restart():
     made = server()
     client = made.connect()
     client.ask("SET", "text", "1")
@@ -139,7 +139,7 @@ def test_a_file_that_the_manifest_names_must_be_there(caplog):
         b"file a seq 1 type b\nfile b seq 2 type b\n",
     ],
 )
-def test_a_manifest_that_is_none_ends_the_start(text, caplog):
+def test_a_corrupt_manifest_stops_the_start(text, caplog):
     made = server()
     made.files[MANIFEST] = text
     assert restarted(made).exit_code == 1
@@ -230,7 +230,7 @@ def test_the_torn_tail_of_a_base_without_increments_is_cut_off():
 
 
 @pytest.mark.parametrize("preamble", ["yes", "no"])
-def test_a_rewrite_replaces_what_was_logged_and_writes_go_on(preamble):
+def test_a_rewrite_replaces_the_log_and_keeps_concurrent_writes(preamble):
     made = server("--aof-use-rdb-preamble", preamble)
     client = made.connect()
     for number in range(200):
@@ -247,7 +247,7 @@ def test_a_rewrite_replaces_what_was_logged_and_writes_go_on(preamble):
 
 
 @pytest.mark.parametrize("appendonly", ["yes", "no"])
-def test_a_rewrite_that_is_said_to_have_started_is_in_progress(appendonly):
+def test_info_shows_a_started_rewrite_at_once(appendonly):
     made = server("--appendonly", appendonly)
     client = made.connect()
     client.received = b""
@@ -258,7 +258,7 @@ def test_a_rewrite_that_is_said_to_have_started_is_in_progress(appendonly):
     assert restarted(made).connect().ask("GET", "n") == b"2"
 
 
-def test_a_rewrite_that_must_wait_is_said_to_be_scheduled():
+def test_a_rewrite_during_a_save_is_scheduled():
     made = server()
     client = made.connect()
     client.received = b""
@@ -372,7 +372,7 @@ def test_a_log_that_is_read_in_pieces_ends_at_the_same_place_in_the_history():
     assert server(files=files).node.state.replication.offset == made.node.state.replication.offset
 
 
-def test_a_restart_goes_on_in_the_history_under_a_new_name():
+def test_a_restart_continues_the_offset_under_a_new_replication_id():
     made = server()
     client = made.connect()
     client.ask("SET", "key", "1")
@@ -420,7 +420,7 @@ def test_functions_and_every_type_survive_both_kinds_of_base():
         assert again.ask("DEBUG", "DIGEST") == digest
 
 
-def test_waitaof_says_what_is_durable():
+def test_waitaof_counts_the_local_fsync():
     made = server("--appendfsync", "always")
     client = made.connect()
     client.ask("SET", "key", "1")
@@ -459,7 +459,7 @@ def test_timestamps_are_noted_once_a_second():
     assert restarted(made).connect().ask("GET", "key") == b"3"
 
 
-def test_nobody_is_followed_before_the_own_place_is_known():
+def test_a_replica_connects_only_after_loading_its_aof():
     """The copy of a master that arrived while the log was still read was overwritten by it."""
     made = server("--replicaof", "127.0.0.1", "7000")
     assert [effect.port for effect in made.dials] == []

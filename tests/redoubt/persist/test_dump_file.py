@@ -44,7 +44,7 @@ def filled(*words, count=3000):
     return node
 
 
-def test_what_was_saved_is_there_after_a_restart():
+def test_saved_data_survives_a_restart():
     node = filled()
     assert node.connect().ask("SAVE") == OK
     again = Harness(files=dict(node.files))
@@ -118,7 +118,7 @@ def test_expired_keys_are_dropped_by_a_master_and_kept_by_a_replica():
     assert replica.connect().ask("GET", "past") is None
 
 
-def test_bgsave_writes_the_state_at_its_start_while_writes_go_on():
+def test_bgsave_stores_the_data_of_its_start_despite_later_writes():
     node = filled(count=20_000)
     expected = dataset(node)
     client = node.connect()
@@ -182,7 +182,7 @@ def test_a_failed_save_stops_writes_until_one_succeeds():
     assert client.ask("SET", "a", "2") == OK
 
 
-def test_a_save_that_somebody_asked_for_is_tried_again_if_its_failure_stops_writes():
+def test_a_failed_bgsave_is_retried_while_it_blocks_writes():
     node = Harness("--save", "3600", "1")
     client = node.connect()
     node.disk_error = "No space left on device"
@@ -246,7 +246,7 @@ def test_a_save_asked_for_in_a_transaction_holds_all_of_it():
     assert fields(node)["rdb_saves"] == "1"
 
 
-def test_a_save_waits_for_the_end_of_a_rewrite_if_it_says_so():
+def test_bgsave_schedule_waits_for_a_running_rewrite():
     node = Harness("--save", "1", "1")
     client = node.connect()
     client.ask("SET", "k", "v")

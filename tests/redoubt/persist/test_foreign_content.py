@@ -94,6 +94,6 @@ def test_restore_skips_optional_key_metadata() -> None:
         ),
     ],
 )
-def test_restore_names_what_it_refuses(body: bytes, found: bytes) -> None:
+def test_restore_names_the_unsupported_content_in_its_error(body: bytes, found: bytes) -> None:
     reply = Harness().connect().ask("RESTORE", "k", 0, payload.sealed(body, 14))
     assert reply == ErrorReply(b"ERR Bad data format: found " + found)

@@ -71,7 +71,7 @@ def rest_of(snapshot):
 
 @pytest.mark.parametrize("seed", range(effort(test=1, proof=3)))
 @pytest.mark.parametrize("kind", KINDS + ROWS)
-def test_two_snapshots_each_hold_their_moment_whatever_changes_between_steps(kind, seed):
+def test_two_overlapping_snapshots_are_each_consistent_under_writes(kind, seed):
     random = Random(seed)
     _, client, state = server_with(kind)
     running = []
@@ -118,7 +118,7 @@ def test_a_value_that_leaves_its_key_is_written_whole_and_freed_afterwards(kind,
 
 
 @pytest.mark.parametrize("kind", ["set", "hash", "timed", "zset", "list", "stream"])
-def test_a_full_copy_that_breaks_off_within_a_value_is_freed_little_by_little(kind):
+def test_an_interrupted_full_sync_frees_a_partial_value_incrementally(kind):
     _, client, state = server_with()
     run(client, making(kind, kind, 5 * COUNT))
     payload = b"".join(drained(begin_snapshot(state)))
@@ -153,7 +153,7 @@ def test_no_step_writes_much(is_compressed):
 
 
 @pytest.mark.parametrize("kind", ["set", "hash", "timed", "zset", "stream"])
-def test_a_step_has_a_few_hundred_elements_even_for_who_changes_the_value(kind):
+def test_a_changed_large_value_is_still_written_in_small_steps(kind):
     _, client, state = server_with(kind)
     snapshot = begin_snapshot(state)
     snapshot.take()
@@ -165,7 +165,7 @@ def test_a_step_has_a_few_hundred_elements_even_for_who_changes_the_value(kind):
     assert max(sizes) < sum(sizes) / 4
 
 
-def test_what_waits_behind_a_value_and_what_it_keeps_is_counted():
+def test_a_snapshot_counts_retained_values_and_queued_output():
     _, client, state = server_with("hash")
     run(client, [["SELECT", 1], ["MSET", *range(4000)], ["SWAPDB", 0, 1]])
     snapshot, rings = begin_snapshot(state), []
@@ -218,7 +218,7 @@ def test_a_save_hurries_so_that_new_keys_take_no_more_than_maxmemory_leaves():
 
 @pytest.mark.parametrize("is_failing", [False, True])
 @pytest.mark.parametrize("command", ["BGSAVE", "BGREWRITEAOF"])
-def test_what_the_writes_of_a_turn_make_pending_is_written_at_its_end(command, is_failing):
+def test_pending_snapshot_output_is_written_at_the_end_of_the_iteration(command, is_failing):
     words = ("--appendonly", "yes" if command == "BGREWRITEAOF" else "no", "--rdbcompression", "no")
     harness, client, state = server_with(words=words)
     run(client, [["SET", number, b"old " * 25] for number in range(6000)])

@@ -89,7 +89,7 @@ def test_a_zipmap_gives_back_its_pairs(pairs: list[tuple[bytes, bytes]], unused:
 @pytest.mark.slow
 @settings(max_examples=effort(test=150, proof=500), deadline=None)
 @given(data=st.data())
-def test_what_is_altered_is_refused_or_read_as_texts(data: st.DataObject) -> None:
+def test_a_corrupt_ziplist_or_zipmap_is_refused_or_has_a_bounded_result(data: st.DataObject) -> None:
     words = data.draw(st.lists(texts.filter(lambda text: len(text) < 300), min_size=1, max_size=8))
     original = data.draw(st.sampled_from([ziplist(words), zipmap([(word, word) for word in words])]))
     altered = bytearray(original)
@@ -114,7 +114,7 @@ def test_what_is_altered_is_refused_or_read_as_texts(data: st.DataObject) -> Non
         lambda pack: pack[:11] + b"\xc1" + pack[12:],  # an encoding that does not exist
     ],
 )
-def test_a_damaged_ziplist_is_none(alter: object) -> None:
+def test_a_damaged_ziplist_is_refused(alter: object) -> None:
     assert callable(alter)
     assert ziplist_texts(alter(ziplist([b"5", b"bb", b"ccc"]))) is None
 

@@ -63,7 +63,7 @@ def test_other_versions_that_we_read_are_taken(version: int) -> None:
 
 
 @pytest.mark.parametrize("version", [1000, 65535])
-def test_versions_that_nobody_here_knows_are_refused(version: int) -> None:
+def test_an_unknown_payload_version_is_refused(version: int) -> None:
     with pytest.raises(UntrustedPayload):
         restore(sealed(b"\x00\x01a", version))
 
@@ -76,6 +76,6 @@ def test_a_body_that_is_no_value_is_bad_and_not_untrusted(body: bytes) -> None:
         restore(sealed(body))
 
 
-def test_what_follows_the_value_is_ignored_as_redis_does() -> None:
+def test_trailing_payload_bytes_are_ignored_as_in_redis() -> None:
     assert restore(sealed(b"\x00\x01a" + b"rest")) == b"a"
     assert FOOTER_BYTES == 10

@@ -39,7 +39,7 @@ def test_entries_may_come_in_any_order_and_a_consumer_may_have_any_name(name):
     assert [at for at, _ in group.consumers[name].pending.slice(0, ID_MAX, 0)] == [1, 3]
 
 
-def test_what_is_loaded_is_counted_as_what_was_delivered():
+def test_restored_pending_entries_have_the_same_size_as_delivered_entries():
     stream = made(*[["XREADGROUP", "GROUP", "g", who, "COUNT", 1, "STREAMS", "s", ">"] for who in "aba"])
     loaded = restore(dump(stream))
     assert content(loaded) == content(stream)

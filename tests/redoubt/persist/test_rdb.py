@@ -170,7 +170,7 @@ def test_versions_with_a_checksum_are_read(version):
     assert read(sealed(b"\x00\x01k\x01v", b"REDIS%04d" % version)).entries == [(0, b"k", b"v", 0)]
 
 
-def test_what_follows_the_end_is_left():
+def test_bytes_after_the_end_of_an_rdb_stream_are_kept():
     data = written((0, b"k", b"v", 0))
     for step in (1, 7, len(data) + 100):
         sink = Collected()
@@ -234,7 +234,7 @@ entries = st.lists(st.tuples(st.integers(0, 15), keys, texts, st.integers(0, 1 <
 
 @settings(max_examples=effort(test=100, proof=200), deadline=None)
 @given(entries=entries, step=st.integers(1, 500), compressed=st.booleans())
-def test_whatever_is_written_is_read_back_however_it_is_cut(entries, step, compressed):
+def test_an_rdb_stream_survives_a_round_trip_in_any_fragmentation(entries, step, compressed):
     data = written(*entries, compressed=compressed)
     assert read(data, step=step).entries == entries
 

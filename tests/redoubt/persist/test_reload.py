@@ -47,7 +47,7 @@ def test_without_saving_the_file_as_it_lies_counts() -> None:
 
 
 @pytest.mark.parametrize("option", ["MERGE", "NOFLUSH"])
-def test_what_is_kept_is_merged_with_the_file(option: str) -> None:
+def test_a_reload_without_a_flush_merges_the_file_into_the_dataset(option: str) -> None:
     ours = client()
     ours.ask("SET", "both", "old")
     ours.ask("SAVE")
@@ -65,7 +65,7 @@ def test_functions_come_back() -> None:
     assert ours.ask("FCALL", "f", 0) == 7
 
 
-def test_a_file_that_cannot_be_loaded_is_an_error_and_the_server_goes_on() -> None:
+def test_a_failed_reload_returns_an_error_and_the_server_keeps_running() -> None:
     ours = client()
     ours.ask("SET", "k", "v")
     assert ours.ask("DEBUG", "RELOAD", "NOSAVE") == ErrorReply(b"ERR Error trying to load the RDB dump")
@@ -97,7 +97,7 @@ def test_a_transaction_is_answered_when_the_dataset_is_back() -> None:
     assert ours.ask("GET", "k") == b"2"
 
 
-def test_what_is_written_behind_it_in_the_same_turn_is_kept() -> None:
+def test_writes_after_a_reload_in_the_same_iteration_are_kept() -> None:
     ours = client()
     other = ours.harness.connect()
     ours.ask("MULTI")
@@ -128,7 +128,7 @@ def test_a_transaction_cannot_take_the_file_as_it_lies() -> None:
     assert ours.ask("GET", "k") == b"1"
 
 
-def test_nothing_of_it_is_told_to_replicas() -> None:
+def test_a_reload_is_not_propagated() -> None:
     ours = client()
     ours.ask("SET", "k", "v")
     listener = Listener()

@@ -95,7 +95,7 @@ def played_master(listener):
     return connection, request
 
 
-def test_a_replica_held_up_before_its_answer_gets_what_the_kernel_of_its_dead_master_has_not_sent():
+def test_a_stalled_replica_receives_the_send_queue_of_its_dead_master():
     asking, write = encode_command([b"REPLCONF", b"GETACK", b"*"]), encode_command([b"INCR", b"n"])
     with (
         server_process("--enable-debug-command", "yes") as second,

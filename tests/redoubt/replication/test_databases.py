@@ -31,7 +31,7 @@ def is_linked(replica: Harness) -> bool:
         ("SWAPDB 3 0",),
     ],
 )
-def test_it_keeps_what_came_before_and_is_not_in_sync_until_that_database_is_empty(lines, caplog) -> None:
+def test_a_replica_that_lacks_a_used_database_stays_out_of_sync_until_it_is_empty(lines, caplog) -> None:
     network = Network()
     master, replica = network.add(7001), network.add(7002, *FEWER)
     follow(network, replica, 7001)
@@ -51,7 +51,7 @@ def test_it_keeps_what_came_before_and_is_not_in_sync_until_that_database_is_emp
     assert replication_of(replica).offset == replication_of(master).offset
 
 
-def test_the_end_of_a_chain_goes_on_in_the_database_that_the_history_is_in() -> None:
+def test_a_sub_replica_starts_in_the_selected_database_of_the_stream() -> None:
     network = Network()
     master, middle, replica = network.add(7001), network.add(7002), network.add(7003)
     follow(network, middle, 7001)

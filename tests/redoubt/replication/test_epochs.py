@@ -41,7 +41,7 @@ def trio():
     return network, *nodes
 
 
-def test_the_epoch_comes_with_a_full_copy():
+def test_a_full_sync_transfers_the_data_epoch():
     network, master, replica, _ = trio()
     replication_of(master).set_data_epoch(7)
     attach(network, replica, 1)
@@ -85,7 +85,7 @@ def test_the_epoch_survives_a_restart_with_the_file():
     assert replication_of(again).data_epoch == 7
 
 
-def test_own_writes_are_kept_before_a_full_copy_replaces_them():
+def test_diverged_writes_are_saved_before_a_full_sync():
     network, old, new, _ = trio()
     attach(network, new, 1)
     replication_of(old).set_data_epoch(5)
@@ -188,7 +188,7 @@ def test_all_kept_files_are_reported_after_a_restart():
     assert len([path for path in node.files if "rdb" in path]) == 3
 
 
-def test_a_copy_that_was_given_up_tells_nothing():
+def test_a_cancelled_diverged_save_has_no_further_effects():
     state, told = Harness().node.state, []
     copy = DivergedSave(DivergedFiles(state), lambda name, now_ms: told.append(name))
     copy.give_up()

@@ -82,7 +82,7 @@ def test_a_failover_can_be_called_off():
     assert client.ask("SET", "b", "2") == OK
 
 
-def test_force_hands_over_at_the_timeout_whatever_is_missing():
+def test_failover_force_promotes_a_lagging_replica_at_the_timeout():
     network, master, first, _ = trio()
     network.cables[0].is_stuck = True
     client = master.connect()
@@ -96,7 +96,7 @@ def test_force_hands_over_at_the_timeout_whatever_is_missing():
     assert dataset(master) == dataset(first)
 
 
-def test_who_handed_over_and_is_called_back_is_the_master_again():
+def test_failover_abort_restores_the_master_role():
     network, master, _, _ = trio()
     network.cables[0].is_stuck = True
     network.closed.add(2)

@@ -25,7 +25,7 @@ def start_copy(network, replica, port):
     assert replication_of(replica).is_syncing
 
 
-def test_writes_during_a_full_copy_are_neither_lost_nor_doubled():
+def test_writes_during_a_full_sync_are_neither_lost_nor_doubled():
     network = Network()
     master, replica = network.add(1), network.add(2)
     fill(master)
@@ -43,7 +43,7 @@ def test_writes_during_a_full_copy_are_neither_lost_nor_doubled():
     assert dataset(replica)[(0, b"counter")] == (b"200", 0)
 
 
-def test_a_flush_and_a_swap_during_a_full_copy_do_no_harm():
+def test_flushdb_and_swapdb_during_a_full_sync_are_replicated():
     network = Network()
     master, replica = network.add(1), network.add(2)
     fill(master)
@@ -58,7 +58,7 @@ def test_a_flush_and_a_swap_during_a_full_copy_do_no_harm():
     assert dataset(replica) == dataset(master) == {(0, b"new"): (b"1", 0), (1, b"newer"): (b"1", 0)}
 
 
-def test_a_master_that_dies_in_the_middle_leaves_the_replica_what_it_had():
+def test_a_replica_keeps_its_data_if_the_master_dies_during_a_full_sync():
     network = Network()
     first, second, replica = network.add(1), network.add(2), network.add(3)
     fill(first, 100)
@@ -231,7 +231,7 @@ def test_so_may_one_whose_copy_holds_up_the_history(soft_mb):
     assert replication_of(master).master.peers == ([] if soft_mb else [peer])
 
 
-def test_a_full_copy_that_stands_still_is_given_up():
+def test_a_stalled_full_sync_ends_at_repl_timeout():
     network = Network()
     master, replica = network.add(1, "--repl-timeout", "5"), network.add(2)
     fill(master, 40_000)

@@ -231,7 +231,7 @@ def test_a_corrupt_copy_changes_nothing(payload):
     assert master.to_psync() == encode_command([b"PSYNC", REPLID.encode(), b"1001"])
 
 
-def test_a_broken_history_leads_to_a_full_copy():
+def test_a_corrupt_replication_stream_causes_a_full_sync():
     master = Master()
     master.to_flow((b"a", b"1"))
     master.say(encode_command([b"SET", b"b", b"2"]) + b"*1\r\n+broken\r\n")

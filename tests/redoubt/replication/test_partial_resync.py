@@ -8,7 +8,7 @@ def syncs(node):
     return statistics.sync_full, statistics.sync_partial_ok, statistics.sync_partial_err
 
 
-def test_a_new_replica_gets_a_full_copy_and_then_every_write():
+def test_a_new_replica_gets_a_full_sync_and_then_every_write():
     network = Network()
     master, replica = network.add(1), network.add(2)
     client = master.connect()
@@ -28,7 +28,7 @@ def test_a_new_replica_gets_a_full_copy_and_then_every_write():
     assert syncs(master) == (1, 0, 0)
 
 
-def test_a_cut_link_costs_only_what_was_missed():
+def test_a_reconnect_needs_only_a_partial_resync():
     network, master, replica = pair()
     client = master.connect()
     client.ask("SET", "a", "1")
@@ -58,7 +58,7 @@ def test_bytes_in_flight_when_the_link_breaks_are_asked_for_again():
     assert syncs(master) == (1, 1, 0)
 
 
-def test_more_missed_than_the_backlog_holds_needs_a_full_copy():
+def test_a_gap_beyond_the_backlog_needs_a_full_sync():
     network, master, replica = pair("--repl-backlog-size", "1000")
     network.closed.add(1)
     network.cables[0].cut()
@@ -143,7 +143,7 @@ def test_a_chain_has_one_history():
     assert syncs(master) == (1, 1, 0)
 
 
-def test_a_chain_survives_a_full_copy_in_its_middle():
+def test_a_sub_replica_follows_a_full_sync_of_its_master():
     network = Network()
     _, middle, last = network.add(1), network.add(2), network.add(3)
     follow(network, middle, 1)

@@ -10,7 +10,7 @@ POPULAR = range(0, 200, 2)
 
 @pytest.mark.parametrize("policy", ["allkeys-lru", "allkeys-lfu"])
 @pytest.mark.parametrize("joins_late", [False, True])
-def test_a_promoted_replica_evicts_the_keys_that_nobody_read(policy, joins_late):
+def test_a_promoted_replica_evicts_unread_keys_first(policy, joins_late):
     network = Network()
     master, replica = (network.add(port, "--maxmemory-policy", policy) for port in (1, 2))
     if not joins_late:

@@ -13,7 +13,7 @@ def fields(node, section="replication"):
     return {name: str(value) for name, value in info.collect(node.node.state, section)}
 
 
-def test_a_replica_takes_no_writes_of_clients_unless_told_to():
+def test_a_replica_refuses_writes_unless_replica_read_only_is_off():
     network, _, replica = pair()
     client = replica.connect()
     refusal = ErrorReply(b"READONLY You can't write against a read only replica.")
@@ -57,7 +57,7 @@ def test_writes_need_enough_good_replicas():
     assert client.ask("GET", "a") == b"1"
 
 
-def test_wait_counts_acknowledgements_of_what_was_written_before():
+def test_wait_counts_replicas_that_acknowledged_earlier_writes():
     network, master, _ = pair()
     client = master.connect()
     client.ask("SET", "a", "1")
@@ -68,7 +68,7 @@ def test_wait_counts_acknowledgements_of_what_was_written_before():
     assert client.ask("WAIT", "0", "0") == 1
 
 
-def test_wait_ends_at_its_timeout_with_what_there_is():
+def test_wait_returns_the_current_count_at_its_timeout():
     network, master, _ = pair()
     client = master.connect()
     network.cables[0].is_stuck = True

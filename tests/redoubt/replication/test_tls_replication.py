@@ -38,7 +38,7 @@ def test_a_replica_follows_its_master_under_tls(ca: Authority, master_kind: str,
         assert b"port=%s,state=online" % ports[1].encode() in at_master.ask("INFO", "replication")
 
 
-def test_a_master_whom_nobody_vouches_for_is_not_followed(ca: Authority, tmp_path: Any) -> None:
+def test_a_replica_refuses_a_master_with_an_untrusted_certificate(ca: Authority, tmp_path: Any) -> None:
     stranger, port = Authority(tmp_path, "stranger"), str(free_port())
     stranger.sign("server")
     with server_process("--tls-port", port, *stranger.directives(), "--tls-auth-clients", "no") as master:

@@ -68,7 +68,7 @@ def test_a_key_found_expired_inside_is_part_of_the_unit() -> None:
     assert history(master, start) == ["MULTI", "INCR n", "DEL gone", "EXEC"]
 
 
-def test_who_waited_is_served_after_the_unit() -> None:
+def test_a_blocked_client_is_served_after_the_propagated_transaction() -> None:
     network = Network()
     master, replica = network.add(7001), network.add(7002)
     follow(network, replica, 7001)

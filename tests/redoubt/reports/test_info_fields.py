@@ -16,7 +16,7 @@ def test_a_payload_that_is_checked_counts() -> None:
     assert client.info("everything")["dump_payload_sanitizations"] == "1"
 
 
-def test_a_pause_is_told_with_its_time() -> None:
+def test_info_shows_a_pause_and_its_remaining_time() -> None:
     made = Harness()
     client = made.connect()
     assert client.info("everything")["paused_actions"] == "none"

@@ -154,7 +154,7 @@ def run(harness: Harness, writer: Writer, steps: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(effort(test=1, proof=3)))
-def test_sums_are_what_a_recount_finds(seed: int) -> None:
+def test_memory_totals_equal_a_recount(seed: int) -> None:
     harness = Harness("--hash-max-listpack-entries", "40", "--set-max-listpack-entries", "30", seed=seed)
     run(harness, Writer(seed, ""), STEPS)
     assert sum(keyspace.key_count for keyspace in harness.node.state.keyspaces) > 10

@@ -66,7 +66,7 @@ def test_strings_are_encoded_alike_one_by_one_and_together(texts: list[bytes]) -
 
 
 @given(st.lists(replies, max_size=5), st.integers(min_value=1, max_value=7))
-def test_decoding_gives_back_what_was_encoded_at_any_split(values: list[Any], step: int) -> None:
+def test_replies_survive_a_round_trip_in_any_fragmentation(values: list[Any], step: int) -> None:
     stream = b"".join(encoded(value, 3) for value in values)
     decoder = ReplyDecoder()
     found: list[Any] = []

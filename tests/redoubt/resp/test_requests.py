@@ -95,7 +95,7 @@ def test_the_key_of_the_command_before_is_one_object() -> None:
 
 
 @given(st.lists(st.lists(st.sampled_from([b"", b"a", b"ab", b"bb", b"abb", b"aab"]), min_size=1, max_size=3)))
-def test_keys_that_repeat_or_nearly_so_are_told_apart(commands: list[list[bytes]]) -> None:
+def test_repeated_and_similar_keys_parse_correctly(commands: list[list[bytes]]) -> None:
     assert parse(b"".join(map(encode_command, commands))) == commands
 
 
@@ -103,7 +103,7 @@ def test_keys_that_repeat_or_nearly_so_are_told_apart(commands: list[list[bytes]
     st.lists(arguments, min_size=1, max_size=40),
     st.lists(st.tuples(st.integers(min_value=0), st.sampled_from(b"*$-019\r\n")), max_size=3),
 )
-def test_what_is_read_ahead_is_what_the_checks_would_find_in_a_damaged_stream(commands, damages) -> None:
+def test_the_fast_and_the_checked_parser_agree_on_a_damaged_stream(commands, damages) -> None:
     stream = bytearray(b"".join(map(encode_command, commands)))
     for place, byte in damages:
         stream[place % len(stream)] = byte
@@ -121,7 +121,7 @@ def test_what_is_read_ahead_is_what_the_checks_would_find_in_a_damaged_stream(co
     assert outcome("next") == outcome("next_checked")
 
 
-def test_who_logs_out_within_a_pipeline_has_the_limits_of_a_stranger_for_the_rest() -> None:
+def test_unauthenticated_limits_apply_to_the_pipeline_after_reset() -> None:
     parser = RequestParser()
     parser.feed(encode_command([b"RESET"]) + encode_command([b"x"] * 11))
     assert parser.next() == [b"RESET"]
@@ -236,7 +236,7 @@ def test_empty_and_negative_arrays_are_skipped() -> None:
         (b'"a"b\r\n', b"unbalanced quotes in request"),
     ],
 )
-def test_what_breaks_the_protocol_is_named_as_redis_names_it(stream: bytes, text: bytes) -> None:
+def test_protocol_errors_have_the_texts_of_redis(stream: bytes, text: bytes) -> None:
     assert error_of(stream) == text
 
 
@@ -289,7 +289,7 @@ def test_a_command_of_many_arguments_in_many_pieces_is_not_parsed_twice() -> Non
     assert command == argv
 
 
-def test_pending_bytes_see_what_was_gathered_for_an_unfinished_command() -> None:
+def test_pending_bytes_include_an_incomplete_command() -> None:
     parser = RequestParser()
     parser.feed(b"*3\r\n$3\r\nSET\r\n$1000000\r\n")
     parser.next()

@@ -35,7 +35,7 @@ def test_a_crowd_is_accepted_a_few_at_a_time(process: Process) -> None:  # noqa:
         assert [client.recv(10) for client in clients] == [b"+PONG\r\n"] * 35
 
 
-def test_who_waits_is_accepted_when_there_is_a_descriptor_again(process: Process) -> None:  # noqa: F811
+def test_accept_backs_off_until_a_descriptor_is_available(process: Process) -> None:  # noqa: F811
     [acceptor] = process.runtime.listeners.for_clients()
     loop, tries_ms = process.loop, []
 

@@ -75,7 +75,7 @@ def run(job: Job, path: Path, disturb: object = None) -> Children:
     return asyncio.run(work())
 
 
-def test_a_child_writes_the_file_and_says_so(tmp_path: Path) -> None:
+def test_a_child_writes_the_file_and_reports_success(tmp_path: Path) -> None:
     job = Job([b"one", b"two"])
     run(job, tmp_path / "file")
     assert (tmp_path / "file").read_bytes() == b"onetwo"
@@ -86,7 +86,7 @@ def test_a_child_writes_the_file_and_says_so(tmp_path: Path) -> None:
     assert job.pieces_written == 0  # that happened in the child
 
 
-def test_a_child_tells_how_far_it_is(tmp_path: Path) -> None:
+def test_a_child_reports_its_progress(tmp_path: Path) -> None:
     job = Job([b"x"] * 2, pause_s=REPORT_SECONDS + 0.01)
     run(job, tmp_path / "file")
     assert job.told == [1, 2, 2]  # after each piece, and at the end
@@ -101,21 +101,21 @@ def test_a_killed_child_is_a_failure_and_leaves_the_old_file(tmp_path: Path) -> 
     assert os.listdir(tmp_path) == ["file"]
 
 
-def test_an_error_in_the_child_is_told_by_its_name(tmp_path: Path) -> None:
+def test_an_exception_in_the_child_is_reported(tmp_path: Path) -> None:
     job = Job([b"new", b"fail"])
     run(job, tmp_path / "file")
     assert job.outcomes == ["ValueError: as asked"]
     assert os.listdir(tmp_path) == []
 
 
-def test_a_file_that_cannot_be_made_is_told_at_once(tmp_path: Path) -> None:
+def test_an_unwritable_path_fails_before_the_fork(tmp_path: Path) -> None:
     job = Job([b"new"])
     run(job, tmp_path / "missing" / "file")
     assert job.outcomes == ["No such file or directory"]
     assert job.fork_durations_us == []
 
 
-def test_a_disk_that_is_full_is_told_by_the_system_s_text() -> None:
+def test_a_full_disk_is_reported_with_the_system_error() -> None:
     job = Job([b"x" * 100])
     path = Path("/dev/full")
     if not path.exists():
@@ -191,7 +191,7 @@ def has_sockets(process_id: int) -> bool:
 
 
 @pytest.mark.process
-def test_a_forked_save_holds_the_moment_of_the_fork_and_the_server_goes_on() -> None:
+def test_a_forked_save_excludes_later_writes() -> None:
     with server_process("--snapshot-mode", "fork", "--enable-debug-command", "yes") as server:
         client = filled(server, 10_000)
         before = client.ask("DEBUG", "DIGEST")

@@ -62,7 +62,7 @@ class Watch:
         self.process.loop.call_soon(self.turn)
 
 
-def test_one_step_is_done_in_a_turn_and_who_has_begun_goes_first(process: Process) -> None:
+def test_one_handshake_step_runs_per_iteration_and_begun_handshakes_go_first(process: Process) -> None:
     first, *others = [Newcomer(process.port) for _ in range(4)]
     process.turn_until(lambda: len(process.runtime.network.streams) == 4)
     first.step()

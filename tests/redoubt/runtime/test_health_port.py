@@ -72,7 +72,7 @@ def harness() -> Iterator[Harness]:
     yield Harness()
 
 
-def test_liveness_looks_at_nothing_and_readiness_at_the_role_and_the_data(harness: Harness) -> None:
+def test_only_readiness_depends_on_the_role_and_on_loading(harness: Harness) -> None:
     state = harness.node.state
     assert get(harness, "/livez") == (200, "ok\n")
     assert get(harness, "/readyz") == (200, "ok\n")
@@ -108,7 +108,7 @@ def test_a_new_node_answers_when_it_gets_ready_and_one_that_was_ready_answers_at
     assert talk(harness, conversation) == [b"200", b"503"]
 
 
-def test_a_node_that_does_not_get_ready_says_so_in_the_end(harness: Harness) -> None:
+def test_a_readiness_wait_returns_503_at_its_timeout(harness: Harness) -> None:
     harness.node.state.set_gate(GATE_AWAITING, True)
     assert get(harness, "/readyz?wait=0.05") == (503, "not ready: waiting for its role\n")
     assert get(harness, "/readyz?wait=soon") == (400, "wait must be a number of seconds\n")
@@ -126,7 +126,7 @@ def test_a_replica_is_ready_for_the_node_timeout_and_five_seconds_after_its_link
     assert readiness.reasons(state, START_MS + 8001) == ["the link to the master has been down for 8 seconds"]
 
 
-def test_the_scrape_is_what_prometheus_reads_and_counts_what_happened(harness: Harness) -> None:
+def test_metrics_parse_as_prometheus_text_and_count_commands(harness: Harness) -> None:
     client = harness.connect()
     client.ask("SET", "a", "1")
     client.ask("GET", "a")
@@ -153,7 +153,7 @@ def test_the_scrape_is_what_prometheus_reads_and_counts_what_happened(harness: H
     assert values[("redis_commands_latencies_usec_sum", ("cmd", "get"))] == 192
 
 
-def test_openmetrics_is_for_those_who_accept_it_and_says_the_same(harness: Harness) -> None:
+def test_openmetrics_is_negotiated_and_has_the_same_series(harness: Harness) -> None:
     harness.connect().ask("SET", "a", "1")
     _, text = get(harness, "/metrics")
     accepted = "text/plain;q=0.5,application/openmetrics-text;version=1.0.0"
@@ -239,7 +239,7 @@ def test_a_kept_connection_serves_one_request_after_another(harness: Harness) ->
 @pytest.mark.parametrize(
     "data", [b"garbage\r\n\r\n", b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n", b"PING\r\n\r\n"]
 )
-def test_what_is_no_request_is_refused_and_closed(data: bytes) -> None:
+def test_a_malformed_http_request_is_refused(data: bytes) -> None:
     assert sent(data).startswith((b"HTTP/1.1 400", b"HTTP/1.1 5"))
 
 

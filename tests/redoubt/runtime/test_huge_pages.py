@@ -68,7 +68,7 @@ def test_nothing_is_put_together_where_no_page_can_be_prepared() -> None:
 
 
 @needs_kernel
-def test_what_was_given_back_meanwhile_is_not_filled_again() -> None:
+def test_a_collapse_skips_pages_released_since_the_scan() -> None:
     pages = HugePages()
     memory, address = mapped(4 * HUGE_PAGE_BYTES)
     memory[:] = b"x" * len(memory)
@@ -94,7 +94,7 @@ def test_the_settings_of_the_kernel_are_respected(tmp_path: Path, size: int, ena
     assert not HugePages(str(tmp_path / "absent")).is_possible
 
 
-def test_the_heap_is_looked_through_when_a_sixty_fourth_was_touched_anew() -> None:
+def test_a_scan_is_due_after_page_faults_of_a_sixty_fourth_of_the_heap() -> None:
     pages = HugePages()
     mib = 1 << 20
     assert [pages.is_scan_due(size * mib) for size in (40, 41, 42, 43)] == [True, False, True, False]
@@ -156,7 +156,7 @@ def wait_for_large_pages(server: ServerProcess) -> None:
 
 @needs_kernel
 @pytest.mark.process
-def test_what_takes_the_place_of_what_was_flushed_gets_large_pages_too() -> None:
+def test_a_refilled_heap_gets_huge_pages_again() -> None:
     with server_process() as server:
         for _ in range(3):
             server.connect().ask("FLUSHALL")
@@ -166,7 +166,7 @@ def test_what_takes_the_place_of_what_was_flushed_gets_large_pages_too() -> None
 
 @needs_kernel
 @pytest.mark.process
-def test_the_heap_of_a_server_grows_in_large_pages_unless_it_is_told_not_to() -> None:
+def test_the_heap_uses_huge_pages_unless_they_are_disabled() -> None:
     with server_process() as server, server_process("--huge-pages", "no") as other:
         fill(server)
         fill(other)

@@ -54,7 +54,7 @@ config = Config()
     return child.stdout
 
 
-def test_the_soft_limit_is_raised_to_what_maxclients_needs() -> None:
+def test_the_open_file_limit_is_raised_for_maxclients() -> None:
     said = in_child(
         "print(limits.fit_open_files(config), config.maxclients, resource.getrlimit(resource.RLIMIT_NOFILE))",
         soft=256,
@@ -66,7 +66,7 @@ def test_the_soft_limit_is_raised_to_what_maxclients_needs() -> None:
     )
 
 
-def test_what_cannot_be_raised_lowers_maxclients() -> None:
+def test_a_low_hard_limit_lowers_maxclients() -> None:
     said = in_child("limits.fit_open_files(config); print(config.maxclients)", soft=256, hard=1024)
     assert "maxclients 10000 requires at least 10288 open files" in said
     assert said.endswith("\n822\n")
@@ -77,7 +77,7 @@ def test_a_limit_that_leaves_no_client_ends_the_start() -> None:
     assert "The open file limit ('ulimit -n') of 30 is too low to start" in said
 
 
-def test_config_set_maxclients_is_refused_above_what_the_system_allows() -> None:
+def test_config_set_maxclients_is_refused_above_the_open_file_limit() -> None:
     said = in_child(
         """
 from redoubt.toolkit.connection import Client
@@ -122,7 +122,7 @@ except NoThreads:
     )
 
 
-def test_settings_of_the_kernel_are_told(tmp_path: Path) -> None:
+def test_problematic_kernel_settings_cause_warnings(tmp_path: Path) -> None:
     queue = tmp_path / "proc/sys/net/core/somaxconn"
     memory = tmp_path / "proc/sys/vm/overcommit_memory"
     for path, text in ((queue, "128\n"), (memory, "0\n")):
@@ -139,7 +139,7 @@ def test_settings_of_the_kernel_are_told(tmp_path: Path) -> None:
 
 @pytest.mark.process
 @pytest.mark.skipif(os.geteuid() != 0 and HARD < 400, reason="needs 400 open files")
-def test_more_clients_than_descriptors_are_told_so_and_the_dataset_can_still_be_saved() -> None:
+def test_clients_beyond_the_descriptor_limit_are_refused_and_save_still_works() -> None:
     # The limit is lowered behind the server's back, so that only the spare descriptors protect it.
     with server_process() as running:
         resource.prlimit(running.process.pid, resource.RLIMIT_NOFILE, (100, 100))

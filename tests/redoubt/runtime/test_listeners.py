@@ -56,7 +56,9 @@ def is_free(port: int, host: str = "127.0.0.1") -> bool:
         return True
 
 
-def test_another_port_serves_at_once_and_old_connections_go_on(server: ServerProcess, tmp_path: Path) -> None:
+def test_a_port_change_applies_at_once_and_keeps_existing_connections(
+    server: ServerProcess, tmp_path: Path
+) -> None:
     client, port = server.connect(), free_port()
     assert client.ask("CONFIG", "SET", "port", port) == OK
     assert Connection(port).ask("PING") == client.ask("PING") == PONG
@@ -118,7 +120,7 @@ def test_outgoing_connections_start_at_the_new_address(server: ServerProcess) ->
     assert address[0] == "127.0.0.3"
 
 
-def test_the_bus_stays_where_it_is_and_the_cluster_is_told_the_new_port() -> None:
+def test_a_port_change_is_announced_and_keeps_the_bus_port() -> None:
     client = Harness("--cluster-enabled", "yes", "--port", "7000").connect()
     assert client.ask("CONFIG", "SET", "port", "7001") == OK
     assert b":7001@17000 myself" in client.ask("CLUSTER", "NODES")

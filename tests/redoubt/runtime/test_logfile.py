@@ -23,7 +23,7 @@ def say(log: LogFile, text: str) -> None:
     log.emit(logging.LogRecord("redoubt", logging.INFO, "", 0, text, None, None))
 
 
-def test_a_file_that_was_moved_away_is_made_anew(log: LogFile, tmp_path: Path) -> None:
+def test_a_rotated_log_file_is_recreated(log: LogFile, tmp_path: Path) -> None:
     say(log, "before")
     (tmp_path / "log").rename(tmp_path / "log.1")
     say(log, "after")
@@ -46,7 +46,7 @@ def test_a_file_that_was_truncated_in_place_begins_at_its_start(log: LogFile, tm
     assert (tmp_path / "log").read_bytes() == b"after\n"
 
 
-def test_without_its_folder_the_log_goes_on_where_it_was_and_says_so_once(
+def test_a_missing_log_directory_keeps_the_old_file_and_warns_once(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     folder = tmp_path / "logs"

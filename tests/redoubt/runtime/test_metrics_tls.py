@@ -40,7 +40,7 @@ def get(port: int, path: str, context: ssl.SSLContext | None = None) -> tuple[in
         return refused.code, refused.read()
 
 
-def test_the_figures_come_as_the_mode_says_and_the_probes_always_plainly(
+def test_metrics_tls_applies_to_metrics_while_probes_accept_plaintext(
     server: ServerProcess, ca: Authority, port: int
 ) -> None:
     admin, context = server.connect(), ca.client_context()
@@ -84,7 +84,9 @@ def test_a_certificate_is_asked_for_only_where_that_is_wanted(
     assert get(port, "/metrics", ca.client_context())[0] == 200
 
 
-def test_a_long_script_keeps_nobody_from_the_figures(server: ServerProcess, ca: Authority, port: int) -> None:
+def test_metrics_and_probes_answer_during_a_busy_script(
+    server: ServerProcess, ca: Authority, port: int
+) -> None:
     busy = server.connect()
     assert busy.ask("CONFIG", "SET", "metrics-tls", "yes", "busy-reply-threshold", 100) == OK
     before = ca.connect(port, "").tls

@@ -133,19 +133,19 @@ def test_a_dialled_link_starts_at_the_source_address_and_carries_bytes(
     assert process.until(witness, 3)[2:] == [("closed", None)]
 
 
-def test_nobody_listening_is_told_as_refused(process: Process) -> None:
+def test_dialing_a_closed_port_fails_as_refused(process: Process) -> None:
     witness = Witness()
     process.wish(Dial(Link(witness, LANE_REPLICA), "127.0.0.1", free_port(), WAIT_MS_MAX))
     assert process.until(witness, 1) == [("failed", True)]
 
 
-def test_a_name_that_no_host_can_have_is_told_as_not_refused(process: Process) -> None:
+def test_dialing_an_invalid_hostname_fails_but_not_as_refused(process: Process) -> None:
     witness = Witness()
     process.wish(Dial(Link(witness, LANE_REPLICA), "a..b", free_port(), WAIT_MS_MAX))
     assert process.until(witness, 1) == [("failed", False)]
 
 
-def test_silence_is_told_as_not_refused(process: Process) -> None:
+def test_a_connect_timeout_fails_but_not_as_refused(process: Process) -> None:
     # A backlog of one that is full: the kernel drops further connection attempts.
     with socket.socket() as silent:
         silent.bind(("127.0.0.1", 0))
@@ -176,7 +176,9 @@ def test_a_link_that_is_closed_while_it_is_dialled_ends_once(
     assert witness.events == [("closed", None)]
 
 
-def test_a_close_ends_the_stream_and_is_told(process: Process, listener: socket.socket) -> None:
+def test_a_close_effect_ends_the_stream_and_notifies_the_owner(
+    process: Process, listener: socket.socket
+) -> None:
     witness = Witness()
     link = Link(witness, LANE_REPLICA)
     process.wish(Dial(link, "127.0.0.1", listener.getsockname()[1], WAIT_MS_MAX))
@@ -306,7 +308,7 @@ def test_a_file_written_in_pieces_takes_its_name_at_the_end(process: Process, tm
     assert (written.errors, read.data) == ([""], b"first second")
 
 
-def test_what_the_disk_refuses_is_told_in_its_words(process: Process, tmp_path: object) -> None:
+def test_file_effects_report_the_system_error(process: Process, tmp_path: object) -> None:
     nowhere = f"{tmp_path}/missing/file"
     saved, written = Outcome(), Outcome()
     process.wish(SaveFile(saved, nowhere, [b"x"]), WriteFile(written, nowhere, [b"x"], True))

@@ -59,7 +59,7 @@ def test_a_client_is_undecided_until_it_speaks(server: ServerProcess, ca: Author
     encrypted.close()
 
 
-def test_one_who_leaves_or_stays_silent_is_closed_as_on_a_plain_port(ca: Authority) -> None:
+def test_a_half_closed_or_idle_client_is_closed_as_on_a_plaintext_port(ca: Authority) -> None:
     with server_process(*ca.directives()) as server:
         assert server.connect().ask("CONFIG", "SET", "tls-port", server.port, "timeout", 1) == OK
         leaving, staying = server.connect(), server.connect()
@@ -67,7 +67,7 @@ def test_one_who_leaves_or_stays_silent_is_closed_as_on_a_plain_port(ca: Authori
         assert leaving.read_to_end() == staying.read_to_end() == b""
 
 
-def test_one_client_too_many_is_told_so_in_its_own_way(server: ServerProcess, ca: Authority) -> None:
+def test_the_maxclients_error_reaches_plaintext_and_tls_clients(server: ServerProcess, ca: Authority) -> None:
     assert server.connect().ask("CONFIG", "SET", "maxclients", 1) == OK
     refusal = b"-ERR max number of clients reached\r\n"
     plain = server.connect()
@@ -75,7 +75,7 @@ def test_one_client_too_many_is_told_so_in_its_own_way(server: ServerProcess, ca
     assert plain.read_to_end() == ca.connect(server.port).read_to_end() == refusal
 
 
-def test_the_port_stays_open_while_what_it_takes_changes(server: ServerProcess, ca: Authority) -> None:
+def test_connections_survive_a_change_between_plaintext_and_tls(server: ServerProcess, ca: Authority) -> None:
     plain, encrypted = server.connect(), ca.connect(server.port)
     waiting = Connection(server.port)  # has not spoken yet
     name = b"addr=127.0.0.1:%d " % waiting.socket.getsockname()[1]

@@ -70,7 +70,7 @@ def test_a_half_closed_client_still_gets_its_replies(connection: Connection) -> 
     assert connection.read_to_end() == b"+PONG\r\n$5\r\nhello\r\n"
 
 
-def test_a_client_that_resets_the_connection_harms_nobody(server: ServerProcess) -> None:
+def test_connection_resets_do_not_affect_other_clients(server: ServerProcess) -> None:
     for _ in range(20):
         rude = server.connect()
         rude.send(b"ECHO x\r\n" * 1000)
@@ -240,7 +240,7 @@ def test_sigterm_saves_and_the_next_start_loads() -> None:
         assert running.connect().ask("GET", "k") == b"v"
 
 
-def test_a_killed_server_starts_again_on_what_was_saved() -> None:
+def test_a_killed_server_restarts_from_its_last_save() -> None:
     with server_process() as running:
         connection = running.connect()
         connection.ask("SET", "saved", "1")

@@ -65,7 +65,7 @@ def test_a_rank_that_the_kernel_refuses_is_an_error(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("is_abstract", [False, True])
-def test_systemd_is_told_at_the_socket_that_it_names(tmp_path: Path, is_abstract: bool) -> None:
+def test_readiness_is_sent_to_the_systemd_notify_socket(tmp_path: Path, is_abstract: bool) -> None:
     path = str(tmp_path / "notify")
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
         systemd.bind("\0" + path if is_abstract else path)

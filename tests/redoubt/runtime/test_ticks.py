@@ -97,7 +97,7 @@ def test_an_overdue_tick_leaves_time_to_clients_while_they_ask(asked_until_ns: i
 
 
 @pytest.mark.parametrize("jump_ms", [3_600_000, -3_600_000])
-def test_ticks_go_on_when_the_wall_clock_jumps(process: Process, jump_ms: int) -> None:
+def test_ticks_continue_when_the_wall_clock_jumps(process: Process, jump_ms: int) -> None:
     before_ms = process.until_ticked()
     process.loop.times.wall_ms += jump_ms
     for _ in range(3):

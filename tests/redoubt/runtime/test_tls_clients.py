@@ -87,7 +87,7 @@ def test_a_command_in_single_bytes_is_understood(ca: Authority, server: ServerPr
     assert client.read() == PONG
 
 
-def test_whoever_quits_gets_the_replies_and_a_proper_end(
+def test_quit_sends_all_replies_and_a_tls_close_notify(
     ca: Authority, server: ServerProcess, tls_port: int
 ) -> None:
     client = ca.connect(tls_port)
@@ -109,7 +109,7 @@ def test_a_slow_reader_is_closed_at_the_limit_and_a_fast_one_gets_all(
     assert admin.ask("CONFIG", "SET", "client-output-buffer-limit", "normal 0 0 0") == OK
 
 
-def test_what_a_blocked_client_sends_meanwhile_is_held_back_and_answered_later(
+def test_input_of_a_blocked_tls_client_is_answered_after_the_block(
     ca: Authority, server: ServerProcess, tls_port: int
 ) -> None:
     admin, blocked = ca.connect(tls_port), ca.connect(tls_port)
@@ -145,7 +145,9 @@ def test_what_a_blocked_client_sends_meanwhile_is_held_back_and_answered_later(
     assert replies == [[b"gift", b"x"], *[LONG] * 10]
 
 
-def test_one_client_too_many_is_told_so(ca: Authority, server: ServerProcess, tls_port: int) -> None:
+def test_a_tls_client_above_maxclients_gets_an_error(
+    ca: Authority, server: ServerProcess, tls_port: int
+) -> None:
     admin = ca.connect(tls_port)
     assert admin.ask("CONFIG", "SET", "maxclients", 1) == OK
     assert ca.connect(tls_port).read_to_end() == b"-ERR max number of clients reached\r\n"
@@ -176,7 +178,7 @@ def test_redis_cli_and_redis_py_connect(ca: Authority, server: ServerProcess, tl
     client.close()
 
 
-def test_a_client_shows_a_certificate_that_the_authority_has_signed(
+def test_a_client_certificate_must_be_signed_by_the_ca(
     ca: Authority, server: ServerProcess, tls_port: int, tmp_path: Path
 ) -> None:
     stranger = Authority(tmp_path, "stranger")

@@ -104,14 +104,14 @@ def refusal(made: Authority, *words: str) -> str:
         ("tls-ciphersuites", "rot13", " contains an unknown cipher suite"),
     ],
 )
-def test_what_cannot_serve_is_refused_by_file_and_cause(
+def test_an_unusable_tls_file_is_refused_with_its_name_and_the_cause(
     made: Authority, name: str, value: str, text: str
 ) -> None:
     found = refusal(made, name, value)
     assert re.fullmatch(f"{name} '{value.removeprefix('@')}'{text}", found), found
 
 
-def test_what_others_may_refuse_is_served_with_a_warning(made: Authority) -> None:
+def test_a_certificate_that_peers_may_reject_causes_a_warning(made: Authority) -> None:
     own = ("tls-cert-file", "@nameless.crt", "tls-key-file", "@nameless.key")
     assert refusal(made, *own) == (
         "tls-cert-file 'nameless.crt': the certificate has no subjectAltName, so clients "
@@ -125,7 +125,7 @@ def test_what_others_may_refuse_is_served_with_a_warning(made: Authority) -> Non
     )
 
 
-def test_what_is_missing_is_named(made: Authority) -> None:
+def test_a_missing_tls_setting_is_named_in_the_error(made: Authority) -> None:
     assert refusal(made, "tls-cert-file", "") == "tls-cert-file is not set"
     assert refusal(made, "tls-key-file", "") == "tls-key-file is not set"
     assert refusal(made, "tls-ca-cert-file", "").startswith(
@@ -146,17 +146,17 @@ def test_what_is_missing_is_named(made: Authority) -> None:
         ["tls-protocols", "TLSv1.2", "tls-ciphers", "HIGH"],
     ],
 )
-def test_what_openssl_reads_is_taken(made: Authority, words: list[str]) -> None:
+def test_file_formats_that_openssl_reads_are_accepted(made: Authority, words: list[str]) -> None:
     assert refusal(made, *words) == ""
 
 
-def test_the_dates_of_a_certificate_are_those_that_openssl_shows(made: Authority) -> None:
+def test_a_chain_is_parsed_with_issuers_and_validity_dates(made: Authority) -> None:
     found = read_certificates("tls-cert-file", made.path("chain.crt"))
     assert [found[0].issuer, found[1].issuer] == [found[1].subject, found[1].subject]
     assert format_time(found[0].begins) < format_time(found[0].ends)
 
 
-def test_files_are_read_anew_and_the_old_ones_stay_if_they_cannot_be_used(
+def test_a_failed_reload_keeps_the_current_certificates(
     made: Authority, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     config = Config()
@@ -198,7 +198,7 @@ def test_a_node_of_a_cluster_needs_a_port_that_it_can_name() -> None:
     assert conflicting_directives(config) == []
 
 
-def test_protocols_ciphers_and_sessions_are_those_that_are_named(made: Authority) -> None:
+def test_configured_protocols_and_ciphersuites_apply(made: Authority) -> None:
     config = Config()
     words = [*made.directives(), "--tls-protocols", "TLSv1.3", "--tls-ciphersuites", "TLS_AES_128_GCM_SHA256"]
     for name, value in zip(words[::2], words[1::2], strict=True):

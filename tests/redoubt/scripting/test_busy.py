@@ -68,7 +68,7 @@ def ask_until_busy(connection: Connection, expected: ErrorReply, key: str = "k")
     until(lambda: connection.ask("GET", key) == expected, "the script is busy")
 
 
-def test_others_are_told_and_may_end_the_script(server: ServerProcess) -> None:
+def test_other_clients_get_busy_and_can_kill_the_script(server: ServerProcess) -> None:
     before = server.connect()
     before.ask("SET", "k", "v")
     running = Running(server, "EVAL", "while true do end", "0")
@@ -142,7 +142,7 @@ def test_a_script_that_has_written_ends_only_with_the_process(kind: str) -> None
         running.thread.join(PROCESS_TIMEOUT_S)
 
 
-def test_the_caller_of_a_script_that_is_killed_within_a_command_is_told_why(server: ServerProcess) -> None:
+def test_the_caller_gets_the_kill_error_wherever_the_script_stops(server: ServerProcess) -> None:
     other = server.connect()
     for _ in range(12):  # the kill lands at a different instruction each time
         running = Running(server, "EVAL", "while true do redis.call('ping') end", "0")
@@ -151,7 +151,7 @@ def test_the_caller_of_a_script_that_is_killed_within_a_command_is_told_why(serv
         assert b"Script killed by user with SCRIPT KILL" in running.reply().text
 
 
-def test_what_a_client_sent_meanwhile_is_run_afterwards(server: ServerProcess) -> None:
+def test_clients_work_normally_after_a_busy_script_ends(server: ServerProcess) -> None:
     other = server.connect()
     other.ask("CONFIG", "RESETSTAT")
     source = "repeat until redis.call('info', 'commandstats'):find('cmdstat_discard') return 7"
@@ -178,7 +178,7 @@ def test_a_reply_of_the_same_turn_does_not_wait_for_the_script() -> None:
         assert isinstance(second.read(), ErrorReply)
 
 
-def test_what_is_answered_while_a_script_runs_is_in_the_append_only_file() -> None:
+def test_a_write_acknowledged_during_a_busy_script_is_in_the_aof() -> None:
     words = ("--busy-reply-threshold", str(THRESHOLD_MS), "--appendonly", "yes", "--appendfsync", "always")
     with server_process(*words) as server:
         first, second, killer = server.connect(), server.connect(), server.connect()

@@ -74,7 +74,7 @@ def test_a_file_with_a_library_that_cannot_run_is_not_served() -> None:
     assert Harness(files=files).exit_code == 1
 
 
-def test_a_full_copy_replaces_the_libraries() -> None:
+def test_a_full_sync_replaces_the_function_libraries() -> None:
     network = Network()
     master, replica = network.add(7001), network.add(7002)
     master.connect().ask("FUNCTION", "LOAD", library("ours", "f"))

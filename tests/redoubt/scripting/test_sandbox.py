@@ -77,7 +77,7 @@ def test_a_walk_over_everything_finds_no_object_of_python(client: Client) -> Non
     assert client.ask("EVAL", WALK, 0) == []
 
 
-def test_whoever_catches_an_error_gets_a_string_or_a_table(client: Client) -> None:
+def test_a_caught_error_is_a_string_or_a_table(client: Client) -> None:
     assert client.ask("EVAL", CAUGHT, 0) is None
 
 
@@ -97,7 +97,7 @@ def test_of_the_operating_system_only_the_clock_is_there(client: Client) -> None
     ["io", "debug", "package", "require", "module", "dofile", "loadfile", "print", "python", "newproxy",
      "getfenv", "setfenv", "lupa"],
 )  # fmt: skip
-def test_what_reaches_out_does_not_exist(client: Client, name: str) -> None:
+def test_unsafe_globals_do_not_exist(client: Client, name: str) -> None:
     reply = client.ask("EVAL", f"return {name}", 0)
     assert isinstance(reply, ErrorReply)
     assert f"nonexistent global variable '{name}'".encode() in reply.text

@@ -35,7 +35,7 @@ def test_effects_are_propagated_and_never_the_script() -> None:
     assert propagated(recorded, "EVAL", two, 0) == ["sadd s m", "incr n", "SREM s m"]
 
 
-def test_what_a_failing_script_wrote_stays_and_is_propagated() -> None:
+def test_writes_before_a_script_error_stay_and_are_propagated() -> None:
     recorded = Recorded()
     lines = propagated(recorded, "EVAL", "redis.call('set', 'a', 1) redis.call('incr', 'a', 'b')", 0)
     assert lines == ["set a 1"]
@@ -53,7 +53,7 @@ def test_replication_can_be_switched_off_and_on() -> None:
     assert recorded.propagates("SET a 2") == ["SET a 2"]
 
 
-def test_a_script_in_another_database_says_so() -> None:
+def test_script_writes_are_propagated_with_their_database() -> None:
     recorded = Recorded()
     script = (
         "redis.call('select', 3) redis.call('set', 'a', 1) redis.call('select', 0) redis.call('set', 'b', 1)"
@@ -73,7 +73,7 @@ def test_a_script_inside_multi_belongs_to_the_transaction() -> None:
     assert client.ask("GET", "k") == b"v"
 
 
-def test_scripts_do_not_block_and_wake_who_does() -> None:
+def test_scripts_never_block_and_wake_blocked_clients() -> None:
     harness = Harness()
     client = harness.connect()
     client.ask("XADD", "stream", "1-1", "f", "v")
@@ -108,7 +108,7 @@ def test_where_writes_are_refused_a_script_may_still_read(gate: int, text: bytes
         assert isinstance(reply, ErrorReply) and reply.text.startswith(text), reply
 
 
-def test_a_stale_replica_runs_what_says_that_it_may() -> None:
+def test_a_stale_replica_runs_only_allow_stale_scripts() -> None:
     harness = Harness()
     client = harness.connect()
     harness.node.state.set_gate(GATE_STALE, True)
@@ -241,7 +241,7 @@ def test_a_script_with_a_shebang_keeps_to_one_slot() -> None:
     assert reply == ErrorReply(b"ERR Can not run script on cluster, 'no-cluster' flag is set.")
 
 
-def test_replicas_get_what_a_script_wrote_as_one_transaction() -> None:
+def test_script_writes_are_replicated_as_one_transaction() -> None:
     network = Network()
     master, replica = network.add(7001), network.add(7002)
     follow(network, replica, 7001)

@@ -28,7 +28,7 @@ def test_a_command_that_is_refused_breaks_the_transaction() -> None:
     assert client.ask("EXEC") == ErrorReply(b"EXECABORT Transaction discarded because of previous errors.")
 
 
-def test_what_was_queued_is_asked_again_at_exec() -> None:
+def test_exec_checks_the_permissions_of_queued_commands_again() -> None:
     harness = Harness()
     client = guest(harness, "+@all", "~*")
     client.ask("MULTI")
@@ -70,7 +70,7 @@ def test_refusals_are_counted_by_reason() -> None:
     ) == (1, 2, 1, 1)
 
 
-def test_the_log_is_bounded_and_groups_what_is_alike_within_a_minute() -> None:
+def test_the_acl_log_is_bounded_and_groups_equal_entries_within_a_minute() -> None:
     harness = Harness("--acllog-max-len", "3")
     client = guest(harness, "+get", "~a")
     for key in ("b", "b", "c", "d", "e"):
@@ -125,7 +125,7 @@ def test_an_error_in_the_users_ends_the_start() -> None:
 
 
 @pytest.mark.process
-def test_a_replica_follows_as_a_user_who_may_do_nothing_else() -> None:
+def test_replication_works_with_a_minimal_acl_user() -> None:
     rules = ("on", ">pw", "+psync", "+replconf", "+ping")
     with (
         server_process("--user", "replicator", *rules, "--requirepass", "secret") as master,

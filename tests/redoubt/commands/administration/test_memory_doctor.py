@@ -31,7 +31,7 @@ def findings(text: str) -> list[str]:
 
 @pytest.mark.process
 @pytest.mark.differential
-def test_findings_of_redis_are_told_in_its_words() -> None:
+def test_memory_doctor_findings_match_redis() -> None:
     harness = Harness()
     ours = harness.connect()
     with redis_process() as process:
@@ -62,7 +62,7 @@ def test_findings_of_redis_are_told_in_its_words() -> None:
         assert told(ours).endswith(CLOSING) and real.ask("MEMORY", "DOCTOR").endswith(CLOSING.encode())
 
 
-def test_a_full_server_with_few_keys_that_may_go_says_so() -> None:
+def test_memory_doctor_reports_a_full_server_with_few_evictable_keys() -> None:
     client = Harness("--maxmemory", "8mb", "--maxmemory-policy", "volatile-lru").connect()
     count = 13_800 if PACKED else 11_500
     fill(client, 500, count)
@@ -72,7 +72,7 @@ def test_a_full_server_with_few_keys_that_may_go_says_so() -> None:
     assert f" * Few evictable keys: Only 0 of {count // 1000}" in text
 
 
-def test_small_and_long_values_are_named_with_figures() -> None:
+def test_memory_doctor_reports_very_small_and_large_values() -> None:
     client = Harness().connect()
     fill(client, 1, 320_000 if PACKED else 60_000)
     assert "bytes per key), more than the values" in told(client)

@@ -40,7 +40,7 @@ def test_taking_the_password_away_opens_waiting_connections_and_setting_one_clos
     assert harness.connect().ask("PING") == NOAUTH
 
 
-def test_reset_forgets_what_the_client_has_set_up() -> None:
+def test_reset_restores_the_connection_defaults() -> None:
     client = Harness().connect()
     for words in (("SELECT", 3), ("CLIENT", "SETNAME", "x"), ("CLIENT", "NO-EVICT", "ON"), ("HELLO", 3)):
         client.ask(*words)
@@ -60,13 +60,13 @@ def test_quit_answers_and_closes() -> None:
     assert client.is_closed
 
 
-def test_client_reply_off_and_skip_silence_exactly_what_they_should() -> None:
+def test_client_reply_off_and_skip_suppress_the_right_replies() -> None:
     client = Harness().connect()
     assert client.send(b"CLIENT REPLY OFF\r\nPING\r\nCLIENT REPLY ON\r\n") == b"+OK\r\n"
     assert client.send(b"CLIENT REPLY SKIP\r\nPING\r\nECHO a\r\n") == b"$1\r\na\r\n"
 
 
-def test_client_kill_closes_what_fits_and_spares_the_asking_client() -> None:
+def test_client_kill_applies_its_filters_and_skips_the_caller_by_default() -> None:
     harness = Harness()
     asking, other, third = (harness.connect(f"127.0.0.1:{port}") for port in (1001, 1002, 1003))
     assert asking.ask("CLIENT", "KILL", "ADDR", "127.0.0.1:1002") == 1

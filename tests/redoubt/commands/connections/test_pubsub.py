@@ -96,7 +96,7 @@ def test_a_subscriber_that_does_not_read_is_closed_at_its_limit() -> None:
     assert publisher.ask("PUBSUB", "CHANNELS") == []
 
 
-def test_the_class_of_a_client_and_what_client_list_shows_follow_its_subscriptions() -> None:
+def test_the_client_class_and_client_list_follow_the_subscriptions() -> None:
     harness = Harness()
     client, other = resp3(harness), harness.connect()
     client.send(b"SUBSCRIBE a b\r\nPSUBSCRIBE *\r\nSSUBSCRIBE s\r\n")

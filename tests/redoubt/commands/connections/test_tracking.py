@@ -18,7 +18,7 @@ def invalidated(*keys: bytes) -> Push:
     return Push([b"invalidate", list(keys)])
 
 
-def test_a_key_that_was_read_is_told_once_when_it_changes() -> None:
+def test_a_tracked_key_is_invalidated_once() -> None:
     harness = Harness()
     client, other = tracker(harness), harness.connect()
     client.ask("GET", "k")
@@ -26,7 +26,7 @@ def test_a_key_that_was_read_is_told_once_when_it_changes() -> None:
     assert client.replies() == [invalidated(b"k")]
 
 
-def test_keys_that_expire_are_told() -> None:
+def test_an_expired_key_is_invalidated() -> None:
     harness = Harness()
     client, other = tracker(harness), harness.connect()
     other.ask("SET", "k", "1", "PX", 50)
@@ -35,7 +35,7 @@ def test_keys_that_expire_are_told() -> None:
     assert client.replies() == [invalidated(b"k")]
 
 
-def test_evicted_keys_are_told() -> None:
+def test_an_evicted_key_is_invalidated() -> None:
     harness = Harness("--maxmemory-policy", "allkeys-lru")
     client, other = tracker(harness), harness.connect()
     other.ask("SET", "k", "1")
@@ -45,7 +45,7 @@ def test_evicted_keys_are_told() -> None:
     assert invalidated(b"k") in client.replies()
 
 
-def test_ones_own_change_is_told_behind_the_reply_unless_noloop() -> None:
+def test_an_own_write_is_invalidated_after_its_reply_unless_noloop() -> None:
     harness = Harness()
     client = tracker(harness)
     client.ask("GET", "k")
@@ -57,7 +57,7 @@ def test_ones_own_change_is_told_behind_the_reply_unless_noloop() -> None:
     assert client.replies() == [OK]
 
 
-def test_what_a_script_reads_is_remembered_for_its_caller() -> None:
+def test_keys_that_a_script_reads_are_tracked_for_its_caller() -> None:
     harness = Harness()
     client, other = tracker(harness), harness.connect()
     client.ask("EVAL", "return redis.call('get', KEYS[1])", 1, "k")
@@ -65,7 +65,7 @@ def test_what_a_script_reads_is_remembered_for_its_caller() -> None:
     assert client.replies() == [invalidated(b"k")]
 
 
-def test_the_table_is_bounded_and_what_is_dropped_is_told() -> None:
+def test_a_full_tracking_table_invalidates_its_oldest_keys() -> None:
     harness = Harness("--tracking-table-max-keys", "10")
     client, other = tracker(harness), harness.connect()
     for number in range(30):
@@ -98,14 +98,14 @@ def test_a_large_table_is_bounded_in_slices_and_freed_in_slices() -> None:
     assert other.info("memory")["lazyfreed_objects"] == "0"
 
 
-def test_a_flush_is_told_as_nothing_is_known() -> None:
+def test_a_flush_sends_a_null_invalidation() -> None:
     harness = Harness()
     client, broad, other = tracker(harness), tracker(harness, "BCAST"), harness.connect()
     other.ask("FLUSHALL")
     assert client.replies() == broad.replies() == [Push([b"invalidate", None])]
 
 
-def test_a_broadcast_tells_each_key_once_a_turn() -> None:
+def test_bcast_invalidates_each_key_once_per_iteration() -> None:
     harness = Harness()
     client, other = tracker(harness, "BCAST", "PREFIX", "u:"), harness.connect()
     other.send(b"SET u:1 1\r\nSET u:1 2\r\nSET v 1\r\nSET u:2 1\r\n")
@@ -122,7 +122,7 @@ def test_nothing_is_remembered_when_the_last_tracker_has_gone() -> None:
     assert tracking not in harness.node.state.keyspaces[0].listeners
 
 
-def test_a_redirection_whose_target_has_gone_is_told_as_broken() -> None:
+def test_a_closed_redirect_target_sends_tracking_redir_broken() -> None:
     harness = Harness()
     target, other = harness.connect(), harness.connect()
     target.ask("HELLO", 3)

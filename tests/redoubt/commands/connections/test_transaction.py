@@ -45,7 +45,7 @@ def test_a_refused_command_breaks_the_transaction(line: str) -> None:
         ("WATCH k", b"ERR WATCH inside MULTI is not allowed"),
     ],
 )
-def test_what_is_only_wrong_inside_does_not_break_it(line: str, text: bytes) -> None:
+def test_a_misplaced_transaction_command_does_not_abort_the_transaction(line: str, text: bytes) -> None:
     client = Harness().connect()
     begin(client, "SET a 1")
     assert client.ask(*line.split()) == ErrorReply(text)
@@ -60,7 +60,7 @@ def test_exec_with_words_ends_the_transaction() -> None:
     assert client.ask("EXEC") == ErrorReply(b"ERR EXEC without MULTI")
 
 
-def test_without_memory_nothing_is_queued_and_exec_refuses_what_was() -> None:
+def test_maxmemory_refuses_queueing_and_aborts_queued_writes() -> None:
     harness = Harness()
     client, other = harness.connect(), harness.connect()
     begin(client, "SET a 1")
@@ -76,7 +76,7 @@ def test_without_memory_nothing_is_queued_and_exec_refuses_what_was() -> None:
     assert client.ask("EXEC") == [None]
 
 
-def test_a_server_that_became_a_replica_refuses_what_would_write() -> None:
+def test_exec_of_queued_writes_fails_after_a_demotion() -> None:
     harness = Harness()
     client, other = harness.connect(), harness.connect()
     begin(client, "SET a 1")
@@ -120,7 +120,7 @@ def test_held_keys_hold_exec_in_the_database_of_their_turn() -> None:
     assert held.replies() == [[OK, OK]]
 
 
-def test_a_transaction_is_bounded_like_what_a_client_may_send() -> None:
+def test_queued_commands_count_toward_the_query_buffer_limit() -> None:
     harness = Harness("--client-query-buffer-limit", str(1024 * 1024))
     client = harness.connect()
     client.ask("MULTI")
@@ -132,7 +132,7 @@ def test_a_transaction_is_bounded_like_what_a_client_may_send() -> None:
     assert harness.node.state.statistics.query_limit_disconnections == 1
 
 
-def test_a_user_who_lost_a_right_is_refused_that_command_only() -> None:
+def test_a_revoked_permission_fails_only_its_queued_command() -> None:
     harness = Harness()
     admin, client = harness.connect(), harness.connect()
     admin.ask("ACL", "SETUSER", "ann", "on", "nopass", "allkeys", "+@all")
@@ -147,7 +147,7 @@ def test_a_user_who_lost_a_right_is_refused_that_command_only() -> None:
     assert client.ask("EXEC") == [OK, ErrorReply(text)]
 
 
-def test_a_user_who_may_not_exec_loses_the_transaction() -> None:
+def test_a_denied_exec_discards_the_transaction() -> None:
     harness = Harness()
     admin, client = harness.connect(), harness.connect()
     admin.ask("ACL", "SETUSER", "ann", "on", "nopass", "allkeys", "+@all")

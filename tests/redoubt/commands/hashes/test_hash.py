@@ -28,7 +28,9 @@ from tests.redoubt.commands.recorded import Recorded
     ],
 )
 @pytest.mark.parametrize("entries_max", [512, 0])
-def test_what_is_propagated_is_a_decision(line: str, propagated: list[str], entries_max: int) -> None:
+def test_hash_writes_are_propagated_in_deterministic_form(
+    line: str, propagated: list[str], entries_max: int
+) -> None:
     recorded = Recorded("--hash-max-listpack-entries", str(entries_max))
     recorded.ask("HSET h f v n 1")
     assert recorded.propagates(line) == propagated

@@ -51,7 +51,9 @@ LATER = START_MS + 60_000
     ],
 )
 @pytest.mark.parametrize("entries_max", [512, 0])
-def test_what_is_propagated_is_a_decision(line: str, propagated: list[str], entries_max: int) -> None:
+def test_field_expiry_commands_are_propagated_in_deterministic_form(
+    line: str, propagated: list[str], entries_max: int
+) -> None:
     recorded = Recorded("--hash-max-listpack-entries", str(entries_max))
     recorded.ask("HSET h f v n 1 timed 2")
     recorded.ask(f"HPEXPIREAT h {SOON} FIELDS 1 timed")
@@ -146,7 +148,7 @@ def subscribed(harness: Harness) -> Client:
     return listener
 
 
-def test_events_are_those_of_redis() -> None:
+def test_field_expiry_commands_send_the_notifications_of_redis() -> None:
     harness = Harness("--notify-keyspace-events", "Eh" + "g")
     listener, client = subscribed(harness), harness.connect()
     client.ask("HSETEX", "h", "EX", 1, "FIELDS", 1, "f", 1)

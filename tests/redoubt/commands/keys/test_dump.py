@@ -46,7 +46,7 @@ def test_the_expiry_is_propagated_as_an_absolute_time(
     assert fed == [b"RESTORE", b"k", b"%d" % max(due, 0), PAYLOAD, *propagated]
 
 
-def test_a_key_that_has_expired_on_the_way_is_not_made_and_deletes_what_it_replaces() -> None:
+def test_restore_with_a_past_expiry_creates_nothing_and_deletes_a_replaced_key() -> None:
     recorded = Recorded()
     assert restore(recorded, "ABSTTL", ttl=START_MS) == (OK, [])
     assert recorded.ask("EXISTS k") == 0

@@ -39,7 +39,7 @@ from tests.redoubt.harness import START_MS
         ("SCAN 0", []),
     ],
 )
-def test_what_is_propagated_is_a_decision(line: str, propagated: list[str]) -> None:
+def test_key_commands_are_propagated_in_deterministic_form(line: str, propagated: list[str]) -> None:
     recorded = Recorded()
     recorded.ask("SET k v")
     recorded.ask("SET expiring v EX 100")

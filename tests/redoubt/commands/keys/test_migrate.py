@@ -107,7 +107,7 @@ def test_a_target_with_a_password_wants_it_and_keeps_nothing_without() -> None:
     assert pair.holds() == ([b"k3"], [b"k", b"k2"])
 
 
-def test_writes_to_the_keys_wait_and_everything_else_goes_on() -> None:
+def test_migrate_delays_only_writes_to_its_keys() -> None:
     pair = Pair()
     pair.client.ask("MSET", "k", "old", "other", "x")
     writer, flusher, reader = (pair.source.connect() for _ in range(3))
@@ -146,7 +146,7 @@ def test_two_moves_of_one_key_follow_one_another() -> None:
     assert answers(second) == [SimpleString(b"NOKEY")]
 
 
-def test_the_deletion_is_propagated_as_del_and_only_of_what_arrived() -> None:
+def test_migrate_propagates_del_only_for_transferred_keys() -> None:
     pair = Pair()
     replica = pair.network.add(7003)
     follow(pair.network, replica, 7001)
@@ -293,7 +293,7 @@ def test_a_key_that_expires_on_the_way_is_gone_in_both() -> None:
         ),
     ],
 )
-def test_what_is_malformed_is_refused(line: str, error: bytes) -> None:
+def test_malformed_migrate_arguments_are_refused(line: str, error: bytes) -> None:
     source = Harness().connect()
     source.ask("SET", "k", "v")
     assert source.ask(*MIGRATE, *line.split()) == ErrorReply(error)

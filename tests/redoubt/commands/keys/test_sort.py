@@ -33,13 +33,13 @@ def filled(*words: str) -> Recorded:
         ("SORT l GET nope* LIMIT 0 1 STORE d", ["RPUSH d "]),
     ],
 )
-def test_what_is_stored_is_propagated_as_it_came_out(line: str, propagated: list[str]) -> None:
+def test_sort_store_propagates_its_result(line: str, propagated: list[str]) -> None:
     lines = filled().propagates(line)
     wrapped = [each for each in lines if each not in ("MULTI", "EXEC")]
     assert wrapped == propagated
 
 
-def test_the_sum_of_sizes_follows_what_is_stored() -> None:
+def test_sort_store_keeps_the_memory_total_exact() -> None:
     recorded = filled()
     keyspace = recorded.harness.node.state.keyspaces[0]
     for line in ("SORT l STORE old", "SORT l STORE l", "SORT l LIMIT 9 9 STORE old", "SORT s ALPHA STORE s"):

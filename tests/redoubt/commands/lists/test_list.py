@@ -37,7 +37,9 @@ from tests.redoubt.commands.recorded import Recorded
     ],
 )
 @pytest.mark.parametrize("size", ["-2", "1"])
-def test_what_is_propagated_is_a_decision(line: str, propagated: list[str], size: str) -> None:
+def test_list_writes_are_propagated_in_deterministic_form(
+    line: str, propagated: list[str], size: str
+) -> None:
     recorded = Recorded("--list-max-listpack-size", size)
     recorded.ask("RPUSH l a b c")
     assert recorded.propagates(line) == propagated

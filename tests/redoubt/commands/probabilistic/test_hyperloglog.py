@@ -31,7 +31,7 @@ SHORT = b"HYLL\x01" + bytes(10) + b"\x80" + b"\x3f"
         ("PFSELFTEST", []),
     ],
 )
-def test_what_changes_nothing_is_not_propagated(line: str, propagated: list[str]) -> None:
+def test_hyperloglog_commands_without_effect_are_not_propagated(line: str, propagated: list[str]) -> None:
     recorded = Recorded()
     recorded.ask("PFADD h a b c")
     assert recorded.propagates(line) == propagated

@@ -32,7 +32,9 @@ from tests.redoubt.commands.recorded import Recorded
     ],
 )
 @pytest.mark.parametrize("limit", [512, 0])
-def test_what_is_propagated_is_a_decision(line: str, propagated: list[str], limit: int) -> None:
+def test_set_writes_are_propagated_in_deterministic_form(
+    line: str, propagated: list[str], limit: int
+) -> None:
     recorded = Recorded("--set-max-intset-entries", str(limit), "--set-max-listpack-entries", str(limit))
     recorded.ask("SADD s 1 2 3")
     recorded.ask("SADD one x")
@@ -40,7 +42,7 @@ def test_what_is_propagated_is_a_decision(line: str, propagated: list[str], limi
 
 
 @pytest.mark.parametrize("limit", [512, 0])
-def test_popped_members_are_those_that_replicas_remove(limit: int) -> None:
+def test_spop_is_propagated_as_srem_of_the_popped_members(limit: int) -> None:
     recorded = Recorded("--set-max-listpack-entries", str(limit))
     recorded.ask("SADD s " + " ".join(f"m{number}" for number in range(50)))
     recorded.propagation.lines.clear()

@@ -42,7 +42,7 @@ def sicily() -> Recorded:
         ("GEOSEARCHSTORE d s BYPOLYGON 3 0 0 0 1 1 1", []),
     ],
 )
-def test_what_is_propagated(line: str, propagated: list[str]) -> None:
+def test_geo_writes_are_propagated_in_the_expected_form(line: str, propagated: list[str]) -> None:
     assert sicily().propagates(line) == propagated
 
 
@@ -103,7 +103,7 @@ def test_wrong_calls_are_refused_and_change_nothing(line: str, error: bytes) -> 
 
 
 @given(POINTS, st.floats(0, 3e6), st.floats(0, 2 * 3.14159), st.floats(0, 0.98))
-def test_what_is_inside_lies_in_the_cells(
+def test_the_search_cells_cover_every_point_within_the_radius(
     center: tuple[float, float], radius_m: float, direction: float, share: float
 ) -> None:
     # A point at this share of the radius, in some direction.

@@ -42,7 +42,9 @@ from tests.redoubt.commands.recorded import Recorded
     ],
 )
 @pytest.mark.parametrize("limit", ["128", "0"])
-def test_what_is_propagated_is_a_decision(line: str, propagated: list[str], limit: str) -> None:
+def test_sorted_set_writes_are_propagated_in_deterministic_form(
+    line: str, propagated: list[str], limit: str
+) -> None:
     recorded = Recorded("--zset-max-listpack-entries", limit)
     recorded.ask("ZADD z 1 a 2 b 3 c")
     assert recorded.propagates(line) == propagated

@@ -77,11 +77,11 @@ def delivery(consumer: str, entry_id: str, count: int, last_id: str = "2-1", at_
         ("XAUTOCLAIM s g alice 0 2", [delivery("alice", "2-1", 2)]),
     ],
 )
-def test_what_is_propagated_is_a_decision(line: str, propagated: list[str]) -> None:
+def test_stream_writes_are_propagated_in_deterministic_form(line: str, propagated: list[str]) -> None:
     assert with_group(*SMALL_NODES).propagates(line) == propagated
 
 
-def test_a_claim_of_what_was_deleted_is_propagated_as_its_end() -> None:
+def test_a_claim_of_a_deleted_entry_is_propagated_as_xack() -> None:
     recorded = with_group()
     recorded.ask("XDEL s 1-1 2-1")
     assert recorded.propagates("XCLAIM s g alice 0 1-1") == ["XACK s g 1-1"]
@@ -116,7 +116,7 @@ def test_a_claim_of_what_was_deleted_is_propagated_as_its_end() -> None:
         ),
     ],
 )
-def test_errors_are_those_of_current_redis(line: str, text: bytes) -> None:
+def test_stream_errors_match_current_redis(line: str, text: bytes) -> None:
     recorded = with_group()
     recorded.ask("XADD full 3-18446744073709551615 a 1")
     recorded.ask("XADD deleted 5-0 a 1")
@@ -177,7 +177,7 @@ def waiting(recorded: Recorded, line: str) -> Client:
     return client
 
 
-def test_readers_are_served_with_what_is_added_after_they_began() -> None:
+def test_blocked_readers_receive_newly_added_entries() -> None:
     recorded = with_group()
     first = waiting(recorded, "XREAD BLOCK 0 STREAMS missing s $ $")
     second = waiting(recorded, "XREAD BLOCK 0 COUNT 1 STREAMS s 6-1")
@@ -194,7 +194,7 @@ def test_a_reader_in_resp3_gets_a_map() -> None:
     assert client.replies() == [MapReply([(b"s", [[b"1-1", [b"f", b"v"]]])])]
 
 
-def test_a_reader_sees_what_a_transaction_came_to() -> None:
+def test_a_blocked_reader_sees_only_the_final_state_of_a_transaction() -> None:
     recorded = Recorded()
     client = waiting(recorded, "XREAD BLOCK 0 STREAMS s 0")
     for line in ("MULTI", "XADD s 1-1 a 1", "XADD s 1-2 a 2", "XDEL s 1-1"):
@@ -241,7 +241,7 @@ def test_a_wait_ends_with_nothing_after_its_time() -> None:
         ("SET s v", b"WRONGTYPE Operation against a key holding the wrong kind of value"),
     ],
 )
-def test_a_consumer_is_told_that_its_group_is_gone(line: str, text: bytes) -> None:
+def test_a_blocked_consumer_gets_an_error_when_its_group_is_deleted(line: str, text: bytes) -> None:
     recorded = with_group()
     recorded.ask("XREADGROUP GROUP g alice STREAMS s >")
     client = waiting(recorded, "XREADGROUP GROUP g alice BLOCK 0 STREAMS s >")
@@ -249,7 +249,7 @@ def test_a_consumer_is_told_that_its_group_is_gone(line: str, text: bytes) -> No
     assert client.replies() == [ErrorReply(text)]
 
 
-def test_a_reader_goes_on_waiting_when_its_stream_is_gone() -> None:
+def test_xread_stays_blocked_when_its_stream_is_deleted() -> None:
     recorded = with_group()
     client = waiting(recorded, "XREAD BLOCK 0 STREAMS s $")
     for line in ("DEL s", "SET s v", "DEL s", "XADD s 6-1 f v"):
@@ -259,7 +259,7 @@ def test_a_reader_goes_on_waiting_when_its_stream_is_gone() -> None:
     assert client.replies() == [[[b"s", [[b"6-2", [b"f", b"v"]]]]]]
 
 
-def test_changes_that_add_nothing_wake_nobody() -> None:
+def test_only_new_entries_wake_a_blocked_consumer() -> None:
     recorded = with_group()
     recorded.ask("XREADGROUP GROUP g alice STREAMS s >")
     client = waiting(recorded, "XREADGROUP GROUP g bob BLOCK 0 STREAMS s >")
@@ -327,7 +327,7 @@ def test_a_group_is_made_and_read_again_after_an_unblock() -> None:
         ("XACK s g 1-1", []),
     ],
 )
-def test_what_happens_to_streams_is_published(line: str, events: list[bytes]) -> None:
+def test_stream_commands_send_keyspace_notifications(line: str, events: list[bytes]) -> None:
     recorded = with_group()
     recorded.ask("CONFIG SET notify-keyspace-events Kt")
     listener = recorded.harness.connect()

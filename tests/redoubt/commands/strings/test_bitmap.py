@@ -34,7 +34,7 @@ from tests.redoubt.commands.recorded import Recorded
         ("BITPOS b 1", []),
     ],
 )
-def test_what_changes_nothing_is_not_propagated(line: str, propagated: list[str]) -> None:
+def test_bitmap_writes_without_effect_are_not_propagated(line: str, propagated: list[str]) -> None:
     recorded = Recorded()
     recorded.ask("SET b `")
     assert recorded.propagates(line) == propagated

@@ -117,7 +117,7 @@ def test_fields_are_compressed_in_tables_and_not_in_packs() -> None:
     assert client.ask("MEMORY", "USAGE", "table") < LENGTH
 
 
-def test_info_and_config_resetstat_tell_of_it() -> None:
+def test_info_reports_compression_and_resetstat_clears_the_counters() -> None:
     harness = Harness(*ON)
     client = harness.connect()
     client.ask(
@@ -177,7 +177,7 @@ def ask_both(clients: list[Client], command: list[Any]) -> None:
     assert expected == found, command
 
 
-def test_what_goes_takes_its_figures_along() -> None:
+def test_removing_a_compressed_value_updates_the_statistics() -> None:
     harness = Harness(*ON)
     client = harness.connect()
     for ending in (
@@ -217,7 +217,7 @@ def test_used_memory_is_that_of_the_compressed_form() -> None:
     assert used[1] < used[0] * 3 / 4
 
 
-def test_the_directives_are_set_live_and_hold_for_what_is_written_then() -> None:
+def test_compression_directives_apply_only_to_later_writes() -> None:
     harness = Harness()
     client = harness.connect()
     assert client.ask("CONFIG", "GET", "value-compression*") == [

@@ -48,7 +48,7 @@ def test_the_subsequence_is_the_one_that_the_way_back_through_the_table_finds(
     assert found == expected
 
 
-def test_what_redis_could_not_hold_is_refused() -> None:
+def test_lcs_is_refused_above_proto_max_bulk_len() -> None:
     recorded = Recorded("--proto-max-bulk-len", "1mb")
     recorded.ask("SETRANGE a 600 x")
     recorded.ask("SETRANGE b 400 x")

@@ -65,7 +65,7 @@ LATER = START_MS + 10_000
         ("INCREX n PXAT 5", []),
     ],
 )
-def test_what_is_propagated_is_a_decision(line: str, propagated: list[str]) -> None:
+def test_string_writes_are_propagated_in_deterministic_form(line: str, propagated: list[str]) -> None:
     recorded = Recorded()
     recorded.ask("SET old value")
     recorded.ask("SET expiring value EX 100")

@@ -134,7 +134,7 @@ def test_a_batch_of_elements_equals_single_elements(quantization: int) -> None:
         assert getattr(batched, name) == getattr(single, name)
 
 
-def test_imported_links_stay_in_their_graph_whatever_the_parameters_are() -> None:
+def test_imported_links_stay_in_their_graph_even_with_corrupt_parameters() -> None:
     a, b, other = 1 << GRAPH_SHIFT | 1, 1 << GRAPH_SHIFT | 3, 2 << GRAPH_SHIFT | 2
     nodes = [[a, 1, 2, 8, other, b, 0, 4, 0], [other, 0, 1, 8, a, 0], [b, 0, 9, 9, *[a] * 9, 0]]
 

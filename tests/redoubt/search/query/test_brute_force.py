@@ -152,7 +152,7 @@ class Model:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_matches_and_scores_equal_those_of_the_model(seed: int) -> None:
+def test_matches_and_scores_equal_the_model(seed: int) -> None:
     model = Model(seed)
     for turn in range(60):
         model.change()

@@ -112,7 +112,7 @@ def test_a_client_cannot_change_the_catalog_with_ping(client: SearchClient) -> N
 
 
 @pytest.mark.parametrize("rules", ["~*", "~item:*", "%R~it?m*", "~[hi]*", "'(+@search ~item*)'"])
-def test_a_user_who_may_read_all_covered_keys_may_query(client: SearchClient, rules: str) -> None:
+def test_read_access_to_all_indexed_keys_allows_queries(client: SearchClient, rules: str) -> None:
     keys = fill(client, 1)
     client.run(f"ACL SETUSER app on nopass +@search {rules}")
     assert client.run("AUTH app x") == OK

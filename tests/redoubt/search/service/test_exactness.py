@@ -69,7 +69,7 @@ def test_random_writes_and_expiry_keep_the_indexes_exact(seed: int) -> None:
             check(client)
 
 
-def test_a_replica_hides_what_its_master_has_not_yet_deleted() -> None:
+def test_queries_on_a_replica_hide_expired_keys_and_fields() -> None:
     network, master, replica = pair()
     writes = ("HPEXPIRE item:1 10 FIELDS 1 color", "HPEXPIRE item:1 20 FIELDS 1 price", "PEXPIRE item:1 30")
     with_index(master).pipeline("HSET item:1 color red price 1 size 2", *writes)

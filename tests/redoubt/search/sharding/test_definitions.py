@@ -84,7 +84,7 @@ def test_nodes_without_the_definition_do_not_deny_it_while_its_holder_is_slow(wo
     assert stage.ask(1, *words) == expected
 
 
-def test_a_change_that_misses_a_shard_says_so_and_arrives_later():
+def test_an_index_change_reports_an_unreachable_shard_and_reaches_it_later():
     stage = Searching()
     assert stage.ask(0, "FT._LIST") == []
     isolate(stage, 2)

@@ -213,7 +213,7 @@ def test_a_room_takes_16_mib_of_entries_and_keeps_them_when_it_refuses_more() ->
 
 
 @pytest.mark.skipif(not entries.IS_PACKED, reason="the twin has no packed buffer")
-def test_what_removed_keys_leave_is_no_overhead_and_goes_back_when_it_is_a_quarter() -> None:
+def test_a_bucket_shrinks_when_a_quarter_of_its_buffer_is_unused() -> None:
     values: Any = entries.Entries()
     for number in range(64):
         values[b"key:%02d" % number] = b"v" * 100

@@ -19,7 +19,7 @@ from tests.redoubt.twins import needs_kernels, twin_of
 
 @pytest.mark.parametrize("is_cluster", [False, True])
 @pytest.mark.parametrize("count", [0, 1, 700])
-def test_keys_of_every_kind_and_words_that_are_none_stay_as_they_were(is_cluster: bool, count: int) -> None:
+def test_prefetching_changes_no_key(is_cluster: bool, count: int) -> None:
     keyspace = Keyspace(0, Random(1), is_cluster)
     values = [b"short", b"long" * 100, 7, sorted_set_of([(b"m" * 300, 1.0)], Limits())]
     stored = {b"%d" % number + b"k" * (number % 300): values[number % 4] for number in range(count)}

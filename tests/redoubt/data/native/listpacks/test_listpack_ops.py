@@ -46,7 +46,7 @@ def test_find_is_not_fooled_by_an_entry_inside_another(packs: ModuleType) -> Non
 
 @both_forms
 @given(st.lists(TEXTS, max_size=12), st.lists(TEXTS, max_size=3), st.data())
-def test_splice_replaces_what_stands_between(
+def test_splice_replaces_a_range_of_entries(
     packs: ModuleType, texts: list[bytes], new: list[bytes], data: st.DataObject
 ) -> None:
     first = data.draw(st.integers(0, len(texts)))

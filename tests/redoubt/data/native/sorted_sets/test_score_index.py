@@ -35,7 +35,7 @@ def swapped(entries: list[tuple[float, bytes]]) -> list[tuple[bytes, float]]:
 
 
 @given(st.dictionaries(MEMBERS, SCORES, max_size=60), st.randoms(use_true_random=False))
-def test_ranks_and_ranges_are_those_of_a_sorted_list(scores: dict[bytes, float], random: Random) -> None:
+def test_ranks_and_ranges_match_a_sorted_list(scores: dict[bytes, float], random: Random) -> None:
     entries = [(score, member) for member, score in scores.items()]
     random.shuffle(entries)
     made = filled(entries)

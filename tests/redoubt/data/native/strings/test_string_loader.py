@@ -31,7 +31,7 @@ def test_a_string_comes_out_as_it_was_and_only_at_its_length(text, portion_bytes
 
 
 @given(TEXTS, st.integers(1, 500), st.integers(0, 1 << 20), st.integers(0, 255))
-def test_changed_bytes_give_what_the_library_makes_of_them(text, portion_bytes, at, byte) -> None:
+def test_corrupt_lzf_data_decodes_as_in_liblzf(text, portion_bytes, at, byte) -> None:
     data = bytearray(lzf.compress(text, 2 * len(text) + 10))
     data[at % len(data)] = byte
     try:
