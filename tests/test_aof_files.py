@@ -110,7 +110,7 @@ def check(directory: str) -> None:
 
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("judge", REFERENCE_SERVERS)
-def test_what_redoubt_logs_others_load(judge: str, form: str, tmp_path: Path) -> None:
+def test_reference_servers_load_the_aof_of_redoubt(judge: str, form: str, tmp_path: Path) -> None:
     directory = str(tmp_path)
     with server_process(*WORDS, "--dir", directory) as ours:
         before = fill(loaded(ours), 1, form)
@@ -123,7 +123,7 @@ def test_what_redoubt_logs_others_load(judge: str, form: str, tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("form", FORMS)
-def test_what_redis_logs_redoubt_loads(form: str, tmp_path: Path) -> None:
+def test_redoubt_loads_the_aof_of_redis(form: str, tmp_path: Path) -> None:
     directory = str(tmp_path)
     with judge_process("redis-7.0", directory) as theirs:
         fill(loaded(theirs), 3, form)

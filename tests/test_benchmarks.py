@@ -72,7 +72,7 @@ def test_every_benchmark_is_in_the_manual_or_has_a_make_target() -> None:
     assert programs - named == set()
 
 
-def test_a_new_figure_takes_the_cell_of_the_last_one(page: Path) -> None:
+def test_a_new_result_replaces_the_previous_cell(page: Path) -> None:
     before = list(figures_in(section(page, FAILOVER)))
     about = section(page, FAILOVER).partition("\n|")[0]
     report = Report(FAILOVER, page, "devcluster, interpreted")
@@ -89,7 +89,7 @@ def test_a_new_figure_takes_the_cell_of_the_last_one(page: Path) -> None:
     assert section(page, FAILOVER).partition("\n|")[0] == about
 
 
-def test_what_is_measured_together_shares_a_cell(tmp_path: Path) -> None:
+def test_results_of_one_measurement_share_a_cell(tmp_path: Path) -> None:
     page = tmp_path / "figures.md"
     report = Report("Times", page, "devcluster, compiled")
     report.medians("roll / gap", [3.0, 1.0, 2.0], [0.3, 0.1, 0.2])
@@ -110,7 +110,7 @@ def test_one_run_can_write_to_several_sections(tmp_path: Path) -> None:
     assert [one[:3] for one in figures_in(section(page, "Sizes"))] == [("b", "Redoubt", "2 MB")]
 
 
-def test_a_run_is_named_once_and_as_long_as_it_has_a_figure(tmp_path: Path) -> None:
+def test_a_run_is_listed_once_and_only_while_it_has_a_result(tmp_path: Path) -> None:
     page = tmp_path / "figures.md"
     replace_figures(page, "Times", [Figure("a", "one", "1 s", "`x`"), Figure("b", "one", "2 s", "`x`")])
     replace_figures(page, "Times", [Figure("b", "two", "3 s", "`y`")])
@@ -121,7 +121,7 @@ def test_a_run_is_named_once_and_as_long_as_it_has_a_figure(tmp_path: Path) -> N
     assert section(page, "Times") == f"\n{table}\n\nMeasured with `y`.\n"
 
 
-def test_what_people_wrote_around_a_table_stays(tmp_path: Path) -> None:
+def test_prose_around_a_results_table_is_kept(tmp_path: Path) -> None:
     page = tmp_path / "figures.md"
     figures = [Figure("a", "one", "1 s", "`x`")]
     replace_figures(page, "Times", figures)

@@ -16,7 +16,7 @@ given(st.text() | st.integers())(lambda value: print(ascii(value)))()
 """
 
 
-def test_examples_are_the_same_whatever_else_is_imported(monkeypatch):
+def test_hypothesis_examples_do_not_depend_on_imported_modules(monkeypatch):
     monkeypatch.delenv("REDOUBT_PROOF", raising=False)
     one, other = (
         subprocess.check_output([sys.executable, "-c", SCRIPT.format(module=module)], cwd=ROOT).splitlines()

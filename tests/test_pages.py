@@ -61,7 +61,7 @@ def test_the_index_and_the_navigation_link_every_page_of_the_manual() -> None:
     assert sorted(manual - {ROOT / "docs" / page for page in listed}) == []
 
 
-def test_architecture_names_only_what_there_is() -> None:
+def test_every_path_in_the_architecture_page_exists() -> None:
     paths = [Path("/", path) for path in tracked("")]
     places = {str(place) for path in paths for place in (path, *path.parents)}
     named = sorted(set(NAMED.findall((ROOT / "ARCHITECTURE.md").read_text())))

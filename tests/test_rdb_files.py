@@ -261,7 +261,7 @@ def test_packs_of_files_are_checked_entry_by_entry_when_asked(
 
 
 @pytest.mark.parametrize("mode", ["fork", "forkless"])
-def test_what_is_written_in_the_background_is_theirs(
+def test_redis_loads_the_file_of_a_background_save(
     redis: ServerProcess, ours: ServerProcess, pair: tuple[Connection, Connection], mode: str
 ) -> None:
     client = pair[1]

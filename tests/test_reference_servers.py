@@ -25,7 +25,7 @@ from testbed.processes import redis_process
         ("valkey-9", b"valkey_version:9.1.0"),
     ],
 )
-def test_judge_is_the_server_that_its_name_says(name: str, field: bytes) -> None:
+def test_each_reference_server_reports_its_expected_version(name: str, field: bytes) -> None:
     with redis_process(program=reference_servers.reference_program(name)) as server:
         assert field in server.connect().ask("INFO", "server")
 

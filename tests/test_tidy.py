@@ -177,7 +177,7 @@ def test_no_line_is_wider_than_the_limit() -> None:
     assert wide == []
 
 
-def test_the_ratchet_only_names_what_still_exceeds_a_limit() -> None:
+def test_the_ratchet_has_no_stale_entries() -> None:
     stale = []
     for name, size in ratchet().items():
         path, _, function = name.partition(":")
@@ -188,7 +188,7 @@ def test_the_ratchet_only_names_what_still_exceeds_a_limit() -> None:
     assert stale == []
 
 
-def test_every_module_says_what_it_is() -> None:
+def test_every_module_has_a_docstring() -> None:
     short = [
         f"{module.path}: {module.docstring!r}"
         for module in modules(*PRODUCT)
@@ -259,7 +259,7 @@ def test_tests_are_no_packages_and_the_operator_folder_shadows_nothing() -> None
     assert [str(path) for path in strays if path.exists()] == []
 
 
-def test_every_module_has_a_layer_whoever_imports_it_for_its_types_only_included() -> None:
+def test_the_layer_contracts_cover_every_module_and_type_only_imports() -> None:
     settings = ConfigParser()
     settings.read(ROOT / ".importlinter")
     assert settings["importlinter"]["exclude_type_checking_imports"] == "False"

@@ -35,7 +35,7 @@ def test_work_that_ends_before_the_signal_is_done() -> None:
     run(scenario())
 
 
-def test_signal_cancels_what_is_waited_for() -> None:
+def test_a_stop_signal_cancels_the_awaited_task() -> None:
     async def scenario() -> None:
         stop = asyncio.Event()
         cancelled = asyncio.Event()

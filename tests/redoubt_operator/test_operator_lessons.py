@@ -92,7 +92,7 @@ def deletable() -> list[tuple[str, str]]:
 
 
 @pytest.mark.parametrize("lost", deletable(), ids="-".join)
-def test_lesson_31_what_somebody_deletes_is_there_again_after_the_next_look(lost: tuple[str, str]) -> None:
+def test_lesson_31_a_deleted_object_is_recreated_by_the_next_reconcile(lost: tuple[str, str]) -> None:
     world = running()
     manifest = world.objects.pop(lost)
     wanted = world.reconcile()

@@ -144,7 +144,9 @@ def watched(kube: Kube) -> set[Right]:
     }
 
 
-def test_the_roles_grant_exactly_what_the_operator_asks_for(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_roles_grant_exactly_the_permissions_that_the_operator_uses(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(events, "WRITTEN_EVERY_S", 0.0)
     asked: set[Right] = set()
     done: set[type[Any]] = set()

@@ -38,7 +38,7 @@ def test_a_killed_master_is_replaced_long_before_the_timeout(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_successor_reads_what_its_dead_master_had_sent_before_it_takes_over(seed: int) -> None:
+def test_a_candidate_applies_the_remaining_stream_before_its_promotion(seed: int) -> None:
     shards = Shards(seed, 3, 1)
     victim = shards.master_of(0)
     (replica,) = shards.replicas_of(0)

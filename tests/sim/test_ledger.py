@@ -31,7 +31,7 @@ def test_an_expired_value_must_not_be_there_at_the_end() -> None:
     assert account.objection(b"1", LATEST) == "k holds b'1', which has expired"
 
 
-def test_a_log_shows_what_was_promised_once_and_in_order() -> None:
+def test_a_log_must_contain_each_promised_item_once_and_in_order() -> None:
     account = Account("k", is_log=True)
     for item in (b"1", b"2", b"3"):
         account.attempt(item)

@@ -38,7 +38,7 @@ def isolate(shards: Shards, address: str) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_each_phase_says_what_it_is_and_what_it_needs(seed: int) -> None:
+def test_status_reports_each_phase_and_its_requirement(seed: int) -> None:
     shards = Shards(seed, 3, 1)
     shards.world.add("10.0.9.9", await_role="yes", protected_mode="no")
     shards.world.run(10)
@@ -217,7 +217,7 @@ def test_a_diverged_old_master_copies_in_full_and_keeps_its_own_writes(seed: int
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_replica_refuses_the_full_copy_of_its_emptied_master(seed: int) -> None:
+def test_a_replica_refuses_a_full_sync_from_its_emptied_master(seed: int) -> None:
     shards = Shards(seed, 3, 1)
     for _ in range(5):
         shards.write(0, wait=1)
@@ -313,7 +313,7 @@ def test_refusals_are_no_evidence_where_that_is_configured(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_node_that_waits_for_its_role_notices_who_is_silent(seed: int) -> None:
+def test_a_yielding_node_still_suspects_unreachable_nodes(seed: int) -> None:
     # Otherwise the node would never accept a new address for its successor.
     shards = Shards(seed, 3, 1)
     master = shards.master_of(0)

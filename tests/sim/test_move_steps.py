@@ -110,7 +110,7 @@ def test_a_kill_before_any_write_of_a_turn_loses_nothing(seed: int, shape: tuple
 
 @pytest.mark.parametrize("who", ["source", "target", "both"])
 @pytest.mark.parametrize("seed", SEEDS)
-def test_without_replicas_a_kill_costs_what_the_killed_one_owned_and_no_more(seed: int, who: str) -> None:
+def test_without_replicas_a_kill_loses_only_the_keys_of_the_killed_node(seed: int, who: str) -> None:
     for number in steps(seed, DELIVERIES, who):
         stage = begin(seed, (3, 0))
         stage.kill_at_delivery(number, *victims(stage, who))

@@ -65,7 +65,7 @@ def test_a_move_costs_no_error_and_no_time(seed: int, shape: tuple[int, int], is
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_an_imported_key_is_seen_by_nobody_before_the_switch(seed: int) -> None:
+def test_imported_keys_are_invisible_before_the_slots_change_owner(seed: int) -> None:
     stage = begin(seed, (3, 1))
     target = stage.head_of(1)
     before = stage.client.ask(target, "DBSIZE")
@@ -130,7 +130,7 @@ def test_a_handover_during_a_move_loses_nothing(seed: int, after_ms: int, shard:
 @pytest.mark.parametrize("who", ["source", "target", "source's replica", "target's replica"])
 @pytest.mark.parametrize("frozen_ms", sampled([30, 1_000, 7_000], 1_000))
 @pytest.mark.parametrize("seed", SEEDS)
-def test_whoever_stands_still_during_a_move_loses_nothing(seed: int, frozen_ms: int, who: str) -> None:
+def test_freezing_any_member_during_a_migration_loses_no_write(seed: int, frozen_ms: int, who: str) -> None:
     # A frozen master's writes are promised only after WAIT, and its reads may be stale when it thaws.
     stage = begin(seed, (3, 1), trusts_replies=False)
     shard, member = (0 if who.startswith("source") else 1), int(who.endswith("replica"))

@@ -66,7 +66,7 @@ def test_a_switchover_costs_plain_clients_no_error(seed: int, replicas: int, lag
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_master_that_is_told_to_end_costs_plain_clients_no_error(seed: int) -> None:
+def test_a_graceful_master_shutdown_causes_no_error_for_standalone_clients(seed: int) -> None:
     shards, writers = begin(seed, 1, 100)
     before = shards.master_of(0)
     shards.world.terminate(before)
@@ -164,7 +164,7 @@ def test_a_write_at_a_successor_that_gets_no_votes_is_refused_in_the_end(seed: i
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_who_waits_for_a_key_is_sent_away_without_an_error(seed: int) -> None:
+def test_a_switchover_disconnects_a_blocked_client_without_an_error(seed: int) -> None:
     shards, writers = begin(seed, 1, 0)
     before = shards.master_of(0)
     waiting = shards.world.connect(before)

@@ -16,7 +16,7 @@ pytestmark = SLOW_MODULE
 
 @pytest.mark.parametrize("kind", KINDS.values(), ids=lambda kind: kind.name)
 @pytest.mark.parametrize("seed", seeds(6))
-def test_whatever_happens_the_cluster_is_whole_again_with_what_it_promised(kind: Kind, seed: int) -> None:
+def test_a_random_fault_schedule_ends_healthy_and_loses_no_promised_write(kind: Kind, seed: int) -> None:
     play(kind, seed)
 
 

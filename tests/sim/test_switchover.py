@@ -191,7 +191,7 @@ def test_a_successor_that_reads_its_order_late_loses_no_write(seed: int, frozen_
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_votes_that_a_frozen_candidate_reads_late_elect_nobody(seed: int) -> None:
+def test_late_votes_for_a_frozen_candidate_lose_no_write(seed: int) -> None:
     shards = Shards(seed, 3, 1)
     shards.world.run(150)
     master = shards.master_of(0)
@@ -231,7 +231,7 @@ def named_in_slots(shards: Shards, address: str) -> set[str]:
 
 @pytest.mark.parametrize("is_master", [True, False], ids=["master", "replica"])
 @pytest.mark.parametrize("seed", SEEDS)
-def test_who_leaves_answers_for_a_while_and_is_named_to_no_client(seed: int, is_master: bool) -> None:
+def test_a_terminating_member_keeps_answering_but_leaves_the_slot_map(seed: int, is_master: bool) -> None:
     shards = Shards(seed, 3, 1)
     shards.world.run(150)
     (replica,) = shards.replicas_of(0)

@@ -110,7 +110,7 @@ def test_a_master_that_is_cut_off_holds_writes_and_sends_their_clients_away(seed
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_without_a_majority_nobody_is_elected_and_the_master_goes_on_when_one_is_back(seed: int) -> None:
+def test_writes_and_elections_stop_without_a_majority_and_then_resume(seed: int) -> None:
     shards = begin(seed)
     master = shards.master_of(0)
     first, second = shards.replicas_of(0)
@@ -143,7 +143,7 @@ def test_a_switchover_among_voters_costs_no_write(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_who_was_away_while_the_list_ended_elects_nobody_by_the_old_one(seed: int) -> None:
+def test_restarted_replicas_cannot_elect_with_an_outdated_voter_list(seed: int) -> None:
     shards = begin(seed)
     master = shards.master_of(0)
     away = shards.replicas_of(0)

@@ -74,7 +74,7 @@ def test_a_copy_of_a_later_epoch_wins_over_a_longer_one_of_an_earlier(seed: int)
 
 @pytest.mark.parametrize("replicas", [0, 1, 2])
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_shard_without_any_copy_is_begun_anew_and_the_loss_is_told(seed: int, replicas: int) -> None:
+def test_a_shard_without_any_copy_is_recreated_and_reports_data_loss(seed: int, replicas: int) -> None:
     stage = Managed(seed, 3, replicas)
     for shard in range(3):
         write(stage, shard)

@@ -59,7 +59,7 @@ def test_a_refusal_is_a_blocker_with_the_words_of_the_api_and_where_to_mend_it(t
     assert world.condition("Stalled") == "False"
 
 
-def test_a_ready_cluster_whose_volumes_may_not_grow_says_so() -> None:
+def test_a_refused_volume_expansion_stalls_a_ready_cluster() -> None:
     world = running({"storage": {"size": "1Gi"}})
     world.api_refuses["PersistentVolumeClaim"] = CANNOT_GROW
     world.edit(storage={"size": "2Gi"})

@@ -55,7 +55,7 @@ def version(certificate: Certificate | None) -> str:
     return "" if certificate is None else certificate.resource_version
 
 
-def test_the_operator_signs_with_an_authority_of_its_own_and_can_replace_it() -> None:
+def test_the_operator_signs_with_its_own_ca_and_can_rotate_the_ca() -> None:
     async def scenario() -> None:
         async with serve(FakeApi()) as kube:
 
@@ -105,7 +105,7 @@ def test_peoples_certificate_is_copied_unless_it_has_changed_since() -> None:
     run(scenario())
 
 
-def test_a_cluster_without_tls_costs_no_request_and_a_foreign_secret_is_told() -> None:
+def test_no_tls_needs_no_request_and_a_foreign_secret_is_reported() -> None:
     async def scenario() -> None:
         api = FakeApi()
         async with serve(api) as kube:
@@ -120,7 +120,7 @@ def test_a_cluster_without_tls_costs_no_request_and_a_foreign_secret_is_told() -
     run(scenario())
 
 
-def test_what_was_known_of_a_certificate_is_used_while_its_secret_is_gone() -> None:
+def test_a_cached_certificate_is_used_while_its_secret_is_missing() -> None:
     async def scenario() -> None:
         api = FakeApi()
         secret = members_secret(time.time(), "demo-tls")
@@ -141,7 +141,7 @@ def test_what_was_known_of_a_certificate_is_used_while_its_secret_is_gone() -> N
     run(scenario())
 
 
-def test_what_members_mounted_is_remembered_and_written_again_as_it_was() -> None:
+def test_a_deleted_certificate_secret_is_restored_from_the_cache() -> None:
     async def scenario() -> None:
         api = FakeApi()
         secret = members_secret(time.time(), "demo-tls")

@@ -78,7 +78,7 @@ def test_sentence_that_comes_back_after_a_while_is_a_new_event(clock: Clock) -> 
     run(scenario())
 
 
-def test_event_that_has_expired_is_written_anew(clock: Clock) -> None:
+def test_an_expired_event_is_recreated(clock: Clock) -> None:
     async def scenario() -> None:
         api = FakeApi()
         async with serve(api) as kube:
@@ -92,7 +92,7 @@ def test_event_that_has_expired_is_written_anew(clock: Clock) -> None:
     run(scenario())
 
 
-def test_memory_of_what_was_said_is_bounded(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_event_cache_is_bounded(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(events_module, "REMEMBERED_MAX", 3)
 
     async def scenario() -> None:

@@ -234,7 +234,7 @@ def test_failed_action_ends_its_lane_and_no_other() -> None:
     run(scenario())
 
 
-def test_lane_waits_for_nobody_elses_handover() -> None:
+def test_a_slow_switchover_does_not_delay_another_shard() -> None:
     async def scenario() -> None:
         async with world() as w, server() as slow, server() as fast:
             slow.silent_from = "REDOUBT"
@@ -290,7 +290,7 @@ def test_boundaries_lie_before_and_after_each_action() -> None:
     run(scenario())
 
 
-def test_pod_is_created_once_and_told_of_once() -> None:
+def test_a_repeated_create_gives_one_pod_and_one_event() -> None:
     async def scenario() -> None:
         async with world() as w:
             action = CreatePod(pod_manifest("cache-0-0"), BECAUSE, shard=0)
@@ -421,7 +421,7 @@ def service_manifest() -> dict[str, Any]:
     }
 
 
-def test_pods_are_created_after_what_they_mount_even_if_some_of_it_fails() -> None:
+def test_pods_are_created_after_other_objects_even_if_one_of_those_fails() -> None:
     async def scenario() -> None:
         async with world() as w:
             w.api.answers, w.api.answers_to = [(403, {})], "/services"
@@ -466,7 +466,7 @@ def test_claim_that_is_gone_already_is_no_failure() -> None:
     run(scenario())
 
 
-def test_event_that_cannot_be_written_stops_nobody() -> None:
+def test_a_refused_event_does_not_block_other_actions() -> None:
     async def scenario() -> None:
         async with world() as w:
             w.api.answers, w.api.answers_to = [(403, {})], "/events"

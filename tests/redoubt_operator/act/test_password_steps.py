@@ -118,7 +118,7 @@ def test_the_record_is_written_only_over_the_version_that_was_seen() -> None:
     run(scenario())
 
 
-def test_a_server_is_told_digests_and_proves_by_a_login_before_it_is_to_send_anything() -> None:
+def test_a_new_password_is_added_by_digest_and_verified_before_use() -> None:
     async def scenario() -> None:
         async with server() as fake:
             fake.replies |= {"ACL SETUSER": OK, "CONFIG SET": OK}
@@ -141,7 +141,7 @@ def test_a_server_is_told_digests_and_proves_by_a_login_before_it_is_to_send_any
     run(scenario())
 
 
-def test_a_refusal_tells_no_digest_and_a_failed_proof_ends_the_step(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_refusal_leaks_no_digest_and_a_failed_login_ends_the_step(caplog: pytest.LogCaptureFixture) -> None:
     async def scenario() -> None:
         async with server() as fake:
             digest = digest_of("new")
@@ -188,7 +188,7 @@ def test_default_is_turned_off_only_where_the_operators_own_user_may_log_in() ->
     run(scenario())
 
 
-def test_a_user_is_changed_by_one_command_and_a_refusal_tells_no_digest() -> None:
+def test_a_user_is_changed_by_one_command_and_a_refusal_leaks_no_digest() -> None:
     async def scenario() -> None:
         async with server() as fake:
             fake.replies |= {"ACL SETUSER": OK, "ACL DELUSER": 1}

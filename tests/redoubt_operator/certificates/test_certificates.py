@@ -52,7 +52,7 @@ def test_a_good_certificate_is_read_with_its_dates():
     )
 
 
-def test_dates_are_told():
+def test_a_certificate_outside_its_validity_is_reported_with_the_date():
     found = read_certificate(members_secret(NOW_S), MEMBERS)
     assert found.fault(NOW_S + YEAR_S) == "has a certificate that expired on 2028-01-15 08:00 UTC"
     assert found.fault(NOW_S - 3600) == "has a certificate that is not valid before 2027-01-15 07:55 UTC"
@@ -97,7 +97,7 @@ PARTS = {key.replace(".", "_"): decoded(GOOD, key) for key in GOOD["data"]}
         ({name: text.replace(b"\n", b"\r\n") for name, text in PARTS.items()}, ""),
     ],
 )
-def test_what_is_wrong_is_said_by_its_cause(changes, problem):
+def test_an_invalid_certificate_secret_is_reported_with_the_cause(changes, problem):
     assert read_certificate(secret("web", **{**PARTS, **changes}), MEMBERS).fault(NOW_S) == problem
 
 
@@ -125,7 +125,7 @@ def self_signed(*extensions: x509.ExtensionType) -> dict[str, Any]:
     return secret("web", tls_crt=own, tls_key=plain, ca_crt=own)
 
 
-def test_a_certificate_without_names_is_refused_whatever_its_common_name_is():
+def test_a_certificate_without_subject_alt_names_is_refused():
     assert read_certificate(self_signed(), MEMBERS).problem == (
         "has a certificate for no DNS names (subjectAltName), but the members need *.demo-members.default.svc"
     )
@@ -196,14 +196,14 @@ def test_a_missing_root_ca_is_detected_as_openssl_does_without_partial_chains(
     assert are_trusted(made, tmp_path) is is_good
 
 
-def test_an_authority_is_read_like_a_certificate():
+def test_a_ca_secret_is_parsed_and_needs_its_key():
     certificate, key = make_ca("demo", NOW_S)
     found = read_ca(secret("demo-ca", tls_crt=certificate, tls_key=key))
     assert (found.problem, found.trusted_cas) == ("", (found.digest,))
     assert read_ca(secret("demo-ca", tls_crt=certificate)).problem == "has no tls.key"
 
 
-def test_two_authorities_stand_side_by_side_once_each():
+def test_a_ca_bundle_has_no_duplicates():
     one, other = (certificates_of(made, "ca.crt") for made in (GOOD, OTHER))
     both = secret("both", ca_crt=join_pem([*one, *other, *one]))
     assert certificates_of(both, "ca.crt") == [*one, *other]

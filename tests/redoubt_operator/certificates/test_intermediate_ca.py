@@ -84,7 +84,7 @@ def test_the_intermediate_ca_is_trusted_and_its_sibling_is_not(port):
     assert authenticate(port, issued_by(SIBLING)) == b""
 
 
-def test_a_replica_receives_what_connect_writes(mounted, port):
+def test_the_client_and_replication_work_with_an_intermediate_ca(mounted, port):
     assert in_pod(CLIENT, mounted, port, "-p", str(port), "SET", "key", "value") == "OK\n"
     follows = ("--replicaof", "127.0.0.1", str(port), "--tls-replication", "yes", "--masterauth", "sesame")
     with server_process(*follows, *tls_options(mounted)) as replica:

@@ -62,7 +62,7 @@ def test_hour_has_a_point_each_half_minute_and_gaps_where_nothing_was_scraped() 
     assert document["endsAt"] == 1004 * STEP_S
 
 
-def test_hour_forgets_what_is_older_also_after_a_long_silence() -> None:
+def test_the_metric_history_drops_samples_older_than_an_hour() -> None:
     hour = MetricHistory()
     hour.put(0, {"cache-0-0": SAMPLE, "cache-0-1": SAMPLE})
     hour.put((2 * POINTS + 5) * STEP_S, {"cache-0-0": SAMPLE})
@@ -75,7 +75,7 @@ def happening(at_s: float, about: str, message: str) -> ClusterEvent:
     return ClusterEvent(at_s, "Normal", "Reason", about, message, 1, f"{at_s}")
 
 
-def test_timeline_joins_what_we_did_with_what_kubernetes_tells_and_says_nothing_twice() -> None:
+def test_the_timeline_merges_actions_and_events_without_duplicates() -> None:
     timeline = Timeline(began_s=100.0)
     timeline.add(110.0, "Normal", "PodCreated", "shard 0 has 0 of 2 members")
     timeline.add(111.0, "Step", "Meet", "they do not know each other")
@@ -103,7 +103,7 @@ def test_timeline_keeps_the_newest() -> None:
     assert (len(kept), kept[-1]["text"]) == (KEPT_MAX, str(KEPT_MAX + 49))
 
 
-def test_figures_of_members_are_read_from_their_metrics() -> None:
+def test_member_samples_are_parsed_from_metrics() -> None:
     text = """# TYPE redoubt_memory_bytes gauge
 redoubt_memory_bytes{part="keys"} 7
 # TYPE redoubt_command_latency_seconds histogram
@@ -135,7 +135,7 @@ def test_search_indexes_are_read_from_the_metrics_of_a_server() -> None:
     assert found["searchLatency"][-1][1] == 1
 
 
-def test_slow_commands_are_told_without_what_users_put_into_them() -> None:
+def test_slow_commands_are_shown_without_their_arguments() -> None:
     reply = [[7, 1700000000, 12345, [b"set", b"user:1:email", b"secret"], b"127.0.0.1:1", b""]]
     assert slow_commands(reply) == [{"at": 1700000000, "us": 12345, "command": "SET", "arguments": 2}]
 
@@ -175,7 +175,7 @@ async def read_event(stream: aiohttp.ClientResponse) -> tuple[str, dict[str, obj
     raise AssertionError("the stream has ended")
 
 
-def test_stream_tells_of_a_cluster_again_whenever_it_changes_and_when_it_is_gone() -> None:
+def test_the_stream_sends_each_change_and_the_deletion_of_a_cluster() -> None:
     async def scenario() -> None:
         async with console(FakeApi()) as (board, browser):
             board.on_observed(KEY, SEEN, {"phase": "Running"})
@@ -199,7 +199,7 @@ def test_stream_tells_of_a_cluster_again_whenever_it_changes_and_when_it_is_gone
     run(scenario())
 
 
-def test_list_has_every_cluster_and_says_who_leads() -> None:
+def test_the_list_has_every_cluster_and_the_leader() -> None:
     async def scenario() -> None:
         async with console(FakeApi(), leader="operator-1") as (board, browser):
             board.on_observed(KEY, SEEN, {"phase": "Running", "shards": []})
@@ -280,7 +280,7 @@ def test_order_that_cannot_be_given_is_refused_in_words(
     run(scenario())
 
 
-def test_events_are_read_only_while_somebody_watches(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_events_are_polled_only_while_a_browser_is_connected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server_module, "EVENTS_EVERY_S", 0.01)
 
     async def scenario() -> None:
@@ -302,7 +302,7 @@ def test_events_are_read_only_while_somebody_watches(monkeypatch: pytest.MonkeyP
     run(scenario())
 
 
-def test_tables_are_bounded_and_begin_with_what_matters() -> None:
+def test_tables_are_bounded_and_begin_with_failed_users_and_new_backups() -> None:
     state = ConsoleState()
     state.on_observed(KEY, SEEN, {})
     users = [*(user(f"shop/app-{number}") for number in range(99)), user("z/z", UserReason.RULES_REFUSED)]

@@ -116,7 +116,7 @@ def test_apply_is_skipped_only_while_the_live_object_is_the_one_we_left() -> Non
     run(scenario())
 
 
-def test_apply_never_reaches_an_object_that_others_made_since_the_look() -> None:
+def test_apply_conflicts_with_an_object_created_since_the_read() -> None:
     async def scenario() -> None:
         api = FakeApi()
         path = f"{MAPS_PATH}/cache-config"
@@ -134,7 +134,7 @@ def test_apply_never_reaches_an_object_that_others_made_since_the_look() -> None
     run(scenario())
 
 
-def test_what_was_created_is_owned_by_apply_from_the_first_change_on() -> None:
+def test_the_first_change_converts_created_fields_to_apply_ownership() -> None:
     async def scenario() -> None:
         api = FakeApi()
         path = f"{MAPS_PATH}/cache-config"
@@ -153,7 +153,7 @@ def test_what_was_created_is_owned_by_apply_from_the_first_change_on() -> None:
     run(scenario())
 
 
-def test_object_whose_status_was_written_since_the_look_is_owned_as_it_is_now() -> None:
+def test_the_ownership_conversion_survives_a_concurrent_status_write() -> None:
     async def scenario() -> None:
         api = FakeApi()
         path = f"{MAPS_PATH}/cache-config"
@@ -173,7 +173,7 @@ def test_object_whose_status_was_written_since_the_look_is_owned_as_it_is_now() 
     run(scenario())
 
 
-def test_create_leaves_what_exists_as_it_is() -> None:
+def test_create_does_not_change_an_existing_object() -> None:
     async def scenario() -> None:
         api = FakeApi()
         async with serve(api) as kube:

@@ -26,7 +26,7 @@ def service(namespace: str, *ports: int) -> dict[str, Any]:
     }
 
 
-def test_apply_changes_what_we_made_and_refuses_what_others_made(cluster: DevCluster, namespace: str) -> None:
+def test_apply_changes_only_the_object_that_was_read(cluster: DevCluster, namespace: str) -> None:
     async def scenario() -> None:
         kube = await connect(str(cluster.kubeconfig))
         try:

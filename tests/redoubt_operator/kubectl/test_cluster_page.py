@@ -69,7 +69,7 @@ def words(line: str) -> list[str]:
     return line.split()
 
 
-def test_a_pipe_gets_everything_whatever_the_terminal_is(
+def test_piped_output_ignores_the_terminal_width(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture
 ) -> None:
     monkeypatch.setenv("COLUMNS", "40")
@@ -82,7 +82,7 @@ def test_a_pipe_gets_everything_whatever_the_terminal_is(
 LIVE = {USED: 50.0 * MIB, LIMIT: 100.0 * MIB, KEYS: 1000.0, HITS: 30.0, MISSES: 10.0, EVICTED: 5.0}
 
 
-def test_replicas_stand_under_their_master_with_node_zone_and_live_figures() -> None:
+def test_replicas_are_listed_under_their_master_with_node_zone_and_metrics() -> None:
     shown = lines(
         ClusterSnapshot(manifest(), {"cache-0-0": LIVE, "cache-0-1": LIVE}, {"node-1": "a", "node-2": "b"})
     )
@@ -102,7 +102,7 @@ def on_terminal(screen: ClusterSnapshot, width: int, **environment: str) -> str:
     return output.getvalue()
 
 
-def test_eighty_columns_hold_the_table_and_the_page_says_what_they_do_not_hold() -> None:
+def test_the_table_fits_80_columns_and_lists_the_hidden_columns() -> None:
     screen = ClusterSnapshot(
         manifest(), {"cache-0-0": LIVE, "cache-0-1": LIVE}, {"node-1": "a", "node-2": "b"}
     )
@@ -128,13 +128,13 @@ def test_colours_are_for_terminals_and_no_color_turns_them_off() -> None:
     assert "\x1b" not in "".join(lines(screen))
 
 
-def test_pod_that_cannot_be_asked_has_the_figures_of_the_status_and_the_screen_says_so() -> None:
+def test_a_failed_scrape_falls_back_to_the_status_with_a_note() -> None:
     shown = lines(ClusterSnapshot(manifest(), {"cache-0-0": LIVE, "cache-0-1": {}}, {}))
     assert words(shown[3])[-6:] == ["40Mi", "40%", "7", "90%", "3/s", "0"]
     assert shown[-1] == "Could not scrape 1 of 2 Pods. Their metrics come from the status."
 
 
-def test_what_is_wrong_stands_above_the_table_with_its_hint() -> None:
+def test_problems_list_blockers_with_hints_and_failed_conditions() -> None:
     status = manifest()["status"] | {
         "blockers": [
             {
@@ -157,7 +157,7 @@ def test_what_is_wrong_stands_above_the_table_with_its_hint() -> None:
     ]
 
 
-def test_last_failover_is_told_with_its_measured_time() -> None:
+def test_the_last_failover_is_shown_with_its_duration() -> None:
     status = {
         "lastFailover": {
             "shard": 2,
@@ -173,7 +173,7 @@ def test_last_failover_is_told_with_its_measured_time() -> None:
     assert failover_line({}) == ""
 
 
-def test_spec_that_the_operator_has_not_seen_is_said() -> None:
+def test_an_unreconciled_spec_is_noted() -> None:
     shown = lines(ClusterSnapshot(manifest(observedGeneration=1), {"cache-0-0": LIVE, "cache-0-1": LIVE}, {}))
     assert shown[-1] == "The operator has not reconciled the latest spec yet."
 
@@ -186,7 +186,7 @@ def test_resource_without_status_is_drawn() -> None:
 @pytest.mark.parametrize(
     ("mode", "asked"), [("Allowed", "cache-0-0:9121"), ("Required", "https:cache-0-0:9121")]
 )
-def test_pods_that_speak_tls_only_are_asked_for_figures_with_tls(mode: str, asked: str) -> None:
+def test_tls_only_pods_are_scraped_over_https(mode: str, asked: str) -> None:
     async def scenario() -> None:
         api = FakeApi()
         made = manifest(conditions=[{"type": "TLSApplied", "status": "True", "reason": mode, "message": ""}])

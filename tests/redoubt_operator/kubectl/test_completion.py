@@ -22,7 +22,7 @@ def offered(*words: str) -> list[str]:
     return [one.partition("\t")[0] for one in choices]
 
 
-def test_verbs_are_offered_with_what_they_do() -> None:
+def test_verbs_are_completed_with_descriptions() -> None:
     assert offered("") == offered() == list(VERBS)
     assert complete(["rot"]) == [f"rotate\t{VERBS['rotate']}", ":4"]
 
@@ -77,18 +77,18 @@ def test_names_come_from_the_cluster_that_the_words_lead_to(tmp_path: Path) -> N
     assert from_api(filled(), tmp_path, "rotate", "-n", "bank", "") == ["vault"]
 
 
-def test_what_a_verb_takes_beside_the_cluster_is_offered(tmp_path: Path) -> None:
+def test_shards_and_users_are_completed_after_the_cluster(tmp_path: Path) -> None:
     assert from_api(filled(), tmp_path, "switchover", "cache", "") == ["0", "0/cache-0-1", "1"]
     assert from_api(filled(), tmp_path, "rotate", "cache", "") == ["default", "app"]
 
 
-def test_namespaces_are_those_that_have_clusters(tmp_path: Path) -> None:
+def test_only_namespaces_with_clusters_are_completed(tmp_path: Path) -> None:
     api = filled()
     api.objects["/apis/redoubt.dev/v1alpha1/redoubtclusters"] = {"items": list(api.objects.values())}
     assert from_api(api, tmp_path, "status", "-n", "") == ["bank", "shop"]
 
 
-def test_what_goes_wrong_is_silent(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_completion_prints_nothing_after_an_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     api = filled()
     api.answers = [(403, {})]
     assert from_api(api, tmp_path, "status", "") == []

@@ -85,7 +85,7 @@ def test_events_of_the_newer_kind_have_the_time_and_number_of_their_series() -> 
     run(scenario())
 
 
-def test_events_of_a_cluster_that_is_gone_are_shown_and_a_wrong_name_is_told(
+def test_a_deleted_cluster_has_events_and_an_unknown_name_is_an_error(
     tmp_path: Path, capsys: Capture
 ) -> None:
     api = filled()

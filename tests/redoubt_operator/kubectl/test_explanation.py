@@ -35,11 +35,11 @@ def explained(*conditions: dict[str, str], events: tuple[ClusterEvent, ...] = ()
     return [line.plain for line in explain(manifest, events, NOW_S, None)][1:]
 
 
-def test_a_settled_cluster_waits_for_nobody() -> None:
+def test_a_settled_cluster_has_no_blockers() -> None:
     assert explained(READY, SETTLED, NOT_BLOCKED) == ["The cluster is up to date and has no blockers."]
 
 
-def test_moves_are_told_with_what_failed_and_without_those_that_are_over() -> None:
+def test_unfinished_migrations_are_listed_with_their_failures() -> None:
     moving = condition("Reconciling", "True", "SlotsMove", "moving 7 slots from shard 0 to shard 3")
     moves = [
         {"from": 0, "to": 3, "slots": "0-6", "count": 7, "keys": 9, "state": "Moving"},
@@ -54,7 +54,7 @@ def test_moves_are_told_with_what_failed_and_without_those_that_are_over() -> No
     ]
 
 
-def test_who_waits_for_a_person_says_for_what_and_what_helps() -> None:
+def test_a_stalled_cluster_shows_its_blocker_and_hint() -> None:
     unready = condition("Ready", "False", "SlotsNotServed", "5461 of 16384 slots are served", "11:00:00")
     repairing = condition("Reconciling", "True", "Repairing", "5461 of 16384 slots are served", "11:00:00")
     stalled = condition("Stalled", "True", "PodCannotStart", "pod cache-1-0 ...; correct spec.image")
@@ -83,7 +83,7 @@ def test_a_stall_without_a_blocker_has_its_own_words() -> None:
     ]
 
 
-def test_everything_else_that_the_status_knows_is_told() -> None:
+def test_pauses_switchovers_open_slots_and_notes_are_explained() -> None:
     paused = condition("Paused", "True", "Annotated", "annotation redoubt.dev/paused is true")
     full = condition("MemoryHealthy", "False", "NearlyFull", "memory is nearly used up in cache-0-0")
     assert explained(
@@ -108,7 +108,7 @@ def test_everything_else_that_the_status_knows_is_told() -> None:
     ]
 
 
-def test_what_the_operator_has_not_seen_is_said_first() -> None:
+def test_an_outdated_status_is_noted_first() -> None:
     assert explained() == ["The operator has not reconciled this cluster yet."]
     told = explained(READY, SETTLED, NOT_BLOCKED, observedGeneration=1)
     assert told[0] == "The operator has not reconciled the latest spec yet. This status may be outdated."
@@ -124,7 +124,9 @@ def test_the_last_events_follow() -> None:
     assert [line[-7:] for line in told[3:]] == [f"event {number}" for number in range(2, 7)]
 
 
-def test_who_may_not_read_events_gets_the_rest(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_why_works_without_permission_to_read_events(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     api = FakeApi()
     api.put(f"{CLUSTERS}/cache", {"metadata": {"generation": 2}, "status": {}})
     api.answers, api.answers_to, api.words = [(403, {})] * 2, "/events", "events is forbidden"

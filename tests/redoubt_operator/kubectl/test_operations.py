@@ -46,19 +46,19 @@ def test_a_switchover_is_asked_for_by_annotation_and_waited_for() -> None:
     assert annotations == {"redoubt.dev/switchover": "1/cart-1-1 t7"}
 
 
-def test_a_refusal_is_told_with_its_reason() -> None:
+def test_a_refused_request_shows_its_reason() -> None:
     _, outcome = ordered(
         operations.switchover("9", "t"), {"result": "Refused", "message": "there is no shard 9"}
     )
     assert outcome == Outcome("Refused: there is no shard 9", False)
 
 
-def test_an_order_that_nobody_takes_is_no_success() -> None:
+def test_an_unanswered_request_fails() -> None:
     _, outcome = ordered(operations.rebalance("t"))
     assert not outcome.is_success
 
 
-def test_an_order_that_lasts_goes_on_by_itself() -> None:
+def test_an_accepted_request_continues_in_the_background() -> None:
     _, outcome = ordered(operations.rebalance("t"), {"result": "Accepted", "message": "slots move."})
     assert outcome == Outcome("Accepted: slots move. The operator continues in the background.", True)
 

@@ -72,7 +72,7 @@ def test_cutover_is_ordered_beside_a_member_of_a_cluster_that_follows(
     assert called[-1][-2:] == ["redoubt-follow", "--unchecked"]
 
 
-def test_client_needs_somebody_who_serves(
+def test_connect_needs_a_serving_master(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     stand_in(tmp_path, monkeypatch, "")
@@ -102,7 +102,7 @@ def test_connect_asks_for_a_user_if_the_default_user_is_disabled() -> None:
     assert client_command(manifest, ["--user", "app", "--askpass"])[-3:] == ["--user", "app", "--askpass"]
 
 
-def test_without_kubectl_it_says_so(
+def test_a_missing_kubectl_is_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
@@ -125,7 +125,7 @@ def test_console_needs_an_operator_that_leads_and_a_port_that_kubectl_forwards(
     assert "port-forward to Pod operator-1 failed. See the kubectl error above" in ended.errors
 
 
-def test_console_goes_on_at_its_address_when_another_operator_leads(
+def test_the_console_keeps_its_local_port_when_the_leader_changes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     calls = tmp_path / "calls"

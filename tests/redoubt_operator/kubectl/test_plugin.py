@@ -86,7 +86,7 @@ def test_no_clusters_are_no_error(tmp_path: Path, capsys: Capture) -> None:
         (["status", "--context", "typo"], "typo"),
     ],
 )
-def test_what_cannot_be_done_is_one_line_and_exit_status_1(
+def test_a_failed_command_prints_an_error_and_exits_with_1(
     tmp_path: Path, capsys: Capture, arguments: list[str], said: str
 ) -> None:
     ended = command(FakeApi(), tmp_path, capsys, *arguments)
@@ -95,16 +95,14 @@ def test_what_cannot_be_done_is_one_line_and_exit_status_1(
     assert said in ended.errors
 
 
-def test_a_kubernetes_without_the_resource_is_told_so(tmp_path: Path, capsys: Capture) -> None:
+def test_a_missing_crd_is_reported(tmp_path: Path, capsys: Capture) -> None:
     api = FakeApi()
     api.unknown_groups = {"redoubt.dev"}
     for line in (["status"], ["status", "cache"]):
         assert "the RedoubtCluster CRD is not installed" in command(api, tmp_path, capsys, *line).errors
 
 
-def test_a_refusal_of_the_api_server_is_told_in_its_words_without_control_characters(
-    tmp_path: Path, capsys: Capture
-) -> None:
+def test_an_api_error_is_printed_without_control_characters(tmp_path: Path, capsys: Capture) -> None:
     api = FakeApi()
     api.answers, api.words = [(403, {})], "not for \x1b[31myou"
     assert command(api, tmp_path, capsys, "status", "cache").errors.endswith("not for [31myou")

@@ -54,7 +54,7 @@ def test_the_archive_has_objects_events_and_logs_and_no_password(tmp_path: Path,
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
 
 
-def test_what_may_not_be_read_is_named_and_keeps_nothing_else_out(tmp_path: Path, capsys: Capture) -> None:
+def test_a_report_lists_forbidden_data_and_includes_the_rest(tmp_path: Path, capsys: Capture) -> None:
     api, path = filled(), tmp_path / "report.tar.gz"
     api.answers_to, api.answers, api.words = "/log", [(403, {})] * 2, "no right to read logs"
     done = command(api, tmp_path, capsys, "report", "cache", "-f", str(path))
@@ -81,7 +81,7 @@ def test_a_spec_in_the_status_loses_its_secrets_too(field: str) -> None:
     assert without_secrets({field: stored[:-1]}) == {field: "(removed)"}
 
 
-def test_a_manifest_keeps_everything_but_what_may_be_secret() -> None:
+def test_only_possible_secrets_are_removed_from_a_manifest() -> None:
     applied = {"kubectl.kubernetes.io/last-applied-configuration": "{}", "team": "shop"}
     manifest = {
         "metadata": {"name": "cache", "annotations": applied, "managedFields": [{}]},

@@ -112,7 +112,7 @@ def test_a_restore_never_writes_over_data(tmp_path: Path, capsys: pytest.Capture
     assert "RedoubtCluster cache already exists, and a restore never overwrites data" in ended.errors
 
 
-def test_a_backup_that_failed_or_is_none_restores_nothing(
+def test_restore_refuses_a_failed_or_unknown_backup(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for name in ("night-2", "night-9", "other"):

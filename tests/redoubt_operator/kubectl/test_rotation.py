@@ -99,7 +99,7 @@ def test_a_secret_with_other_keys_is_left_to_its_owner() -> None:
     )
 
 
-def test_a_secret_that_somebody_changes_at_the_same_moment_is_left_to_them() -> None:
+def test_a_concurrently_modified_secret_is_not_overwritten() -> None:
     api, path = FakeApi(), f"{SECRETS}/app-password"
     api.put(CLUSTER, {"spec": SPEC})
     api.put(path, {"data": encoded(password="old")})
@@ -118,14 +118,14 @@ def test_a_secret_that_somebody_changes_at_the_same_moment_is_left_to_them() -> 
     assert api.objects[path]["data"] == encoded(password="theirs")
 
 
-def test_what_is_not_there_is_named() -> None:
+def test_rotate_names_a_missing_user_or_secret() -> None:
     assert rotated("nobody")[1].text == "cart has no user nobody in spec.users. Known users: default, app"
     text = "Secret app-password not found. Create it with a password under the key password"
     assert rotated("app")[1] == Outcome(text, False)
     assert rotated("app", shards="many")[1].text.startswith("the spec of cart is invalid: spec.shards:")
 
 
-def test_a_password_that_nobody_takes_up_is_no_success() -> None:
+def test_rotate_fails_until_the_members_accept_the_password() -> None:
     found, outcome = rotated("app", "app-password", encoded(password="old"), is_answered=False)
     assert not outcome.is_success and "but not every member accepts it yet" in outcome.text
     assert "old" in found.values(), "so clients go on"

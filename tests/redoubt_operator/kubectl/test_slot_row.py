@@ -27,13 +27,13 @@ def test_the_row_is_as_fine_as_the_terminal_allows() -> None:
     assert [len(*shown(width, *THREE)) for width in (200, 134, 71, 70, 10)] == [135, 71, 71, 39, 39]
 
 
-def test_one_slot_that_nobody_serves_shows() -> None:
+def test_a_single_unserved_slot_is_visible() -> None:
     assert shown(39, shard(0, "0-8191"), shard(1, "8193-16383"))[0][7:] == 16 * "0" + "!" + 15 * "1"
     assert shown(39, shard(0, "0-8191"), shard(1, "8192-16383", "NoMaster"))[0][7:] == 16 * "0" + 16 * "!"
     assert shown(39)[0][7:] == 32 * "!"
 
 
-def test_below_slots_that_move_stands_who_gets_them() -> None:
+def test_migrating_slots_show_their_target_shard() -> None:
     moves = [
         {"from": 0, "to": 3, "slots": "0-1023", "state": "Moving"},
         {"from": 2, "to": 3, "slots": "16383", "state": "Waiting"},

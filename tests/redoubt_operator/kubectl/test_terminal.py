@@ -45,11 +45,11 @@ def test_long_cells_are_shortened_before_a_column_is_left_out() -> None:
     assert table.hidden == ["KEYS"]
 
 
-def test_what_never_gives_way_is_not_cut() -> None:
+def test_required_columns_are_not_truncated_on_a_narrow_terminal() -> None:
     assert plain(lay_out(COLUMNS, ROWS, 5))[2] == "basket  2"
 
 
-def test_sentences_go_on_below_themselves_on_a_terminal_only() -> None:
+def test_long_messages_wrap_only_on_a_terminal() -> None:
     columns = (Column("NAME"), Column("KEYS", hide_order=1), Column("MESSAGE", wraps=True))
     rows = (Row(["cache", "7", "moving 1365 slots from shard 0 to shard 3"]),)
     assert plain(lay_out(columns, rows, 36)) == [
@@ -75,7 +75,7 @@ def test_texts_of_resources_cannot_command_the_terminal() -> None:
 
 
 @pytest.mark.parametrize(("columns", "expected"), [("132", 132), ("0", 100_000)])
-def test_a_terminal_has_its_own_width_whatever_its_type(
+def test_a_dumb_terminal_uses_its_configured_width(
     monkeypatch: pytest.MonkeyPatch, columns: str, expected: int
 ) -> None:
     """`TERM=dumb` stands for 80 columns elsewhere; a new pseudo-terminal tells no size at all."""

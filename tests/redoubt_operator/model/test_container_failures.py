@@ -61,7 +61,7 @@ def crash(world: World, container: Container) -> str:
     return host.pod.uid
 
 
-def test_a_failed_probe_is_the_cause_of_a_crash_that_the_log_does_not_tell() -> None:
+def test_a_crash_without_a_fatal_log_line_is_explained_by_the_failed_probe() -> None:
     world = running()
     uid = crash(world, crashing(137, message="Ready to accept connections"))
     world.warnings = {uid: PROBE}
@@ -72,7 +72,7 @@ def test_a_failed_probe_is_the_cause_of_a_crash_that_the_log_does_not_tell() -> 
     )
 
 
-def test_an_image_that_cannot_be_pulled_is_told_with_the_registrys_answer() -> None:
+def test_an_image_pull_failure_quotes_the_registry_error() -> None:
     world = running()
     said = 'Failed to pull image "a:1": 401 Unauthorized'
     uid = crash(world, Container(WAITING, "ImagePullBackOff", 'Back-off pulling image "a:1"'))
@@ -83,7 +83,7 @@ def test_an_image_that_cannot_be_pulled_is_told_with_the_registrys_answer() -> N
     assert blocker["evidence"].endswith(f'(ImagePullBackOff): Back-off pulling image "a:1". {said}.')
 
 
-def test_a_pod_that_no_scheduler_looks_at_is_told() -> None:
+def test_a_pod_without_a_scheduler_becomes_a_blocker() -> None:
     world = running()
     host = world.hosts["demo-0-1"]
     host.server, host.down_for = None, 10**6
@@ -111,7 +111,7 @@ def test_an_evicted_pod_is_replaced_with_the_kubelets_reason() -> None:
     )
 
 
-def test_a_budget_that_refuses_is_told_with_what_it_counts() -> None:
+def test_a_blocked_eviction_is_explained_with_the_pdb_counts() -> None:
     world = running({"shards": 1})
     conditions = [{"type": "DisruptionAllowed", "status": "False", "message": "more than one budget"}]
     status = {"currentHealthy": 1, "desiredHealthy": 1, "expectedPods": 2, "conditions": conditions}
@@ -143,7 +143,7 @@ def test_events_that_only_repeat_an_error_do_not_hide_its_cause() -> None:
 
 
 @pytest.mark.parametrize("detail", ["", " The file is large." * 30])
-def test_the_fatal_line_is_quoted_from_its_beginning_whatever_surrounds_it(detail):
+def test_the_log_tail_starts_at_the_fatal_line(detail):
     fatal = "Cannot write the cluster configuration to /data/nodes.conf: No space left on device."
     lines = [
         "# WARNING: Memory overcommit must be enabled! " * 9,

@@ -103,7 +103,7 @@ def test_users_are_kept_by_digest_and_a_record_without_any_is_as_before() -> Non
         },
     ],
 )
-def test_what_is_no_record_is_not_taken_for_one(changes: dict[str, object]) -> None:
+def test_an_invalid_password_record_is_ignored(changes: dict[str, object]) -> None:
     assert read_record_secret(secret(**changes), "cache", Keyring()).record is None
 
 
@@ -114,7 +114,7 @@ def test_no_password_and_no_digest_is_shown_by_repr() -> None:
         assert "sesame" not in shown and digest_of("sesame") not in shown
 
 
-def test_an_empty_password_is_none() -> None:
+def test_the_keyring_ignores_an_empty_password() -> None:
     keyring = Keyring(["", "a", "a"])
     assert (len(keyring), digest_of("")) == (1, "")
 

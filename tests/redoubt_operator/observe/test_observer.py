@@ -77,7 +77,7 @@ def test_while_slots_are_not_served_no_copy_is_missed_by_a_cache(
     run(scenario())
 
 
-def test_warnings_are_asked_for_only_about_what_is_late() -> None:
+def test_warning_events_are_fetched_only_for_overdue_pods_and_claims() -> None:
     async def scenario() -> None:
         api = FakeApi()
         for uid in ("late", "young", "running", "bound", "pending"):

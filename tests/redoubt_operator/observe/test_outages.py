@@ -42,7 +42,7 @@ def seen(**statuses: MemberStatus | Unknown) -> Observation:
     return Observation(META, 1, pods, (), (), (), (), None, (), members, {})
 
 
-def test_kill_is_measured_from_the_end_of_the_link_to_the_first_look_at_a_successor() -> None:
+def test_an_outage_after_a_kill_lasts_from_the_disconnect_to_the_new_master() -> None:
     outages = Outages()
     outages.update(seen(a=serving(0, 100), b=replica()), 100)
     assert outages.connection_closed("a", 130.0)
@@ -62,7 +62,7 @@ def test_end_of_a_replicas_link_is_no_outage() -> None:
     assert outages.all() == ()
 
 
-def test_frozen_master_is_measured_from_the_first_look_that_finds_nobody_serving() -> None:
+def test_an_outage_after_a_freeze_starts_at_the_first_failed_observation() -> None:
     outages = Outages()
     outages.update(seen(a=serving(0, 100), b=replica()), 100)
     outages.update(seen(a=GONE, b=replica()), 105)
@@ -87,7 +87,7 @@ def test_master_that_restarted_and_serves_again_was_out() -> None:
     assert outages.all() == (Outage(0, 105.0, 107, "cache-a", "cache-a"),)
 
 
-def test_failover_that_was_over_before_the_next_look_is_measured_to_that_look() -> None:
+def test_a_failover_between_two_reconciles_ends_at_the_second() -> None:
     outages = Outages()
     outages.update(seen(a=serving(0, 100), b=replica()), 100)
     outages.connection_closed("a", 130.0)
@@ -102,7 +102,7 @@ def test_handover_takes_no_time() -> None:
     assert outages.all() == (Outage(0, 101, 101, "cache-a", "cache-b"),)
 
 
-def test_first_look_at_a_shard_without_master_is_no_outage() -> None:
+def test_a_shard_first_observed_without_a_master_has_no_outage() -> None:
     outages = Outages()
     outages.update(seen(a=GONE, b=replica()), 100)
     assert outages.all() == ()
@@ -123,7 +123,7 @@ def test_long_outage_is_not_looked_at_hard_for_ever() -> None:
     assert outages.requeue_s(105 + POLL_DURATION_S) is None
 
 
-def test_look_without_pods_decides_nothing() -> None:
+def test_a_failed_pod_list_starts_no_outage() -> None:
     outages = Outages()
     outages.update(seen(a=serving(0, 100)), 100)
     blind = Observation(META, 1, GONE, (), (), (), (), None, (), (), {})

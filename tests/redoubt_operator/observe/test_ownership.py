@@ -85,7 +85,7 @@ def test_services_and_budgets_of_others_stay_as_they_are_and_the_members_come_al
     run(scenario())
 
 
-def test_no_pod_mounts_a_config_map_of_others_and_all_goes_on_when_it_is_gone() -> None:
+def test_a_foreign_config_map_blocks_pod_creation_until_it_is_deleted() -> None:
     async def scenario() -> None:
         async with world({"shards": 1, "replicasPerShard": 0}) as w:
             path = f"{ROOT}/configmaps/cache-config"
@@ -104,7 +104,7 @@ def test_no_pod_mounts_a_config_map_of_others_and_all_goes_on_when_it_is_gone() 
     run(scenario())
 
 
-def test_a_config_map_that_appears_between_look_and_write_is_not_mounted_either() -> None:
+def test_a_foreign_config_map_created_during_a_reconcile_is_not_mounted() -> None:
     async def scenario() -> None:
         async with world({"shards": 1, "replicasPerShard": 0}) as w:
             path = f"{ROOT}/configmaps/cache-config"

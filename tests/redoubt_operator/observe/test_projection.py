@@ -171,7 +171,7 @@ def test_claim_node_meta_and_secret_are_projected() -> None:
         (None, "", "has no key password"),
     ],
 )
-def test_password_is_read_or_it_is_said_why_there_is_none(
+def test_an_auth_secret_gives_its_password_or_a_problem(
     data: dict[str, str] | None, expected: str, problem: str
 ) -> None:
     manifest = {"metadata": {"name": "s", "resourceVersion": "1"}, "data": data}

@@ -11,7 +11,7 @@ from tests.redoubt_operator.fake_api import run
 from tests.redoubt_operator.fake_server import PASSWORD, server, status_reply
 
 
-def test_whoever_waits_is_told_as_soon_as_a_replica_serves() -> None:
+def test_the_wait_for_a_promotion_ends_when_a_replica_serves() -> None:
     async def scenario() -> None:
         async with server() as heir, server() as other:
             links = ConnectionPool(lambda _: None)

@@ -108,7 +108,7 @@ def test_history_is_bounded() -> None:
         ({SAVED: 1, LOGGED: 1, REWRITTEN: 0}, (False, True)),
     ],
 )
-def test_a_failed_save_and_a_failed_log_are_told_apart(
+def test_rdb_and_aof_failures_are_distinguished(
     values: dict[str, float], expected: tuple[bool, bool]
 ) -> None:
     history = History()
@@ -144,7 +144,9 @@ def news(sample: Sample | Unknown, values: dict[str, float] | None = None) -> Sa
         (Unknown("no answer in time", 5.0), SERVING, True),
     ],
 )
-def test_what_wakes_the_planner(sample: Sample | Unknown, values: dict[str, float], is_news: bool) -> None:
+def test_only_significant_metric_changes_wake_the_planner(
+    sample: Sample | Unknown, values: dict[str, float], is_news: bool
+) -> None:
     assert (news(sample, values) != news(QUIET)) is is_news
 
 
@@ -154,7 +156,7 @@ def test_thresholds_of_conditions_lie_on_steps_that_wake() -> None:
         assert news(Sample(0.0, below, 100_000)) != news(Sample(0.0, above, 100_000))
 
 
-def test_one_kind_of_silence_after_the_other_is_no_news() -> None:
+def test_a_different_scrape_error_does_not_wake_the_planner() -> None:
     assert news(Unknown("no answer in time", 0.0)) == news(Unknown("connection refused", 5.0))
 
 
@@ -275,7 +277,9 @@ def test_outages_add_up_each_once_and_begin_at_nothing() -> None:
     assert f"{total} 0.75" in metrics.render().decode()
 
 
-def test_in_a_fleet_a_cluster_rests_until_its_figures_are_needed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_idle_cluster_is_scraped_rarely_until_its_metrics_are_needed(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr("redoubt_operator.observe.scrapes.IDLE_SCRAPES_PER_S", 0.001)
 
     async def scenario() -> None:
@@ -303,7 +307,7 @@ def test_in_a_fleet_a_cluster_rests_until_its_figures_are_needed(monkeypatch: py
     run(scenario())
 
 
-def test_a_cluster_that_does_not_rest_is_scraped_out_of_turn_only_where_figures_must_be_new() -> None:
+def test_an_active_cluster_gets_an_extra_scrape_only_on_demand() -> None:
     async def scenario() -> None:
         pod = Pod({USED: 1, LIMIT: 100})
         await pod.start()
@@ -330,12 +334,12 @@ def test_a_cluster_that_does_not_rest_is_scraped_out_of_turn_only_where_figures_
         ("Cluster", None, False),
     ],
 )
-def test_figures_must_be_new_for_another_topology(wanted: str | None, held: str | None, is_new: bool) -> None:
+def test_a_topology_change_needs_fresh_metrics(wanted: str | None, held: str | None, is_new: bool) -> None:
     manifest = {part: {"topology": name} for part, name in (("spec", wanted), ("status", held)) if name}
     assert has_new_topology(manifest) is is_new
 
 
-def test_rates_of_rare_scrapes_are_those_between_the_last_two() -> None:
+def test_rates_of_rare_scrapes_use_the_last_two_samples() -> None:
     history = History()
     for taken_at_s, evicted in ((0.0, 0.0), (100.0, 900.0), (200.0, 1000.0)):
         history.add(taken_at_s, {"redis_evicted_keys_total": evicted})

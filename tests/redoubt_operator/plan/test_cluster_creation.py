@@ -25,7 +25,7 @@ from tests.redoubt_operator.views import kinds
 from tests.redoubt_operator.world import SMALL, World, running
 
 
-def test_first_look_creates_everything_that_pods_need_and_the_pods():
+def test_the_first_reconcile_creates_the_pods_and_their_objects():
     world = World(SMALL)
     wanted = plan(world.spec, world.observe(), world.now_s)
     applied = [(one.manifest["kind"], one.manifest["metadata"]["name"]) for one in kinds(wanted, ApplyObject)]
@@ -138,7 +138,7 @@ def test_replicas_get_their_role_when_they_know_their_master():
     ]
 
 
-def test_ready_after_five_looks():
+def test_a_new_cluster_is_ready_after_five_reconciles():
     world = World(SMALL)
     for _ in range(5):
         world.reconcile()
@@ -202,7 +202,7 @@ def test_pods_of_an_earlier_resource_are_not_members():
     assert kinds(world.reconcile(), AddSlots) == []
 
 
-def test_paused_changes_nothing_and_says_so():
+def test_a_paused_cluster_gets_only_status_updates_and_events():
     world = running()
     world.annotate(paused="true")
     world.evict("demo-0-1")
@@ -212,7 +212,7 @@ def test_paused_changes_nothing_and_says_so():
     assert world.status["phase"] == "Paused"
 
 
-def test_what_is_known_of_a_cluster_stays_while_its_spec_is_invalid():
+def test_conditions_stay_while_the_spec_is_invalid():
     world = running()
     world.edit(shards="many")
     world.reconcile()
@@ -229,7 +229,7 @@ def test_an_invalid_spec_stalls_with_every_fault_named():
     )
 
 
-def test_a_pod_that_waits_for_what_an_older_spec_named_is_replaced():
+def test_a_stuck_pod_of_an_outdated_revision_is_replaced():
     world = running()
     world.edit(image="redoubt-server:next")
     world.reconcile()

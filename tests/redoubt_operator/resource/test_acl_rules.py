@@ -26,7 +26,7 @@ WORDS = st.sampled_from(
 
 @given(rules=st.lists(WORDS, max_size=8), sees_all=st.booleans())
 @settings(max_examples=effort(test=100, proof=400), deadline=None)
-def test_what_a_server_prints_has_the_same_form_as_what_it_was_told(rules: list[str], sees_all: bool) -> None:
+def test_rules_and_the_server_output_have_the_same_normal_form(rules: list[str], sees_all: bool) -> None:
     user = User(b"app", has_all_channels=sees_all)
     taken = []
     for rule in rules:
@@ -78,5 +78,5 @@ def test_rules_of_the_operators_own_are_refused_and_not_repeated(rule: str, faul
 @pytest.mark.parametrize(
     "rule", ["~on", "+@all", "-get", "%R~>a", "&#news", "(~a +get)", "allkeys", "resetkeys"]
 )
-def test_what_a_user_may_do_is_for_people_to_write(rule: str) -> None:
+def test_permission_rules_are_accepted(rule: str) -> None:
     assert fault_of(rule) == ""

@@ -35,7 +35,7 @@ def test_the_api_page_is_current():
     assert (ROOT / "docs/reference/api.md").read_text() == reference()
 
 
-def test_what_the_charts_take_from_the_fields_is_current():
+def test_the_generated_files_are_current():
     stale = [str(path) for path, text in generated(ROOT).items() if path.read_text() != text]
     assert stale == [], "run: python -m redoubt_operator.generated"
 
@@ -124,7 +124,7 @@ def test_samples_are_valid(sample):
     assert unknown(resource["spec"], schema_of("spec"), "spec") == []
 
 
-def test_what_the_rules_cannot_refuse_is_read_without_a_traceback():
+def test_a_spec_with_wrong_types_lists_every_fault():
     faults = read_spec(
         {
             "shards": True,

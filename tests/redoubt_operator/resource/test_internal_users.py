@@ -106,7 +106,7 @@ async def commands_of_the_operator() -> list[list[str]]:
     return sent + [words.split(" ") for words in OF_STEPS]
 
 
-def test_each_may_send_what_it_sends_and_neither_reads_or_writes_data(tmp_path: Path) -> None:
+def test_internal_users_can_run_their_commands_but_cannot_access_data(tmp_path: Path) -> None:
     ip = free_address()
 
     async def scenario() -> None:

@@ -62,7 +62,7 @@ def credential_files(pod: Any) -> dict[str, str]:
     return {item["path"]: one["secret"]["name"] for one in sources for item in one["secret"]["items"]}
 
 
-def test_a_backup_gets_a_pod_that_may_only_what_it_needs() -> None:
+def test_a_backup_pod_has_minimal_privileges() -> None:
     begun = step(backup())
     assert begun.create is not None and begun.status["attempts"] == 1
     pod = begun.create["spec"]
@@ -174,7 +174,7 @@ def test_an_operator_that_ended_between_pod_and_status_finds_its_pod() -> None:
     assert found.create is None and (found.status["phase"], found.status["attempts"]) == ("Running", 1)
 
 
-def test_a_pod_of_somebody_else_is_left_alone() -> None:
+def test_a_foreign_pod_with_the_backup_name_is_left_alone() -> None:
     taken = step(backup(), replace(RUNNING, owner_uid="another"))
     assert taken.create is None and taken.delete is None and taken.status["reason"] == "NameTaken"
 
@@ -191,7 +191,7 @@ def test_a_store_is_one_thing(store: dict[str, Any], expected: str) -> None:
     assert condition(step(backup(store=store)).status, "Stalled") == ("True", "InvalidSpec")
 
 
-def test_what_ended_a_pod_is_read_from_its_message() -> None:
+def test_the_result_of_a_job_pod_comes_from_its_termination_message() -> None:
     terminated = {"exitCode": 75, "reason": "Error", "message": json.dumps({"reason": "SlotsMove"})}
     pod = {
         "metadata": {
@@ -260,7 +260,7 @@ def test_a_schedule_follows_the_clocks_of_its_zone() -> None:
     assert due_times(spec, summer, summer) == (0.0, at("2024-04-01T01:00:00"))
 
 
-def test_the_newest_are_kept_and_so_are_those_of_a_certain_age() -> None:
+def test_retention_applies_keep_last_and_keep_for() -> None:
     backups = [made(day) for day in range(1, 8)]
     now_s = at("2024-01-08T03:00:00")
     for keep, expected in (
@@ -350,7 +350,7 @@ def test_backup_series_are_exported_until_their_resources_are_gone() -> None:
     assert series() == []
 
 
-def test_resources_of_deleted_backups_go_and_a_failure_is_told() -> None:
+def test_a_schedule_removes_deleted_backups_and_reports_a_failure() -> None:
     backups = [made(1), made(2, deleted=["nightly-01"]), made(3, "Failed")]
     found = next_schedule_step(schedule(), read_schedule(schedule()), backups, at("2024-01-03T04:00:00"))
     assert [one["metadata"]["name"] for one in found.delete] == ["nightly-01"]
@@ -366,7 +366,7 @@ def test_resources_of_deleted_backups_go_and_a_failure_is_told() -> None:
         ({"timeZone": "Mars/Base"}, "spec.timeZone: unknown time zone 'Mars/Base'"),
     ],
 )
-def test_a_schedule_that_is_none_is_refused(spec: dict[str, Any], expected: str) -> None:
+def test_an_invalid_schedule_is_refused(spec: dict[str, Any], expected: str) -> None:
     resource = schedule(**spec)
     found = read_schedule(resource)
     assert isinstance(found, InvalidSpec) and found.messages[0].startswith(expected)
@@ -422,7 +422,7 @@ REPORT = {"name": "x", "restored": 4750, "verifiedKeys": 4746, "restoredTo": "20
         ({"name": "monday"}, {}, "Restored the data from backup monday."),
     ],
 )
-def test_the_condition_says_what_was_restored_after_the_pod_is_gone(
+def test_the_data_restored_message_outlives_the_restore_pod(
     wanted: dict[str, str], report: dict[str, Any], message: str
 ) -> None:
     world = World({**SMALL, "bootstrap": {"backup": {**wanted, "store": {"s3": S3}}}})

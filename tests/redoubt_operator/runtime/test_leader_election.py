@@ -38,7 +38,7 @@ def test_lease_of_another_is_left_alone_until_it_was_unchanged_for_its_duration(
     assert candidate.see(OTHER, 108.0, is_held=False) is Step.ACQUIRE
 
 
-def test_renewal_by_the_other_starts_the_wait_anew() -> None:
+def test_a_renewal_by_the_holder_restarts_the_wait() -> None:
     candidate = Candidate("me")
     candidate.see(OTHER, 100.0, is_held=False)
     renewed = Record(holder="other", transitions=4, renewed_at="later", version="8")
@@ -71,7 +71,7 @@ def test_number_that_a_server_has_seen_is_exceeded_at_the_next_renewal() -> None
     assert candidate.renewed(mine, "later").transitions == 10
 
 
-def test_lease_object_says_what_the_record_says() -> None:
+def test_a_record_survives_a_round_trip_through_a_lease() -> None:
     record = Record("me", 8, 3, "2026-01-01T00:00:00.000000Z", "2026-01-01T00:00:05.000000Z", "12")
     assert record_of(lease_of(record, "ns")) == record
 
@@ -96,7 +96,7 @@ def test_second_operator_waits_and_takes_over_at_once_after_a_release() -> None:
     run(scenario())
 
 
-def test_leader_that_finds_its_lease_with_another_is_told_that_it_lost() -> None:
+def test_a_leader_steps_down_when_another_holder_has_the_lease() -> None:
     async def scenario() -> None:
         api = FakeApi()
         reasons: list[str] = []

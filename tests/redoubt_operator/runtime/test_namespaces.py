@@ -77,7 +77,7 @@ def with_api(scenario: Callable[[Api, Kube], Any]) -> None:
     run(whole())
 
 
-def test_refused_namespace_is_left_out_and_told_until_it_is_back() -> None:
+def test_a_forbidden_namespace_is_skipped_and_reported_until_it_returns() -> None:
     async def scenario(api: Api, kube: Kube) -> None:
         told: dict[str, bool] = {}
         served: list[frozenset[str]] = []
@@ -116,7 +116,7 @@ def test_operator_of_the_whole_cluster_asks_for_no_namespace() -> None:
     with_api(scenario)
 
 
-def test_watches_of_one_namespace_end_and_begin_again_while_those_of_another_stay() -> None:
+def test_watches_stop_and_restart_for_each_namespace_independently() -> None:
     async def scenario(api: Api, kube: Kube) -> None:
         api.refused = {"shop"}  # gone before the start already
         settings = Settings(watch_namespaces=("cart", "shop"), watch_nodes=False)

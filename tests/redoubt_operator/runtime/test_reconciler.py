@@ -104,7 +104,7 @@ async def world(spec: dict[str, Any]) -> AsyncIterator[World]:
         links.close()
 
 
-def test_new_resource_gets_its_objects_and_a_second_look_writes_nothing() -> None:
+def test_a_new_resource_gets_its_objects_and_later_reconciles_write_nothing() -> None:
     async def scenario() -> None:
         async with world({"shards": 2, "replicasPerShard": 1}) as w:
             assert await w.reconciler.reconcile(KEY) is not None
@@ -239,7 +239,7 @@ def test_secret_that_cannot_be_read_for_a_while_does_not_blind_us() -> None:
     run(scenario())
 
 
-def test_nothing_of_a_users_password_is_told_to_anybody_but_the_servers(
+def test_user_passwords_and_digests_do_not_leak(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     """A refusal quotes what it refuses; neither that nor a missing Secret may bring a secret to light."""

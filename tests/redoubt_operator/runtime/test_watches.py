@@ -75,7 +75,7 @@ def test_new_resource_wakes_its_key() -> None:
     assert woken(lambda waker: waker.resource(None, cluster())) == [KEY]
 
 
-def test_our_own_status_patch_wakes_nobody() -> None:
+def test_a_status_patch_triggers_no_reconcile() -> None:
     def events(waker: Waker) -> None:
         waker.resource("ADDED", cluster())
         waker.resource("MODIFIED", cluster() | {"status": {"message": "fine"}})
@@ -124,7 +124,7 @@ def test_restart_that_was_missed_goes_into_the_fast_lane() -> None:
     assert woken(events) == FAST
 
 
-def test_restarts_from_before_our_start_are_no_news() -> None:
+def test_a_listed_pod_with_earlier_restarts_triggers_one_reconcile() -> None:
     assert woken(lambda waker: waker.pod(None, pod(restarts=7))) == [KEY]
 
 
@@ -136,7 +136,7 @@ def test_claim_wakes_its_cluster() -> None:
     assert woken(lambda waker: waker.claim("MODIFIED", pod())) == [KEY]
 
 
-def test_heartbeat_of_a_node_wakes_nobody() -> None:
+def test_a_node_heartbeat_triggers_no_reconcile() -> None:
     def events(waker: Waker) -> None:
         waker.node(None, node())
         waker.node("MODIFIED", node(heartbeat=1))
@@ -166,7 +166,7 @@ def test_kopf_posts_scans_and_filters_nothing_by_itself() -> None:
     assert sorted(selectors.values()) == ["redoubt.dev/cluster", "redoubt.dev/cluster"]
 
 
-def test_a_list_after_a_forgotten_watch_wakes_only_for_what_has_changed() -> None:
+def test_a_relist_triggers_reconciles_only_for_changed_objects() -> None:
     async def scenario() -> None:
         schedule = Schedule(settle_s=0.0)
         waker = Waker(Workqueue(nothing, 1, schedule), lambda _: [])
@@ -180,7 +180,7 @@ def test_a_list_after_a_forgotten_watch_wakes_only_for_what_has_changed() -> Non
     run(scenario())
 
 
-def test_a_new_operator_looks_first_at_the_clusters_that_need_it() -> None:
+def test_a_new_operator_reconciles_unsettled_clusters_first() -> None:
     ready = {"status": {"observedGeneration": 1, "conditions": [{"type": "Ready", "status": "True"}]}}
 
     def events(waker: Waker) -> None:

@@ -75,7 +75,7 @@ def test_key_added_while_at_work_is_due_once_more_afterwards() -> None:
     assert schedule.take(100.0) is None
 
 
-def test_plan_that_wants_another_look_gets_it_after_its_delay() -> None:
+def test_a_requeued_key_is_due_after_its_delay() -> None:
     schedule = Schedule()
     schedule.add(A, 0.0, is_fast=True)
     schedule.take(0.0)
@@ -84,7 +84,7 @@ def test_plan_that_wants_another_look_gets_it_after_its_delay() -> None:
     assert schedule.take(1.5) == A
 
 
-def test_pauses_double_up_to_the_limit_and_start_anew_after_success() -> None:
+def test_backoff_doubles_up_to_the_limit_and_resets_after_success() -> None:
     schedule = Schedule(settle_s=0.0)
     pauses = []
     now_s = 0.0
@@ -203,7 +203,7 @@ def test_workers_reconcile_different_keys_at_once_but_one_key_never_twice() -> N
     run(scenario())
 
 
-def test_reconciliation_that_raises_is_tried_again_and_others_go_on() -> None:
+def test_a_failed_reconcile_is_retried_without_blocking_other_keys() -> None:
     async def scenario() -> None:
         seen: list[Key] = []
 
@@ -241,7 +241,7 @@ def test_keys_are_taken_by_lane_then_due_then_the_order_of_asking(asked: list[tu
     assert taken == sorted(wanted, key=wanted.__getitem__)  # stable: keys that are equal keep their order
 
 
-def test_news_go_before_any_amount_of_routine_but_do_not_starve_it() -> None:
+def test_changes_precede_periodic_reconciles_without_starving_them() -> None:
     schedule = Schedule(settle_s=0.0)
     fleet = [Key("ns", f"c{number}") for number in range(1000)]
     for key in fleet:
@@ -252,7 +252,7 @@ def test_news_go_before_any_amount_of_routine_but_do_not_starve_it() -> None:
     assert schedule.take(121.0) == fleet[1]
 
 
-def test_the_look_of_the_next_minute_is_routine_and_that_of_the_next_second_is_not() -> None:
+def test_a_short_requeue_has_priority_over_a_long_requeue() -> None:
     schedule = Schedule(settle_s=0.0)
     idle, busy = Key("ns", "idle"), Key("ns", "busy")
     for key, at_s, again_s in ((idle, 0.0, 60.0), (busy, 60.0, 1.0)):
@@ -262,7 +262,7 @@ def test_the_look_of_the_next_minute_is_routine_and_that_of_the_next_second_is_n
     assert [schedule.take(62.0), schedule.take(62.0)] == [busy, idle]
 
 
-def test_beside_news_only_two_routine_looks_are_at_work_until_they_starve() -> None:
+def test_only_two_periodic_reconciles_run_beside_a_change_until_they_are_overdue() -> None:
     schedule = Schedule(settle_s=0)
     routine = [Key("ns", f"quiet-{number}") for number in range(5)]
     for key in routine:

@@ -55,7 +55,7 @@ def test_commands_sent_together_get_their_own_replies() -> None:
     run(scenario())
 
 
-def test_death_of_a_server_is_told_at_once_and_once() -> None:
+def test_a_lost_connection_is_reported_immediately_and_once() -> None:
     async def scenario() -> None:
         ended: list[str] = []
         async with server() as fake:
@@ -75,7 +75,7 @@ def test_death_of_a_server_is_told_at_once_and_once() -> None:
     run(scenario())
 
 
-def test_link_that_we_drop_is_told_to_nobody() -> None:
+def test_a_deliberately_dropped_connection_is_not_reported() -> None:
     async def scenario() -> None:
         ended: list[str] = []
         async with server() as fake:
@@ -136,7 +136,7 @@ def test_peer_that_speaks_no_resp_is_not_understood() -> None:
     run(scenario())
 
 
-def test_a_refusal_that_quotes_the_command_tells_none_of_its_secrets() -> None:
+def test_secrets_are_redacted_from_an_error_that_quotes_the_command() -> None:
     async def scenario() -> None:
         async with server() as fake:
             links = ConnectionPool(lambda _: None)

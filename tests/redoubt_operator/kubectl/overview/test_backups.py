@@ -71,7 +71,9 @@ def test_a_failure_is_shown_exactly_while_its_alert_fires() -> None:
         (Phase.PENDING, {"reason": "PodRefused", "message": "x"}, Tone.BAD, "pending for 5m: PodRefused: x"),
     ],
 )
-def test_an_unfinished_backup_says_what_it_does(phase: Phase, status: Json, tone: Tone, text: str) -> None:
+def test_an_unfinished_backup_shows_its_phase_and_duration(
+    phase: Phase, status: Json, tone: Tone, text: str
+) -> None:
     found = shown([backup("now", NOW_S - 300, phase, **status)])
     assert (found.summary, found.details) == ("No complete backup.", (Detail(tone, f"now has been {text}"),))
 

@@ -44,7 +44,7 @@ def test_a_generated_password_is_replaced_when_it_has_been_in_use_that_long():
     assert set(world.hosts) == pods and not any(isinstance(one, DeletePod) for one in world.log)
 
 
-def test_a_password_that_a_person_has_just_changed_begins_anew():
+def test_a_manual_password_change_restarts_the_rotation_period():
     world = running(MONTHLY)
     world.now_s += 20 * DAY_S
     world.passwords.write("demo-auth", "theirs")
@@ -57,7 +57,7 @@ def test_a_password_that_a_person_has_just_changed_begins_anew():
     assert replaced(world) == 1
 
 
-def test_where_no_record_says_the_age_it_counts_from_the_first_look():
+def test_a_password_of_unknown_age_counts_from_the_first_reconcile():
     world = running()
     record = world.passwords.kept.record
     passwords = tuple(replace(one, used_since_s=0.0) for one in record.passwords)
@@ -88,7 +88,7 @@ def test_it_waits_for_a_member_that_cannot_be_asked():
 
 
 @pytest.mark.parametrize("name", ["demo-auth", "mine"])
-def test_a_secret_of_somebody_is_never_written_and_people_are_told(name):
+def test_a_user_provided_secret_is_never_rotated_and_gets_a_note(name):
     auth = {"rotateEvery": "30d", **({"secretName": name} if name == "mine" else {})}
     world = World({"resources": {"limits": {"memory": "256Mi"}}, "auth": auth})
     world.passwords.write(name, "theirs")

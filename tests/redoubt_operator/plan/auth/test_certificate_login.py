@@ -75,7 +75,7 @@ def test_a_template_that_two_users_could_share_is_invalid(uri: str) -> None:
     assert isinstance(read_spec({"userPolicy": {"certificateUri": uri}}), InvalidSpec)
 
 
-def test_the_rules_converge_with_those_that_a_server_prints() -> None:
+def test_certificate_rules_normalize_like_the_server_output() -> None:
     acl, user = ["cert=a:1", "+get", "resetcerts", "CERT=b:X", "~a*", "cert=a:2", "cert=b:X"], User(b"app")
     for rule in acl:
         user.apply(rule.encode())

@@ -42,7 +42,7 @@ def test_default_is_turned_off_step_by_step_without_a_restart_and_on_again():
     assert pod_uids(world) == before and world.condition("UsersApplied") is None
 
 
-def test_what_joins_or_restarts_later_never_lets_default_in():
+def test_new_and_restarted_members_start_with_default_disabled():
     world = running(DISABLED)
     for name in ("demo-0-0", "demo-1-0"):
         world.hosts[name].age = REFRESH_STEPS - 1
@@ -117,7 +117,7 @@ def test_pods_that_would_start_without_their_users_are_rolled_before():
     assert world.condition("DataLost") == "False"
 
 
-def test_servers_that_do_not_know_the_rules_keep_default_on_and_people_are_told():
+def test_refused_internal_users_keep_default_enabled_and_cause_blockers():
     world = running()
     world.users.refused_rules["+psync"] = "ERR Error in ACL SETUSER modifier '+psync': Unknown command"
     world.edit(**DISABLED)

@@ -83,7 +83,7 @@ def test_a_leak_that_is_noticed_late_ends_the_old_password_by_the_spec_alone():
 
 
 @pytest.mark.parametrize("mounted", ["older", "new"])
-def test_a_restarted_container_is_put_right_whatever_its_file_says(mounted):
+def test_a_container_that_restarts_with_another_password_converges(mounted):
     world = running({"auth": {"keepPreviousFor": 0}})
     [old] = sent(world)
     world.passwords.write("demo-auth", "new")

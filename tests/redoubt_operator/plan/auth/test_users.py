@@ -66,7 +66,7 @@ def test_a_cluster_without_users_has_nothing_of_them() -> None:
     assert world.observe().user_secrets == {} and world.passwords.kept.record.users == ()
 
 
-def test_a_new_member_and_a_restarted_one_have_their_users_before_anybody_tells_them() -> None:
+def test_new_and_restarted_members_load_their_users_from_the_config() -> None:
     world = with_app()
     world.log.clear()
     world.hosts["demo-0-0"].age = REFRESH_STEPS - 1
@@ -77,7 +77,7 @@ def test_a_new_member_and_a_restarted_one_have_their_users_before_anybody_tells_
     assert not any(isinstance(one, SetUser) for one in world.log)
 
 
-def test_members_whose_file_is_older_are_told_before_they_get_a_role() -> None:
+def test_outdated_users_are_updated_before_a_role_is_assigned() -> None:
     world = with_app()
     new = {host.pod.name for host in world.shard(0)}
     for name in new:
@@ -149,7 +149,7 @@ def test_a_user_without_a_password_is_not_made(has_secret: bool) -> None:
     assert text in message(world, "Stalled")
 
 
-def test_what_somebody_changes_on_a_server_is_put_back() -> None:
+def test_manual_changes_of_a_managed_user_are_reverted() -> None:
     world = with_app()
     one, two, three, four = [host.server for host in world.hosts.values()][:4]
     shown = one.users["app"]
@@ -162,7 +162,7 @@ def test_what_somebody_changes_on_a_server_is_put_back() -> None:
     assert all(host.server.users["app"].is_on for host in world.hosts.values())
 
 
-def test_a_user_that_leaves_the_list_is_deleted_and_so_is_the_memory_of_it() -> None:
+def test_a_removed_user_is_deleted_from_the_servers_and_the_record() -> None:
     world = with_app()
     host = world.hosts["demo-0-0"]
     host.age = REFRESH_STEPS - 1
@@ -206,7 +206,7 @@ def test_a_user_that_left_the_list_is_remembered_while_a_member_has_it() -> None
     assert world.passwords.kept.record.users == ()
 
 
-def test_a_user_that_somebody_made_by_hand_is_never_deleted() -> None:
+def test_a_manually_created_user_is_never_deleted() -> None:
     world = running()
     for host in world.hosts.values():
         host.server.users["app"] = AclUser(True, ("theirs",), "~* -@all +@all")

@@ -114,7 +114,7 @@ def test_wrong_credentials_stay_visible_while_the_next_pod_starts() -> None:
     assert world.condition("Archived") == "True"
 
 
-def test_a_pod_that_was_told_to_end_is_replaced_at_once() -> None:
+def test_a_terminated_archiver_pod_is_replaced_at_once() -> None:
     world = archived()
     assert world.archive is not None
     world.archive = replace(world.archive, exit_code=0, progress={})
@@ -124,7 +124,7 @@ def test_a_pod_that_was_told_to_end_is_replaced_at_once() -> None:
     assert world.archive is not None
 
 
-def test_it_begins_anew_only_for_another_spec() -> None:
+def test_the_archiver_restarts_only_when_its_own_spec_changes() -> None:
     world = archived()
     first = world.archive
     world.edit(config={"maxclients": "500"})
@@ -135,7 +135,7 @@ def test_it_begins_anew_only_for_another_spec() -> None:
     assert world.archive is not None and world.archive is not first and "--every 1 " in words(world)
 
 
-def test_it_is_told_where_the_members_are_when_it_has_lost_them() -> None:
+def test_the_archiver_is_recreated_after_a_minute_without_its_source() -> None:
     world = archived()
     first = world.archive
     go(world, reason="SourceUnavailable", trouble="10.0.0.1:6379: no answer")
@@ -149,7 +149,7 @@ def test_it_is_told_where_the_members_are_when_it_has_lost_them() -> None:
     assert world.archive is not None and world.archive is not first
 
 
-def test_a_store_that_is_too_slow_is_told() -> None:
+def test_a_lagging_archive_is_reported() -> None:
     world = archived()
     until = rfc3339(world.now_s)
     world.now_s += 121
@@ -342,7 +342,7 @@ def test_a_restore_names_its_source_and_may_ask_for_the_latest_time() -> None:
     assert "--until latest --source=shop/prod --to" in " ".join(pod["spec"]["containers"][0]["args"])
 
 
-def test_a_pod_of_somebody_else_is_left_alone() -> None:
+def test_a_foreign_pod_with_the_archiver_name_is_left_alone() -> None:
     world = archived()
     assert world.archive is not None
     world.archive = theirs = replace(world.archive, owner_uid="uid-other")
@@ -379,6 +379,6 @@ def test_a_new_cluster_can_begin_with_the_data_of_a_time() -> None:
         ),
     ],
 )
-def test_what_cannot_be_is_said(spec: dict[str, Any], fault: str) -> None:
+def test_an_invalid_archive_spec_is_refused(spec: dict[str, Any], fault: str) -> None:
     found = read_spec({**SMALL, **spec})
     assert isinstance(found, InvalidSpec) and found.messages[0].startswith(fault)

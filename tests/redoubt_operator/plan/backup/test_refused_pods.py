@@ -66,7 +66,7 @@ def test_pods_that_ran_and_disappeared_still_fail_the_job() -> None:
     assert advance_job(status, None, "", NOW_S)[0].reason == "PodsVanish"
 
 
-def test_a_pod_that_was_never_seen_uses_up_no_attempt_whatever_the_message_says() -> None:
+def test_a_pod_that_was_never_observed_uses_no_attempt() -> None:
     requested, _ = advance_job(JobStatus(), None, "", NOW_S)
     reworded = replace(requested, message="Another text.")
     of_9e8ae098 = replace(requested, reason="Running", message="The Pod is starting.")

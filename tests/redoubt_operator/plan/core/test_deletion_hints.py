@@ -125,7 +125,7 @@ def test_an_unreachable_replica_of_a_serving_master_is_not_called_the_newest_cop
     assert evidence.endswith("demo-0-0 is the master, demo-0-1 is unreachable.")
 
 
-def test_a_silent_server_is_told_from_a_broken_node_and_a_broken_network():
+def test_hints_distinguish_a_hung_server_a_failed_node_and_a_network_fault():
     world = running({"shards": 3, "replicasPerShard": 0})
     host = world.hosts["demo-0-0"]
     host.is_silent = True

@@ -99,7 +99,7 @@ def test_silence_with_three_shards_is_left_to_the_majority():
     assert kinds(look(world), ForceFailover, AssignMaster, DeletePod) == []
 
 
-def test_silence_with_two_shards_promotes_nobody_and_says_so():
+def test_an_unreachable_master_of_two_shards_is_a_blocker_without_a_failover():
     world = running({"shards": 2}, elects=False)
     world.hosts["demo-0-0"].is_silent = True
     for _ in range(8):
@@ -145,7 +145,7 @@ def test_a_master_that_refuses_connections_and_was_lost_by_its_replicas_is_succe
 
 
 @pytest.mark.parametrize("seen", [{"links_up": True}, {"has_served": False}])
-def test_a_refusal_alone_promotes_nobody(seen):
+def test_a_refused_connection_alone_causes_no_promotion(seen):
     wanted = refused(running({"shards": 1}, elects=False), **seen)
     assert kinds(wanted, AssignMaster, ForceFailover) == []
 
@@ -201,7 +201,7 @@ def test_all_members_of_a_shard_back_at_once_the_newest_copy_serves():
     assert (role.target.pod, role.is_newest) == ("demo-0-1", True)
 
 
-def test_all_copies_empty_is_recorded_before_anything_is_begun_anew():
+def test_data_loss_is_recorded_before_an_empty_shard_is_recreated():
     world = running(elects=False)
     for name in ("demo-0-0", "demo-0-1"):
         world.kill(name)
@@ -225,7 +225,7 @@ def test_all_copies_empty_is_recorded_before_anything_is_begun_anew():
     assert told.index("shard 0") < told.index("shard 1"), "what was lost before stays in view"
 
 
-def test_a_master_that_resumed_by_itself_without_its_data_is_told_once():
+def test_data_loss_of_a_resumed_master_is_reported_once():
     world = running({**LONE})
     world.hosts["demo-0-0"].server.data_lost = True
     told = [one.because for one in kinds(world.reconcile(), RecordEvent) if one.reason == "DataLost"]
@@ -237,7 +237,7 @@ def test_a_master_that_resumed_by_itself_without_its_data_is_told_once():
     assert (wanted.actions, wanted.status) == ((), None)
 
 
-def test_a_loss_that_the_operator_decided_is_not_told_again_by_the_server():
+def test_data_loss_seen_by_operator_and_server_gives_one_event():
     world = running(elects=False)
     for name in ("demo-0-0", "demo-0-1"):
         world.kill(name)
@@ -261,7 +261,7 @@ def test_data_loss_is_cleared_by_a_person():
     assert world.condition("DataLost") == "False"
 
 
-def test_all_pods_deleted_without_volumes_the_cluster_is_created_again_and_the_loss_is_said():
+def test_deleting_all_pods_without_volumes_recreates_the_cluster_with_data_lost():
     world = running()
     for name in list(world.hosts):
         world.delete(name)
@@ -330,7 +330,7 @@ def test_the_claim_of_a_dead_master_to_slots_that_another_serves_is_forgotten(ah
     assert world.hosts["demo-0-1"].server.lines[serving.node_id].slots == serving.slots
 
 
-def test_a_dead_owner_of_slots_that_nobody_serves_keeps_its_name_on_them():
+def test_a_dead_owner_of_unserved_slots_is_not_forgotten():
     world = running()
     remember_dead_master(world, 1)
     serving = world.master(1).server
@@ -447,7 +447,7 @@ def test_a_new_leader_raises_the_lease_before_its_first_role():
     assert [type(one) for one in lane].index(RaiseLease) < [type(one) for one in lane].index(ForceFailover)
 
 
-def test_a_member_that_follows_another_master_is_told():
+def test_a_replica_of_the_wrong_master_is_reassigned():
     world = running(elects=False)
     server = world.hosts["demo-0-1"].server
     server.master_id = "id-elsewhere"

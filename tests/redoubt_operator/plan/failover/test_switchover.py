@@ -31,7 +31,7 @@ def told(world):
     return [one.reason for one in world.events if one.reason.startswith("Switchover")]
 
 
-def test_a_switchover_by_annotation_is_done_and_told():
+def test_a_switchover_annotation_is_executed_and_reported():
     world = running()
     row = ask(world, "1 please")
     assert (row["request"], row["result"]) == ("1 please", "Done")
@@ -84,7 +84,7 @@ def test_an_operator_that_dies_in_between_does_not_switch_back(prefix):
         ("0/demo-0-9 again", "Shard 0 has no Pod demo-0-9."),
     ],
 )
-def test_what_does_not_exist_is_refused(request_, message):
+def test_a_switchover_to_an_unknown_shard_or_pod_is_refused(request_, message):
     world = running()
     row = ask(world, request_)
     assert (row["result"], row["message"]) == ("Refused", message)
@@ -131,7 +131,7 @@ def test_a_switchover_that_does_not_happen_fails_after_a_while():
     )
 
 
-def test_a_paused_cluster_switches_over_when_it_goes_on():
+def test_a_switchover_waits_until_the_cluster_is_unpaused():
     world = running()
     world.annotate(switchover="0 later", paused="true")
     world.reconcile()
@@ -207,7 +207,7 @@ def test_lesson_20_a_budget_lets_one_go_only_while_another_can_take_over(replica
         world.step()
 
 
-def test_without_sight_of_nodes_the_status_says_what_drains_rely_on():
+def test_without_node_access_the_status_has_a_note_about_drains():
     world = running()
     world.sees_nodes = False
     cordon(world, world.master(0).pod.node)

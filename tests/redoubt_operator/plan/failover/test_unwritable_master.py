@@ -132,7 +132,7 @@ def test_a_master_that_a_script_blocks_is_not_ready_even_if_it_is_older():
     assert states(status)[master.pod.name] == "Busy" and not shards_served(status)[0]
 
 
-def test_a_replica_that_its_master_has_lost_is_not_in_sync_whatever_it_believes():
+def test_a_replica_that_its_master_does_not_list_is_not_in_sync():
     world, master, current, cut_off = shard_of(replicas=2)
     master.server.linked_replicas = 1
     cut_off.server.offset -= 10

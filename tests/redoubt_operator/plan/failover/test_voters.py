@@ -28,7 +28,7 @@ def told(world: World) -> list[tuple[str, int]]:
     return [(one.target.pod, len(one.node_ids)) for one in kinds(look(world), NameVoters)]
 
 
-def test_three_members_vote_and_the_master_is_told_first() -> None:
+def test_three_members_vote_and_the_master_gets_the_list_first() -> None:
     world = running(THREE)
     members = ("demo-0-0", "demo-0-1", "demo-0-2")
     assert voters(world) == dict.fromkeys(members, members)
@@ -53,7 +53,7 @@ def test_a_member_that_is_gone_for_good_ends_the_list_at_the_master_last() -> No
     assert voters(world) == dict.fromkeys(world.hosts, tuple(sorted(world.hosts)))
 
 
-def test_who_may_still_be_alive_keeps_the_list() -> None:
+def test_an_unreachable_voter_keeps_the_voter_list_unchanged() -> None:
     world = running(THREE)
     world.hosts["demo-0-2"].is_silent = True
     world.delete("demo-0-1", is_forced=True)
@@ -68,7 +68,7 @@ def test_a_restarted_member_keeps_its_vote() -> None:
     assert voters(world)["demo-0-1"] == ("demo-0-0", "demo-0-1", "demo-0-2")
 
 
-def test_a_master_whose_voters_have_ended_goes_on_alone() -> None:
+def test_the_voter_list_is_cleared_when_both_replicas_are_dead() -> None:
     world = running(THREE)
     for name in ("demo-0-1", "demo-0-2"):
         world.kill(name, down_for=5)
@@ -79,7 +79,7 @@ def test_a_master_whose_voters_have_ended_goes_on_alone() -> None:
     assert told(world) == [("demo-0-0", 0)]
 
 
-def test_a_member_that_was_away_is_told_and_an_interrupted_end_is_finished() -> None:
+def test_outdated_and_half_cleared_voter_lists_converge() -> None:
     world = running(THREE)
     late = world.hosts["demo-0-2"].server
     assert late is not None

@@ -174,7 +174,7 @@ def test_a_pod_with_a_certificate_says_how_to_ask_for_its_metrics():
     assert name not in pods.pod(plain, META, 0, 0, "")["metadata"]["annotations"]
 
 
-def test_cluster_autoscaler_may_evict_what_loses_no_keys():
+def test_a_pod_is_safe_to_evict_only_with_a_replica_or_a_volume():
     name = "cluster-autoscaler.kubernetes.io/safe-to-evict"
     assert pod()["metadata"]["annotations"][name] == "true"
     alone = spec(replicasPerShard=0)
@@ -231,7 +231,7 @@ def test_the_headless_service_publishes_members_that_are_not_ready():
     assert [port["port"] for port in client["spec"]["ports"]] == [6379]
 
 
-def test_redis_conf_has_what_managed_mode_needs_and_the_users_directives():
+def test_the_config_has_the_managed_mode_and_user_directives():
     text = objects.config_map(spec(config={"maxclients": "50", "save": ""}), META)["data"]["redoubt.conf"]
     lines = text.splitlines()
     for line in (
@@ -247,7 +247,7 @@ def test_redis_conf_has_what_managed_mode_needs_and_the_users_directives():
     assert "cluster-require-full-coverage yes" in objects.config_map(changed, META)["data"]["redoubt.conf"]
 
 
-def test_directives_that_need_a_restart_are_those_that_the_server_does_not_change():
+def test_exactly_the_immutable_directives_need_a_restart():
     immutable = {row.name for row in DIRECTIVES.values() if not row.is_mutable}
     assert immutable - {*RESERVED, *WITHHELD} == directives.NEEDS_RESTART
 
@@ -338,7 +338,7 @@ def test_revisions_are_the_same_for_every_operator(fields, expected):
         ({"selector": {"a": "1", "redoubt.dev/serial": "0"}}, {"selector": {"a": "1"}}, False),
     ],
 )
-def test_contains_ignores_what_others_added(live, wanted, expected):
+def test_contains_ignores_additional_live_fields(live, wanted, expected):
     assert objects.contains(live, wanted) is expected
 
 

@@ -36,7 +36,7 @@ def test_only_rules_that_a_server_has_taken_and_users_that_are_listed_are_in_it(
 
 @pytest.mark.process
 @pytest.mark.parametrize("channels", ["resetchannels", "allchannels"])
-def test_a_server_makes_of_it_what_it_makes_of_the_same_rules_later(tmp_path: Path, channels: str) -> None:
+def test_users_from_the_startup_config_equal_users_set_at_runtime(tmp_path: Path, channels: str) -> None:
     rules = (
         ("~app:*", '~say"it"\\', "%R~é", "+@read", "-get", "(~log:* +append)", "&news:*")
         if channels == "resetchannels"

@@ -91,7 +91,7 @@ def test_a_pod_that_returns_to_its_volume_takes_its_serial():
     assert kinds(wanted, CreateClaim) == []
 
 
-def test_a_volume_is_used_again_though_somebody_has_taken_its_pods_name():
+def test_a_volume_is_reused_although_its_pod_name_is_taken():
     world = running(VOLUME)
     world.delete("demo-1-1", is_forced=True)
     world.take_name("Pod", "demo-1-1")
@@ -195,7 +195,7 @@ def test_a_lone_master_leaves_a_cordoned_node():
         ({"podTemplate": {"nodeSelector": {"disk": "ssd"}}}, True),
     ],
 )
-def test_what_can_change_live_restarts_nothing(fields, restarts):
+def test_live_settings_do_not_change_the_pod_revision(fields, restarts):
     world = running()
     before = pods.revision(world.spec)
     world.edit(**fields)
@@ -216,7 +216,7 @@ def test_live_directives_are_set_and_read_back():
     assert world.condition("ConfigApplied") == "True"
 
 
-def test_a_server_that_loads_its_data_is_told_no_directives_yet():
+def test_a_loading_server_gets_no_config_set():
     world = running()
     world.edit(memory={"evictionPolicy": "allkeys-lru"})
     seen = world.observe()
@@ -249,7 +249,7 @@ def test_an_unknown_directive_is_kept_out_of_redis_conf_so_that_restarts_succeed
     assert "unknownDirectives" not in world.status
 
 
-def test_a_new_cluster_starts_without_what_its_servers_do_not_know_or_refuse():
+def test_a_new_cluster_starts_without_unknown_or_refused_directives():
     """With one of these in redis.conf no server would ever start, and nobody could say which it was."""
     world = World({**SMALL, "config": {"no-such-thing": "1", "hz": "many", "maxclients": "50"}})
     world.unknown_directives = {"no-such-thing"}
@@ -308,7 +308,7 @@ def test_units_and_case_are_no_difference():
     assert kinds(look(world), SetConfig) == []
 
 
-def test_who_reads_gets_no_replica_that_is_late():
+def test_a_lagging_replica_is_labeled_late_with_hysteresis():
     world = running({"maxReplicaLag": "1Mi"})
     master, replica = world.hosts["demo-0-0"].server, world.hosts["demo-0-1"]
 
@@ -357,7 +357,7 @@ def test_a_budget_lets_one_member_go_only_when_a_replica_can_take_over():
     assert (budget.manifest["metadata"]["name"], budget.manifest["spec"]["minAvailable"]) == ("demo-1", 2)
 
 
-def test_reclaim_decides_who_owns_the_volumes():
+def test_the_reclaim_policy_sets_the_owner_of_the_claims():
     world = running(VOLUME)
     world.edit(storage={"size": "1Gi", "reclaim": "Delete"})
     assert len(kinds(world.reconcile(), PatchClaim)) == 6
@@ -375,7 +375,7 @@ def test_volumes_grow():
     assert kinds(look(world), PatchClaim, DeletePod) == []
 
 
-def test_who_knows_its_master_as_a_replica_elsewhere_is_introduced_before_it_is_told_to_follow():
+def test_a_member_with_an_outdated_master_address_gets_meet_before_its_role():
     world = running({"shards": 1})
     master, replica = (host.server for host in world.shard(0))
     replica.phase, replica.role, replica.synced, replica.link_up = Phase.YIELDING, Role.MASTER, False, False
@@ -386,7 +386,7 @@ def test_who_knows_its_master_as_a_replica_elsewhere_is_introduced_before_it_is_
     assert kinds(wanted, AssignReplica) == []
 
 
-def test_who_is_known_but_knows_nobody_meets_its_master_itself():
+def test_a_member_with_a_one_sided_handshake_meets_its_master():
     """One half of a handshake ended, the other was given up: on a busy node both have a time limit."""
     world = running()
     seen = world.observe()

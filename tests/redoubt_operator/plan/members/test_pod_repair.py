@@ -50,7 +50,7 @@ def blocker_of(world, reason):
     return next(one for one in world.status["blockers"] if one["reason"] == reason)
 
 
-def test_a_crash_is_told_with_the_last_lines_of_the_servers_log():
+def test_a_crash_blocker_quotes_the_end_of_the_server_log():
     world = running()
     crash(world, "demo-0-1")
     host = world.hosts["demo-0-1"]
@@ -64,7 +64,7 @@ def test_a_crash_is_told_with_the_last_lines_of_the_servers_log():
     )
 
 
-def test_a_pod_that_does_not_start_is_told_with_what_kubernetes_warned_about_it_or_its_volume():
+def test_a_start_blocker_quotes_warnings_about_the_pod_or_its_claim():
     world = running({"shards": 1, "storage": {"size": "1Gi"}})
     host = world.hosts["demo-0-1"]
     host.server, host.down_for = None, 10**6

@@ -73,7 +73,7 @@ def test_the_service_of_the_master_has_to_lead_to_it() -> None:
     assert ready(world)[0] == "Serving"
 
 
-def test_clients_that_are_sent_to_names_need_those_of_all_members() -> None:
+def test_hostname_endpoints_delay_ready_until_all_members_are_listed() -> None:
     world = serving()
     world.edit(config={"cluster-preferred-endpoint-type": "hostname"})
     first, *others = [host.pod for host in world.hosts.values()]
@@ -86,7 +86,7 @@ def test_clients_that_are_sent_to_names_need_those_of_all_members() -> None:
     assert ready(world)[0] == "Serving"
 
 
-def test_the_look_comes_at_once_after_a_pod_got_ready_and_slower_when_nobody_writes_slices() -> None:
+def test_endpoints_are_polled_faster_just_after_a_pod_becomes_ready() -> None:
     world = serving()
     assert plan(world.spec, world.observe(), world.now_s).requeue_after_s == 0.5
     host = next(iter(world.hosts.values()))
@@ -101,11 +101,11 @@ def test_ready_does_not_flap_with_the_endpoint_slices() -> None:
     assert (wanted.actions, wanted.status, world.condition("Ready")) == ((), None, "True")
 
 
-def test_an_operator_that_may_not_read_endpoint_slices_goes_on_without() -> None:
+def test_a_cluster_becomes_ready_without_access_to_endpoint_slices() -> None:
     assert serving(may_read_endpoints=False).condition("Ready") == "True"
 
 
-def test_a_service_that_the_api_refuses_keeps_nobody_waiting() -> None:
+def test_a_refused_service_does_not_delay_ready() -> None:
     world = World(SMALL)
     world.api_refuses["Service"] = "exceeded quota"
     for _ in range(20):
@@ -114,14 +114,14 @@ def test_a_service_that_the_api_refuses_keeps_nobody_waiting() -> None:
     assert world.condition("Ready") == "True"
 
 
-def test_a_service_that_is_made_anew_is_waited_for() -> None:
+def test_ready_waits_for_a_recreated_service() -> None:
     world = serving()
     del world.objects["Service", "demo"]
     world.reconcile()
     assert ready(world) == ("EndpointsNotReady", "Service demo is being created.")
 
 
-def test_an_endpoint_counts_unless_it_is_said_not_to_be_ready() -> None:
+def test_an_endpoint_counts_unless_ready_is_false() -> None:
     def endpoint(uid: str, **conditions: bool) -> dict[str, Any]:
         return {"targetRef": {"kind": "Pod", "uid": uid}, "conditions": conditions}
 

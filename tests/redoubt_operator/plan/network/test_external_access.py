@@ -60,7 +60,7 @@ def test_without_expose_nothing_leads_in() -> None:
     assert "externalAddress" not in world.status
 
 
-def test_each_member_has_an_address_of_its_own_that_all_servers_tell() -> None:
+def test_all_servers_advertise_a_separate_external_address_for_each_member() -> None:
     world = running({**PORTS, "shards": 2})
     assert external(world) == {
         "demo-external": {},
@@ -119,7 +119,7 @@ def test_services_go_with_their_shard_and_with_expose() -> None:
     assert told(world) == {}
 
 
-def test_a_load_balancer_is_told_as_soon_as_the_cloud_has_made_it() -> None:
+def test_a_load_balancer_address_is_advertised_once_assigned() -> None:
     world = World({**SMALL, **BALANCERS})
     world.services.has_balancers = False
     world.converge()
@@ -161,7 +161,7 @@ def test_in_topology_replicated_one_service_leads_to_the_master() -> None:
     assert external(world) == {"demo-external": member(0, 1)}
 
 
-def test_servers_that_cannot_tell_are_not_told_and_people_are() -> None:
+def test_servers_without_external_access_support_cause_a_blocker() -> None:
     world = World({**SMALL, **PORTS})
     world.unknown_directives |= {"external-port", "external-addresses"}
     world.converge()
@@ -171,7 +171,7 @@ def test_servers_that_cannot_tell_are_not_told_and_people_are() -> None:
     assert "external" not in conf, "an older server could not start"
 
 
-def test_clients_are_told_the_addresses_of_nodes_that_people_choose() -> None:
+def test_node_address_selects_the_advertised_address_type() -> None:
     world = World({**SMALL, "expose": {"type": "NodePort", "nodeAddress": "ExternalIP"}})
     for number, (name, node) in enumerate(world.nodes.items()):
         world.nodes[name] = replace(node, external_ip=f"198.51.100.{number}")
@@ -196,7 +196,7 @@ def test_nodes_without_an_external_address_are_reported() -> None:
         ),
     ],
 )
-def test_a_way_in_that_does_not_exist_is_refused(expose: dict[str, Any], fault: str) -> None:
+def test_an_invalid_expose_spec_is_refused(expose: dict[str, Any], fault: str) -> None:
     assert read_spec({"expose": expose}) == InvalidSpec((fault,))
 
 
@@ -215,7 +215,7 @@ def test_each_member_has_a_port_of_its_own_node() -> None:
     assert world.status["externalAddress"] == told(world)["demo-0-0"]
 
 
-def test_another_way_in_rolls_the_pods_only_for_ports_of_their_own() -> None:
+def test_only_host_ports_need_a_rolling_update() -> None:
     world = running({"shards": 2})
     pods = {host.pod.uid for host in world.hosts.values()}
     world.edit(**PORTS)
@@ -279,7 +279,7 @@ def test_routes_go_with_the_gateway_and_come_back(other: dict[str, Any]) -> None
     assert len(routes(world)) == 7
 
 
-def test_what_keeps_clients_from_the_gateway_is_told() -> None:
+def test_a_missing_gateway_api_or_rejected_route_is_a_blocker() -> None:
     world = World({**SMALL, **THROUGH})
     world.services.has_gateway_api = False
     world.converge()
@@ -305,5 +305,5 @@ def test_what_keeps_clients_from_the_gateway_is_told() -> None:
         ),
     ],
 )
-def test_a_gateway_that_cannot_tell_members_apart_is_refused(spec: dict[str, Any], fault: str) -> None:
+def test_a_gateway_spec_that_cannot_route_to_each_member_is_refused(spec: dict[str, Any], fault: str) -> None:
     assert read_spec(spec) == InvalidSpec((fault,))

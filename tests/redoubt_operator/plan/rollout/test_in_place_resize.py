@@ -40,7 +40,7 @@ def maxmemory(world: World) -> set[str]:
         (sized("512Mi"), {"limits": {"memory": "512Mi", "cpu": "2"}}),
     ],
 )
-def test_more_memory_restarts_nobody(before: dict[str, Any], after: dict[str, Any]) -> None:
+def test_more_memory_restarts_no_pod(before: dict[str, Any], after: dict[str, Any]) -> None:
     world = running({**TWO, "resources": before})
     pods, was = uids(world), maxmemory(world)
     world.edit(resources=after)
@@ -59,7 +59,7 @@ def test_more_memory_restarts_nobody(before: dict[str, Any], after: dict[str, An
     }
 
 
-def test_a_server_is_told_to_use_more_only_when_its_container_has_it() -> None:
+def test_maxmemory_grows_only_after_the_container_is_resized() -> None:
     world = running({**TWO, "resources": sized("256Mi")})
     was = maxmemory(world)
     world.sizes.answer = ResizeState.DEFERRED
@@ -71,7 +71,7 @@ def test_a_server_is_told_to_use_more_only_when_its_container_has_it() -> None:
 
 
 @pytest.mark.parametrize("why", ["no such subresource", ResizeState.INFEASIBLE, ResizeState.DEFERRED])
-def test_what_is_not_granted_is_a_roll(why: str) -> None:
+def test_a_refused_resize_falls_back_to_a_rolling_update(why: str) -> None:
     world = running({**TWO, "resources": sized("256Mi")})
     pods = uids(world)
     world.sizes.is_known = isinstance(why, ResizeState)
@@ -102,7 +102,7 @@ def test_less_memory_or_anything_else_needs_new_pods(changes: dict[str, Any]) ->
     assert [one for one in world.log if isinstance(one, ResizePod)] == []
 
 
-def test_who_takes_it_back_while_a_node_has_no_room_gets_the_old_size() -> None:
+def test_reverting_an_infeasible_resize_keeps_the_pods() -> None:
     world = running({**TWO, "resources": sized("256Mi")})
     pods = uids(world)
     world.sizes.answer = ResizeState.INFEASIBLE
@@ -118,7 +118,7 @@ def test_who_takes_it_back_while_a_node_has_no_room_gets_the_old_size() -> None:
 
 
 @pytest.mark.parametrize("is_known", [True, False])
-def test_who_takes_it_back_after_a_node_had_no_room_for_long_gets_the_old_size(is_known: bool) -> None:
+def test_reverting_a_timed_out_resize_restores_the_old_size(is_known: bool) -> None:
     world = running({"shards": 1, "replicasPerShard": 0, "resources": sized("256Mi")})
     [before] = uids(world)
     world.sizes.answer = ResizeState.DEFERRED
@@ -138,7 +138,7 @@ def test_who_takes_it_back_after_a_node_had_no_room_for_long_gets_the_old_size(i
 
 
 @pytest.mark.parametrize("prefix", [0, 1, 2])
-def test_an_operator_that_dies_in_between_goes_on(prefix: int) -> None:
+def test_a_resize_converges_despite_operator_crashes(prefix: int) -> None:
     world = running({**TWO, "resources": sized("256Mi")})
     pods = uids(world)
     world.edit(resources=sized("512Mi"))
@@ -152,7 +152,7 @@ def test_an_operator_that_dies_in_between_goes_on(prefix: int) -> None:
     assert plan(world.spec, world.observe(), world.now_s).actions == ()
 
 
-def test_the_first_step_names_what_it_is_about() -> None:
+def test_a_resize_annotates_the_pod_with_its_target_revision() -> None:
     world = running({"shards": 1, "replicasPerShard": 0, "resources": sized("256Mi")})
     world.edit(resources=sized("512Mi", cpu="1"))
     wanted = world.reconcile()

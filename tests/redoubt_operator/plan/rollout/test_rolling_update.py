@@ -117,7 +117,7 @@ def test_planned_removals_go_through_the_shards_budget():
 
 
 @pytest.mark.parametrize(("waited_s", "told"), [(14, []), (15, ["BudgetRefuses"])])
-def test_a_budget_that_lets_nobody_go_is_named_after_fifteen_seconds(waited_s, told):
+def test_a_blocking_pdb_is_reported_after_fifteen_seconds(waited_s, told):
     world = running({"shards": 1})
     world.edit(image="redoubt-server:next")
     seen = world.observe()
@@ -160,7 +160,7 @@ def test_the_first_pod_of_a_roll_serves_for_three_seconds(served_s, goes_on):
 
 
 @pytest.mark.parametrize(("age_s", "told"), [(4.5, []), (5.0, ["PodCannotStart", "RollHalted"])])
-def test_a_pod_that_cannot_start_is_told_of_after_five_seconds(age_s, told):
+def test_a_pod_that_cannot_start_is_reported_after_five_seconds(age_s, told):
     world = running()
     new = begin(world)
     world.kill(new.pod.name, down_for=99)
@@ -385,7 +385,7 @@ def test_lesson_17_a_refused_value_is_a_blocker_in_the_servers_words_and_stays_o
     assert world.condition("ConfigApplied") == "False"
 
 
-def test_lesson_17_a_restarted_operator_does_not_write_what_was_refused():
+def test_lesson_17_a_restarted_operator_does_not_write_a_refused_directive():
     world = running({"config": {"maxclients": "500"}})
     world.refused_directives["maxclients"] = "ERR no"
     world.edit(config={"maxclients": "many"})
@@ -439,7 +439,7 @@ def test_lesson_18_volumes_grow_online_and_no_pod_restarts():
     assert {host.pod.uid for host in world.hosts.values()} == uids
 
 
-def test_a_halted_roll_is_told_once():
+def test_a_halted_rolling_update_gives_one_event():
     world = running()
     new = begin(world)
     world.kill(new.pod.name, down_for=999)

@@ -214,7 +214,7 @@ def test_a_bad_image_touches_one_pod_and_the_revert_restarts_no_other(spec, deat
 @pytest.mark.slow
 @given(spec=SPECS, history=HISTORIES)
 @EXAMPLES
-def test_operator_upgrade_restarts_no_pod_whatever_was_going_on(spec, history):
+def test_operator_upgrade_restarts_no_pod_after_any_history(spec, history):
     """A new operator with a new template changes nothing about what a settled cluster runs."""
     world = Planned(spec)
     live_through(world, [(work, prefix, moments) for work, prefix, moments in history])
@@ -232,7 +232,7 @@ def test_operator_upgrade_restarts_no_pod_whatever_was_going_on(spec, history):
     assert {host.pod.uid for host in world.hosts.values()} == before
 
 
-def test_a_crash_is_told_with_its_exit_code():
+def test_a_halted_rolling_update_reports_the_exit_code():
     world = Planned({**SMALL, "shards": 1, "replicasPerShard": 1})
     world.converge()
     world.edit(image="redoubt-server:crashes")

@@ -68,7 +68,7 @@ def test_each_topology_has_its_services(spec: dict[str, Any], names: list[str]) 
     assert has_port is ("sentinel" in ports)
 
 
-def test_in_topology_cluster_the_service_for_clients_leads_to_everybody() -> None:
+def test_the_client_service_selects_all_members_in_topology_cluster() -> None:
     assert leads_to(running({"shards": 1}), "demo") == {}
 
 
@@ -130,7 +130,7 @@ def test_no_service_leads_to_a_candidate_that_may_lose_to_its_sibling() -> None:
     assert leads_to(world, "demo") == leads_to(world, "demo-primary") == member(1)
 
 
-def test_while_nobody_serves_the_service_stays_with_who_did() -> None:
+def test_the_primary_service_keeps_its_selector_while_no_master_serves() -> None:
     world = running(REPLICATED)
     world.annotate(switchover="0")
     for _ in range(4):
@@ -151,7 +151,7 @@ def test_the_service_of_the_only_master_stays_when_shards_are_added() -> None:
     assert [one["name"] for one in world.objects["Service", "demo"]["spec"]["ports"]] == ["redis"]
 
 
-def test_somebody_elses_primary_service_is_only_noted_in_topology_cluster() -> None:
+def test_a_foreign_primary_service_is_only_a_note_in_topology_cluster() -> None:
     world = World({**SMALL, "shards": 1})
     world.take_name("Service", "demo-primary")
     world.converge()
@@ -175,7 +175,7 @@ def told_sentinel(world: World) -> list[SetConfig]:
     ]
 
 
-def test_the_servers_of_one_shard_are_told_to_answer_as_sentinels_when_they_run() -> None:
+def test_a_single_shard_enables_its_sentinel_port_at_runtime() -> None:
     world = running({"shards": 1})
     assert not any(line.startswith("sentinel") for line in redis_conf(world)), (
         "an older server could not start"
@@ -268,7 +268,7 @@ def test_several_shards_become_one_before_they_become_one_redis() -> None:
     assert (world.status["topology"], protocols(world), keys(world)) == ("Replicated", {"no"}, written)
 
 
-def test_keys_in_other_databases_keep_a_cluster_what_it_is() -> None:
+def test_keys_outside_database_0_block_the_change_to_topology_cluster() -> None:
     world = running({**REPLICATED, "replicasPerShard": 2})
     scraped(world, keys_outside_db0=7)
     world.edit(topology="Cluster", shards=3)
@@ -286,7 +286,7 @@ def test_keys_in_other_databases_keep_a_cluster_what_it_is() -> None:
     assert (world.status["topology"], world.status["currentShards"]) == ("Cluster", 3)
 
 
-def test_who_changes_their_mind_gets_the_topology_back() -> None:
+def test_a_topology_change_can_be_reverted_halfway() -> None:
     world = running({**REPLICATED, "replicasPerShard": 2})
     scraped(world)
     written = keys(world)

@@ -181,6 +181,6 @@ def test_it_sleeps_and_wakes_by_its_schedule() -> None:
         ({"sleep": "0 20 * * *"}, "spec.hibernationSchedule.wake: is required"),
     ],
 )
-def test_times_that_are_none_are_refused(times: dict[str, str], fault: str) -> None:
+def test_an_invalid_hibernation_schedule_is_refused(times: dict[str, str], fault: str) -> None:
     found = read_spec({"hibernationSchedule": times})
     assert isinstance(found, InvalidSpec) and fault in found.messages[0]

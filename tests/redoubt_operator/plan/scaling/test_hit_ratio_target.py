@@ -61,7 +61,7 @@ def test_the_operator_reads_the_estimate_of_a_server() -> None:
     assert history.sample().estimate is None
 
 
-def test_the_status_and_the_plugin_say_what_memory_would_gain() -> None:
+def test_the_status_and_the_plugin_show_the_hit_ratio_curve() -> None:
     world = running(LRU)
     assert world.status["cache"] == {"message": NO_ESTIMATE}
     live(world, 20, uniform(320))

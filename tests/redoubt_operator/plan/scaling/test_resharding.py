@@ -210,7 +210,7 @@ def test_draining_is_cancelled_when_the_shard_shall_stay():
     assert is_balanced(world, 4)
 
 
-def test_moves_between_shards_that_stay_go_on():
+def test_a_further_scale_out_cancels_no_migration():
     world = running()
     world.move_steps = 6
     world.edit(shards=5)
@@ -295,7 +295,7 @@ def test_the_slots_that_people_moved_elsewhere_are_left_where_they_are():
 # --- fewer shards -----------------------------------------------------------------------------------------
 
 
-def test_lesson_04_a_shard_goes_only_when_everybody_agrees_that_it_is_empty():
+def test_lesson_04_a_shard_is_removed_only_when_it_has_no_keys():
     world = running({"shards": 4})
     world.edit(shards=3)
     until(world, lambda: slots_of(world)[3] == 0 and "moves" not in world.status)
@@ -338,7 +338,7 @@ def test_lesson_05_scale_in_without_headroom_is_refused_with_numbers():
     assert blockers(world) == {}
 
 
-def test_headroom_counts_what_was_written_since_the_last_scrape():
+def test_headroom_includes_writes_since_the_last_scrape():
     world = running({"shards": 2})
     world.key_bytes = 800 * 1024  # 78 MiB a shard: one would do, both do not fit
     for host in world.hosts.values():
@@ -350,7 +350,7 @@ def test_headroom_counts_what_was_written_since_the_last_scrape():
     assert "uses 78.1 MiB and would receive 78.1 MiB." in blockers(world)["NoHeadroom"]
 
 
-def test_headroom_counts_what_is_known_while_one_master_does_not_say_what_its_slots_weigh(monkeypatch):
+def test_headroom_uses_the_available_slot_sizes_if_one_master_has_none(monkeypatch):
     world = running({"shards": 2})
     world.key_bytes = 5 * 2**20
     quiet = world.hosts["demo-0-0"].server
@@ -365,7 +365,7 @@ def test_headroom_counts_what_is_known_while_one_master_does_not_say_what_its_sl
     assert "would receive 500.0 MiB." in blockers(world)["NoHeadroom"]
 
 
-def test_headroom_goes_by_the_scrapes_where_no_server_says_what_its_slots_weigh(monkeypatch):
+def test_headroom_falls_back_to_metrics_without_slot_sizes(monkeypatch):
     monkeypatch.setattr("tests.redoubt_operator.world.figures_of", lambda server, key_bytes: ())
     world = running({"shards": 2})
     for host in world.hosts.values():
@@ -452,7 +452,7 @@ def test_volumes_of_a_removed_shard_are_deleted_under_reclaim_delete():
     assert [one for one in world.log if isinstance(one, PatchClaim)] == []
 
 
-def test_a_removal_that_has_begun_is_finished_and_the_shard_made_anew():
+def test_a_begun_removal_finishes_before_the_shard_is_recreated():
     world = running({"shards": 4})
     world.edit(shards=3)
     until(world, lambda: any(isinstance(one, Forget) for one in world.log))
@@ -497,7 +497,7 @@ def test_lesson_07_a_slot_left_open_is_closed_with_its_keys():
     assert [one.target.pod for one in world.log if isinstance(one, CloseSlot)] == ["demo-1-0", "demo-0-0"]
 
 
-def test_people_who_reshard_by_hand_are_left_alone():
+def test_a_manual_resharding_is_not_interrupted():
     world = running()
     for slot in range(5):
         leave_open(world, slot)

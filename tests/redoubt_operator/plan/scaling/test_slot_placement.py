@@ -45,7 +45,7 @@ def test_a_fourth_shard_gets_the_upper_ends_of_the_three():
     }
 
 
-def test_what_a_leaving_shard_holds_goes_back_to_its_neighbours():
+def test_the_slots_of_a_removed_shard_go_to_adjacent_ranges():
     owned = as_ranges(place_slots(even(3), range(4), EVEN))
     placed = place_slots(owned, range(3), EVEN)
     assert sorted(len(slots) for slots in placed.values()) == [5461, 5461, 5462]

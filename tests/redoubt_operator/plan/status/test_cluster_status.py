@@ -141,7 +141,7 @@ def test_a_full_cache_is_healthy():
         ),
     ],
 )
-def test_the_hard_limit_is_reported_once_with_what_the_server_does(policy, fields, action):
+def test_the_hard_limit_is_reported_once_with_its_effect(policy, fields, action):
     world = running({"memory": {"evictionPolicy": policy}})
     sampled(world, 0.95)
     world.reconcile()
@@ -196,7 +196,7 @@ def test_evicting_lasts_a_minute_after_the_last_eviction_was_seen():
     assert seen == ["True", "True", "False"]
 
 
-def test_figures_change_when_a_share_moves_by_five_points():
+def test_status_metrics_update_after_a_change_of_five_points():
     world = running()
     sampled(world, 0.50)
     world.converge()
@@ -219,7 +219,7 @@ def test_figures_change_when_a_share_moves_by_five_points():
         (0, 99, 0),
     ],
 )
-def test_figures_change_when_the_keys_have_doubled_or_halved(before, after, shown):
+def test_status_metrics_update_when_the_keys_double_or_halve(before, after, shown):
     world = running()
     sampled(world, 0.01, keys=before)
     world.converge()
@@ -229,7 +229,7 @@ def test_figures_change_when_the_keys_have_doubled_or_halved(before, after, show
     assert member(world, "demo-0-0")["keys"] == shown
 
 
-def test_figures_change_every_thirty_seconds_at_most():
+def test_status_metrics_update_at_most_every_thirty_seconds():
     world = running()
     sampled(world, 0.50)
     world.reconcile()
@@ -275,7 +275,7 @@ def test_a_failover_is_remembered_by_an_operator_that_did_not_see_it():
     assert world.status["lastFailover"]["to"] == "demo-0-1"
 
 
-def test_news_is_told_once():
+def test_a_status_change_gives_one_event():
     world = World(SMALL)
     world.converge()
     assert [(one.kind, one.reason) for one in world.events] == [("Normal", "Ready")]
@@ -285,7 +285,7 @@ def test_news_is_told_once():
     assert [(one.kind, one.reason) for one in world.events][1:] == [("Warning", "MemoryNearlyFull")]
 
 
-def test_a_death_is_told_with_its_cause():
+def test_a_restart_event_names_the_exit_code_and_reason():
     world = running()
     world.kill("demo-2-1", reason="OOMKilled")
     world.converge()
@@ -303,7 +303,7 @@ def test_a_passing_blocker_is_shown_only_when_it_lasts():
     assert "MasterSilent" in [one["reason"] for one in world.status["blockers"]]
 
 
-def test_a_blocker_is_told_as_an_event():
+def test_a_new_blocker_gives_an_event():
     world = running()
     world.hosts["demo-2-1"].is_silent = True
     told = [one.reason for one in kinds(world.reconcile(), RecordEvent)]
@@ -351,7 +351,7 @@ def test_a_cluster_is_not_ready_before_all_members_have_met():
     assert world.condition("Ready") == "True"
 
 
-def test_an_operator_that_may_not_see_nodes_says_so_and_works():
+def test_without_node_access_the_cluster_converges_with_a_note():
     world = World(SMALL)
     world.sees_nodes = False
     world.converge()

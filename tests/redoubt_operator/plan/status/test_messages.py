@@ -35,7 +35,7 @@ def test_numbers_and_quoted_errors_become_sentences():
     assert abridged("<a>\n  <b>") == "<a> <b>"
 
 
-def test_the_sentinel_event_says_what_changed_on_which_pod():
+def test_the_sentinel_event_names_the_change_and_the_pod():
     world = running({"shards": 1, "replicasPerShard": 0})
     causes = [one.because for one in world.log if isinstance(one, SetConfig)]
     assert "Enabled the Sentinel port of Pod demo-0-0 because the cluster has 1 shard." in causes

@@ -93,7 +93,7 @@ def test_an_intermediate_ca_is_mounted_only_if_every_server_can_trust_it():
     assert "intermediate" in secrets["demo-tls"].trusted_cas
 
 
-def test_a_certificate_that_somebody_edits_is_as_wanted_again():
+def test_an_edited_certificate_resource_is_restored():
     world = running({"tls": ASKING})
     asked = world.objects["Certificate", "demo-issued"]
     world.objects["Certificate", "demo-issued"] = {**asked, "spec": {**asked["spec"], "dnsNames": ["shop"]}}
@@ -154,7 +154,7 @@ def test_members_keep_their_certificate_until_another_issuer_has_signed():
     assert world.certificates.secrets["demo-tls"].trusted_cas == ("theirs",)
 
 
-def test_a_secret_without_authority_is_the_issuers_matter():
+def test_the_hint_for_a_secret_without_a_ca_names_the_issuer():
     world = running()
     world.edit(tls=ASKING)
     world.reconcile()
@@ -167,7 +167,7 @@ def test_a_secret_without_authority_is_the_issuers_matter():
 
 
 @pytest.mark.parametrize("kind", ["Certificate", "Secret"])
-def test_what_somebody_else_has_under_our_name_is_left_alone(kind):
+def test_a_foreign_object_with_the_certificate_name_is_left_alone(kind):
     world = running()
     world.take_name(kind, "demo-issued")
     world.edit(tls=ASKING)
@@ -237,7 +237,7 @@ NOT_FOUND = condition("Ready", "False", 'Referenced "ClusterIssuer" not found', 
         ([MISSING], [request(1, condition("Ready", "False", "403", reason="Failed"))], "403", True),
     ],
 )
-def test_the_one_who_knows_best_is_quoted(conditions, requests, said, is_refused):
+def test_the_most_specific_issuance_message_is_quoted(conditions, requests, said, is_refused):
     found = read_issuance(live(*conditions), requests, ())
     assert (found.is_ready, found.message, found.is_refused) == (False, said, is_refused)
 
@@ -250,7 +250,7 @@ def test_the_one_who_knows_best_is_quoted(conditions, requests, said, is_refused
         (condition("Issuing", "True"), [request(2, ORDERED)], ""),
     ],
 )
-def test_a_renewal_that_is_refused_is_told_long_before_the_certificate_expires(issuing, requests, said):
+def test_a_refused_renewal_is_reported_before_the_certificate_expires(issuing, requests, said):
     found = read_issuance(live(condition("Ready", "True"), issuing), requests, ())
     assert (found.is_ready, found.is_refused, found.message) == (True, bool(said), said)
     world = running({"tls": ASKING})
@@ -308,7 +308,7 @@ def test_cert_manager_is_found_asked_and_quoted() -> None:
     run(scenario())
 
 
-def test_what_the_api_refuses_is_told_and_an_outage_is_waited_for() -> None:
+def test_a_forbidden_read_is_reported_and_an_api_outage_is_unknown() -> None:
     async def scenario() -> None:
         api = FakeApi()
         mounted = members_secret(time.time(), "demo-tls")
@@ -323,7 +323,7 @@ def test_what_the_api_refuses_is_told_and_an_outage_is_waited_for() -> None:
     run(scenario())
 
 
-def test_a_certificate_or_secret_of_somebody_else_is_found() -> None:
+def test_a_foreign_certificate_or_secret_is_detected() -> None:
     async def scenario() -> None:
         api = FakeApi()
         web = {"metadata": {"ownerReferences": [{"kind": "Deployment", "name": "web", "uid": "uid-web"}]}}

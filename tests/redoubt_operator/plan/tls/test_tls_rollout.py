@@ -113,7 +113,7 @@ def test_without_a_certificate_a_new_cluster_waits_and_a_plain_one_runs_on():
 
 
 @pytest.mark.parametrize("what", ["expired", "early", "broken", "deleted"])
-def test_a_secret_that_cannot_serve_is_named_with_its_date_and_the_members_keep_what_they_have(what):
+def test_an_unusable_secret_is_reported_and_members_keep_their_certificate(what):
     world = World({**SMALL, "tls": {"mode": "Required", "certificateSecretName": "web"}})
     world.certificates.write("web", "theirs", world.now_s)
     world.converge()
@@ -148,7 +148,7 @@ def test_a_secret_that_the_operator_writes_cannot_be_given():
     assert blocker(world, "CertificateUnusable").startswith("Secret demo-tls is reserved for the operator")
 
 
-def test_a_certificate_of_another_authority_comes_when_all_trust_it():
+def test_a_new_ca_is_trusted_before_its_certificate_is_used():
     world = World({**SMALL, "tls": {"mode": "Required", "certificateSecretName": "web"}})
     world.certificates.write("web", "old", world.now_s)
     world.converge()
@@ -178,7 +178,7 @@ def test_a_deleted_certificate_comes_back_when_the_next_one_is_not_trusted_yet()
     assert world.certificates.secrets["demo-tls"].trusted_cas == ("theirs",)
 
 
-def test_what_the_operator_signs_is_renewed_at_two_thirds_of_its_life():
+def test_an_operator_signed_certificate_is_renewed_at_two_thirds_of_its_lifetime():
     world = running({"tls": {"mode": "Allowed"}})
     first = world.certificates.secrets["demo-tls"]
     world.now_s = first.not_before_s + 0.66 * LIFE_S
@@ -193,7 +193,7 @@ def test_what_the_operator_signs_is_renewed_at_two_thirds_of_its_life():
     assert world.certificates.secrets["demo-tls"].trusted_cas == first.trusted_cas
 
 
-def test_three_weeks_before_a_certificate_expires_people_are_told():
+def test_a_warning_appears_three_weeks_before_a_certificate_expires():
     world = World({**SMALL, "tls": {"mode": "Allowed", "certificateSecretName": "web"}})
     world.certificates.write("web", "theirs", world.now_s)
     world.converge()
@@ -210,7 +210,7 @@ def test_three_weeks_before_a_certificate_expires_people_are_told():
     assert world.condition("CertificateExpires") == "False"
 
 
-def test_a_first_certificate_that_expires_soon_is_told_too_and_a_good_one_is_no_news():
+def test_a_first_certificate_causes_a_warning_only_if_it_expires_soon():
     for life_s, is_told in ((10 * DAY_S, True), (LIFE_S, False)):
         world = World({**SMALL, "tls": {"mode": "Allowed", "certificateSecretName": "web"}})
         world.certificates.write("web", "theirs", world.now_s, life_s=life_s)
@@ -218,7 +218,7 @@ def test_a_first_certificate_that_expires_soon_is_told_too_and_a_good_one_is_no_
         assert ("CertificateExpires" in [one.reason for one in world.events]) == is_told
 
 
-def test_somebody_elses_secret_under_our_name_is_left_alone():
+def test_a_foreign_secret_with_the_tls_name_is_left_alone():
     world = running()
     world.take_name("Secret", "demo-tls")
     world.edit(tls={"mode": "Allowed"})
