@@ -106,7 +106,7 @@ def source(module: str) -> str:
     return origin.with_name(origin.name.partition(".")[0] + ".py").read_text()
 
 
-def test_every_printed_module_is_there_and_has_the_options() -> None:
+def test_documented_modules_and_their_options_exist() -> None:
     """An option stands in the module itself, or in one of its folder that it imports."""
     found = printed(MODULE)
     assert len(found) > 20
@@ -118,7 +118,7 @@ def test_every_printed_module_is_there_and_has_the_options() -> None:
         assert [one for one in options if not any(f'"{one}"' in text for text in texts)] == [], module
 
 
-def test_every_test_that_a_page_names_is_there() -> None:
+def test_documented_tests_exist() -> None:
     tests = {name for path in tracked(".py") for name in DEFINED.findall((ROOT / path).read_text())}
     named = {(str(page), name) for page in PAGES for name in TEST.findall((ROOT / page).read_text())}
     assert sorted(one for one in named if one[1] not in tests) == []

@@ -169,7 +169,9 @@ def check_rdb(program: str, path: str) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_our_file_is_theirs(judge: tuple[str, str, ServerProcess], ours: ServerProcess, seed: int) -> None:
+def test_reference_servers_load_the_rdb_file_of_redoubt(
+    judge: tuple[str, str, ServerProcess], ours: ServerProcess, seed: int
+) -> None:
     name, program, server = judge
     has_field_times = name in WITH_FIELD_TIMES
     ours.connect().ask("CONFIG", "SET", "rdb-format", "valkey" if name == "valkey-9" else "auto")

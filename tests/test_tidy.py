@@ -219,7 +219,7 @@ def test_module_names_are_nouns_of_the_field() -> None:
     assert [str(path) for path in PYTHON if FORBIDDEN_NAMES.search(path.stem)] == []
 
 
-def test_nothing_is_left_unfinished() -> None:
+def test_the_source_has_no_markers_of_unfinished_work() -> None:
     found = [
         f"{module.path}:{number}: {line.strip()}"
         for module in modules()

@@ -65,7 +65,7 @@ def test_a_name_that_is_taken_or_impossible_is_refused(server: ServerProcess, wh
     assert refusal("verify", "--store", whole, "two") == f"BackupMissing: {whole} has no backup two"
 
 
-def test_places_that_are_no_store_are_named(whole: Path) -> None:
+def test_an_invalid_store_location_is_named_in_the_error(whole: Path) -> None:
     assert refusal("list", "--store", "ftp://bucket") == (
         "InvalidOptions: ftp://bucket: expected a directory, or s3://BUCKET[/PREFIX], "
         "gs://BUCKET[/PREFIX] or az://CONTAINER[/PREFIX]"

@@ -19,7 +19,7 @@ def small_pieces(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(spool, "SEGMENT_BYTES", 10)
 
 
-def test_everything_is_read_from_its_place_on(tmp_path: Path) -> None:
+def test_a_spool_can_be_read_from_any_offset(tmp_path: Path) -> None:
     made = Spool(100, str(tmp_path))
     for text in (b"0123456", b"789abcdef", b"ghij"):
         made.append(text)
@@ -49,7 +49,7 @@ def test_a_full_disk_names_the_local_directory_and_loses_nothing(
     assert made.read(0, 100) == b"again"
 
 
-def test_whole_pieces_before_a_place_are_given_up() -> None:
+def test_release_drops_only_whole_segments() -> None:
     made = Spool(0)
     for _ in range(3):
         made.append(b"x" * 10)

@@ -212,13 +212,13 @@ def test_each_store_error_maps_to_its_reason(status: int, code: str, reason: Rea
         assert trouble(endpoint).reason is reason
 
 
-def test_a_number_in_a_name_is_no_answer_of_the_store() -> None:
+def test_a_number_in_an_object_name_is_not_mistaken_for_a_status_code() -> None:
     with answering(404, "NoSuchBucket") as endpoint, pytest.raises(TransferError) as caught:
         Store(options(endpoint)).put("quota/403/507", b"data")
     assert caught.value.reason is Reason.STORE_UNREACHABLE
 
 
-def test_a_store_that_is_gone_or_silent_is_given_up() -> None:
+def test_a_closed_or_unresponsive_store_is_unreachable() -> None:
     assert trouble(f"http://127.0.0.1:{free_port()}").reason is Reason.STORE_UNREACHABLE
     with answering(0, "") as endpoint:
         error = trouble(endpoint)

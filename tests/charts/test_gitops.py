@@ -59,7 +59,7 @@ def owned_by_operator(found: Json) -> set[tuple[str, str]]:
     }
 
 
-def test_nothing_differs_once_it_is_ready(installed: Installed, namespace: str) -> None:
+def test_gitops_tools_see_no_drift_in_a_ready_cluster(installed: Installed, namespace: str) -> None:
     tools = {"flux": FLUX, "argo": ARGO, "kubectl": ()}
     applied = {name: resource(name, namespace, LONE, **TRACKING) for name in tools}
     for name, manifest in applied.items():

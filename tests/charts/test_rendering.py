@@ -332,7 +332,7 @@ def test_the_schema_of_values_is_closed_everywhere() -> None:
                 assert schema["additionalProperties"] is False, path
 
 
-def test_every_default_value_is_in_the_schema_and_the_other_way_round() -> None:
+def test_the_default_values_and_the_schema_have_the_same_keys() -> None:
     values = yaml.safe_load((OPERATOR_CHART / "values.yaml").read_text())
     schema = json.loads((OPERATOR_CHART / "values.schema.json").read_text())
     assert set(values) | {"global"} == set(schema["properties"])

@@ -51,7 +51,7 @@ def test_each_data_type_in_both_protocols(replicated: ServerProcess, redis: Redi
             assert set(client.scan_iter(count=2)) == set(client.keys())
 
 
-def test_transaction_is_given_up_when_a_watched_key_changes(replicated: ServerProcess, redis: Redis) -> None:
+def test_a_transaction_aborts_when_a_watched_key_changes(replicated: ServerProcess, redis: Redis) -> None:
     redis.set("stock", 5)
     with redis.pipeline() as pipe:
         pipe.watch("stock")

@@ -29,7 +29,7 @@ def folders(name: str) -> list[pytest.param]:
 
 @pytest.mark.process
 @pytest.mark.parametrize("folder", folders("snapshot*") + folders("log*"))
-def test_everything_in_old_files_is_found(folder: Path, tmp_path: Path) -> None:
+def test_files_of_released_servers_load_with_all_their_data(folder: Path, tmp_path: Path) -> None:
     shutil.copytree(folder, tmp_path, dirs_exist_ok=True)
     noted = json.loads((folder / "contents.json").read_text())
     with server_process("--dir", str(tmp_path), *(LOGGED if folder.name.startswith("log") else ())) as server:

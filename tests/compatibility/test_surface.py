@@ -32,14 +32,14 @@ def gone(had: Any, has: Any, place: str = "") -> list[str]:
 @pytest.mark.process
 @pytest.mark.filterwarnings("ignore:.*found in sys.modules:RuntimeWarning")
 @pytest.mark.parametrize("part", PARTS)
-def test_nothing_that_a_release_had_is_gone(part: str) -> None:
+def test_no_released_interface_is_removed(part: str) -> None:
     today = PARTS[part]()
     assert RECORDED
     for path in RECORDED:
         assert gone(json.loads(path.read_text())[part], today, path.parent.name) == []
 
 
-def test_company_is_no_loss_and_a_loss_is_named() -> None:
+def test_the_comparison_allows_additions_and_names_removals() -> None:
     had = {"flags": ["-a", "-b"], "exit code": 0, "fields": {"x": ["string"]}}
     assert (
         gone(had, {"flags": ["-c", "-b", "-a"], "exit code": 0, "fields": {"x": ["string"], "y": []}}) == []

@@ -48,7 +48,7 @@ def test_quantities_are_numbers(quantity: str, value: float) -> None:
     assert quantity_value(quantity) == pytest.approx(value)
 
 
-def test_a_text_that_is_no_quantity_is_refused() -> None:
+def test_an_invalid_quantity_is_refused() -> None:
     with pytest.raises(ValueError, match="not a quantity"):
         quantity_value("12 apples")
 

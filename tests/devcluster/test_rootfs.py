@@ -62,7 +62,7 @@ def binds(exposed: list[str], *mounts: Mount, closed: set[str] | None = None) ->
     return {str(step[2]): (str(step[1]), bool(step[3])) for step in steps if step[0] == "bind"}
 
 
-def test_the_machine_is_there_read_only_and_its_run_and_tmp_are_not() -> None:
+def test_the_host_is_mounted_read_only_without_run_and_tmp() -> None:
     steps = plan_root(InventedHost(TREE), [], [])
     assert ["bind", "/usr", "/usr", True] in steps
     assert ["bind", "/dev", "/dev", False] in steps
@@ -88,7 +88,7 @@ def test_a_volume_at_a_new_path_below_an_existing_directory_opens_that_directory
     assert found["/etc/redoubt/conf"] == ("/vol/a", False)
 
 
-def test_links_on_the_way_are_followed_inside_the_container() -> None:
+def test_symlinks_in_a_mount_path_resolve_inside_the_container() -> None:
     found = binds([], Mount("/vol/a", "/var/run/secrets/token"))
     assert found["/run/secrets/token"] == ("/vol/a", False)
 

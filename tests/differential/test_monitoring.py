@@ -74,7 +74,7 @@ def ours() -> list[dict[str, tuple[str, str]]]:
 
 
 @pytest.mark.process
-def test_every_field_of_redis_server_is_there(ours: list[dict[str, tuple[str, str]]]) -> None:
+def test_info_has_every_field_of_redis(ours: list[dict[str, tuple[str, str]]]) -> None:
     theirs = master_and_replica(redis_process, "--repl-diskless-sync-delay", "0")
     for expected, found in zip(theirs, ours, strict=True):
         assert missing(expected, found) == []
@@ -93,6 +93,6 @@ def test_info_counts_replication_traffic(ours: list[dict[str, tuple[str, str]]])
 
 @pytest.mark.process
 @pytest.mark.parametrize("name", ["redis-8.0", "valkey-8.1", "valkey-9"])
-def test_every_field_of_newer_servers_is_there(ours: list[dict[str, tuple[str, str]]], name: str) -> None:
+def test_info_has_every_field_of_newer_servers(ours: list[dict[str, tuple[str, str]]], name: str) -> None:
     with redis_process(program=reference_program(name)) as judge:
         assert missing(fields_of(judge), ours[0]) == []

@@ -107,7 +107,7 @@ def test_the_same_commands_are_logged_in_the_same_form(
         pair.close()
 
 
-def test_lolwut_is_text_for_people(servers: tuple[ServerProcess, ServerProcess]) -> None:
+def test_lolwut_returns_verbatim_text(servers: tuple[ServerProcess, ServerProcess]) -> None:
     pair = Pair(*servers, 3)
     for call in ([b"LOLWUT"], [b"LOLWUT", b"VERSION", b"5"], [b"LOLWUT", b"VERSION", b"6", b"3"]):
         expected, found = pair.both(call)

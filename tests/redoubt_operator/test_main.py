@@ -15,7 +15,7 @@ from redoubt_operator.telemetry.metrics import Metrics
 from tests.redoubt_operator.fake_api import FakeApi, run, serve
 
 
-def test_refused_right_to_read_nodes_is_noticed_and_a_passing_error_is_no_refusal() -> None:
+def test_only_a_403_disables_the_node_watch() -> None:
     async def scenario() -> None:
         api = FakeApi()
         async with serve(api) as kube:
@@ -70,7 +70,7 @@ def test_metrics_come_in_the_format_that_the_scraper_accepts() -> None:
 
 
 @pytest.mark.process
-def test_operator_needs_nothing_that_only_people_have() -> None:
+def test_the_operator_imports_no_terminal_libraries() -> None:
     """Its image has no packages for terminals."""
     code = (
         "import sys; sys.modules['rich'] = sys.modules['prompt_toolkit'] = None; import redoubt_operator.main"

@@ -42,7 +42,7 @@ def test_a_zone_with_a_third_of_the_masters_stops_serving_and_is_succeeded(clust
     assert all(cluster.myself(address).is_replica for address in zone)
 
 
-def test_a_newcomer_is_soon_known_to_all_and_no_stream_stays_a_strangers(cluster: LargeCluster) -> None:
+def test_all_nodes_soon_know_a_new_node_and_identify_its_links(cluster: LargeCluster) -> None:
     cluster.world.add("10.9.0.1", **CONFIG)
     cluster.addresses.append("10.9.0.1")
     cluster.run_commands([(cluster.addresses[0], "CLUSTER", "MEET", "10.9.0.1", CLIENT_PORT)])

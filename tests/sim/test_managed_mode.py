@@ -303,7 +303,7 @@ def test_failover_by_force_joins_the_election_under_way(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_refusals_are_no_evidence_where_that_is_configured(seed: int) -> None:
+def test_failover_waits_for_the_node_timeout_if_refusals_are_ignored(seed: int) -> None:
     shards = Shards(seed, 3, 1, cluster_refused_is_down="no")
     shards.write(0, wait=1)
     victim = shards.master_of(0)

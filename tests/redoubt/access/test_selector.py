@@ -47,7 +47,7 @@ def test_a_rule_replaces_earlier_ones_about_the_same_command_and_its_subcommands
     assert made.describe_commands() == b"-@all -config -get"
 
 
-def test_everything_but_is_no_longer_everything() -> None:
+def test_denying_one_command_ends_unrestricted_access() -> None:
     made = selector("+@all", "~*", "&*")
     assert made.permits_everything()
     made.apply(b"-flushall")

@@ -149,7 +149,7 @@ def test_commands_after_a_disconnect_in_multi_are_not_retried(server: ServerProc
 
 
 @pytest.mark.process
-def test_a_socket_and_an_address_are_other_ways_to_the_server(tmp_path: Path) -> None:
+def test_the_cli_connects_by_unix_socket_and_by_uri(tmp_path: Path) -> None:
     path = f"{tmp_path}/redoubt.sock"
     with server_process("--unixsocket", path, "--requirepass", "pä ss") as process:
         assert run(OURS, ["-s", path, "PING"], extra={"REDISCLI_AUTH": "pä ss"}) == (b"PONG\n", b"", 0)

@@ -65,7 +65,7 @@ def test_any_line_has_a_hint(data: st.DataObject) -> None:
     assert isinstance(hint(MANUAL, words, is_word_open=False), str)
 
 
-def test_both_protocols_say_the_same() -> None:
+def test_command_docs_give_the_same_syntax_in_resp2_and_resp3() -> None:
     client = Harness().connect()
     client.ask("HELLO", "3")
     modern = CommandDocs(client.ask("COMMAND", "DOCS"))

@@ -158,7 +158,7 @@ def test_a_server_that_goes_away_ends_a_mode(tmp_path: Path) -> None:
         assert run(OURS, ["-p", str(port), "--pipe"], b"PING\n" * 50_000)[2] == 1
 
 
-def test_a_silent_server_is_given_up() -> None:
+def test_pipe_mode_times_out_without_replies() -> None:
     with canned_server([b""] * 100) as port:
         found = run(OURS, ["-p", str(port), "--pipe", "--pipe-timeout", "0.5"], b"PING\n")
     assert found[1:] == (b"No replies for 0.5 seconds: exiting.\n", 1)

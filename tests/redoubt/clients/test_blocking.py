@@ -30,7 +30,7 @@ def test_a_deadline_brings_the_next_tick_forward() -> None:
     assert harness.node.next_tick_ms() == harness.now_ms + 7
 
 
-def test_a_deadline_that_was_given_up_is_not_waited_for_after_the_next_tick() -> None:
+def test_a_cancelled_deadline_is_dropped_at_the_next_tick() -> None:
     harness = Harness()
     harness.advance(200)
     client, other = harness.connect(), harness.connect()

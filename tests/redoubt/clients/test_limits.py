@@ -19,7 +19,7 @@ def test_a_client_above_maxclients_gets_an_error_and_is_closed() -> None:
     assert len(harness.node.state.sessions) == 2
 
 
-def test_protected_mode_refuses_strangers_without_a_password() -> None:
+def test_protected_mode_refuses_remote_clients_without_a_password() -> None:
     stranger = Harness().connect("10.1.2.3:4000")
     assert stranger.received == PROTECTED
     assert stranger.is_closed

@@ -47,7 +47,7 @@ def test_the_largest_client_is_closed_first() -> None:
     assert b"evicted_clients:1\r\n" in asking.ask("INFO", "stats")  # type: ignore[operator]
 
 
-def test_it_is_closed_as_soon_as_its_output_piles_up() -> None:
+def test_a_client_is_evicted_as_soon_as_its_output_exceeds_the_limit() -> None:
     harness = harness_with_value("--maxmemory-clients", "2mb")
     client = piling(harness, 3)
     assert client.is_closed

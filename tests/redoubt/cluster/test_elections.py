@@ -144,7 +144,7 @@ def test_the_rival_with_the_smaller_id_goes_first() -> None:
     assert epochs_asked(made) == {4, 5}
 
 
-def test_with_real_redis_voters_the_epoch_lasts_as_long_as_theirs() -> None:
+def test_an_election_with_redis_voters_uses_the_retry_time_of_redis() -> None:
     made = stage()
     for peer in made.peers.values():
         peer.is_redoubt = False
@@ -154,7 +154,7 @@ def test_with_real_redis_voters_the_epoch_lasts_as_long_as_theirs() -> None:
     assert epochs_asked(made) == {4}
 
 
-def test_it_lasts_four_seconds_at_least() -> None:
+def test_an_election_with_redis_voters_lasts_at_least_four_seconds() -> None:
     made = Stage(FILE, "--cluster-node-timeout", "500")
     made.cluster.state.replication.is_synced = True
     for peer in made.peers.values():
@@ -322,7 +322,7 @@ def test_the_order_of_a_leaving_master_begins_the_same_without_being_asked() -> 
     assert len(requests(made.peers[SECOND])) == 1
 
 
-def test_an_order_from_the_past_is_not_obeyed() -> None:
+def test_an_outdated_switchover_request_is_ignored() -> None:
     made = stage()
     master = made.peers[MASTER]
     made.cluster.state.replication.offset = 70
@@ -334,7 +334,7 @@ def test_an_order_from_the_past_is_not_obeyed() -> None:
 
 
 @pytest.mark.parametrize("timeout_ms", [5000, 1000])
-def test_a_planned_failover_is_given_up_after_its_time(timeout_ms: int) -> None:
+def test_a_manual_failover_ends_at_its_timeout(timeout_ms: int) -> None:
     made = stage()
     client = made.connect()
     client.ask("CONFIG", "SET", "cluster-manual-failover-timeout", timeout_ms)
@@ -387,7 +387,7 @@ def test_a_replica_that_does_not_take_over_is_followed_by_the_next_after_two_sec
     assert told_to_succeed(made) == {SIBLING, ME}
 
 
-def test_a_replica_that_is_a_redis_is_asked_to_take_over_as_people_ask_it() -> None:
+def test_a_switchover_to_a_redis_replica_sends_cluster_failover() -> None:
     made = stage(of_the_master(FILE))
     made.peers[ME].is_redoubt = False
     made.talk(2000)
@@ -396,7 +396,7 @@ def test_a_replica_that_is_a_redis_is_asked_to_take_over_as_people_ask_it() -> N
     assert told_to_succeed(made) == set()
 
 
-def test_a_stranger_cannot_make_a_master_stand_by() -> None:
+def test_only_a_replica_of_the_master_can_pause_it_for_a_failover() -> None:
     made = stage(of_the_master(FILE))
     second = made.peers[SECOND]
     second.say(second.message(messages.MFSTART))

@@ -68,7 +68,7 @@ def test_fail_needs_a_local_suspicion_and_ignores_reports_of_replicas() -> None:
     assert not made.cluster.topology.nodes[SECOND].is_failed
 
 
-def test_silence_takes_the_node_timeout() -> None:
+def test_an_unresponsive_node_is_suspected_after_the_node_timeout() -> None:
     made = stage()
     made.peers[SECOND].answers = False
     made.talk(TIMEOUT_MS - 200)
@@ -77,7 +77,7 @@ def test_silence_takes_the_node_timeout() -> None:
     assert made.cluster.topology.nodes[SECOND].flags & PFAIL
 
 
-def test_without_the_directive_a_refusal_is_only_silence() -> None:
+def test_without_the_directive_a_refused_connection_causes_no_early_suspicion() -> None:
     made = stage("--cluster-refused-is-down", "no")
     made.peers[SECOND].die()
     made.talk(1000)

@@ -136,7 +136,7 @@ def me(stage: Stage) -> Any:
     return stage.cluster.topology.myself
 
 
-def test_a_crowd_of_strangers_is_turned_away() -> None:
+def test_unidentified_bus_links_are_limited_and_time_out() -> None:
     harness = Harness("--cluster-enabled", "yes")
     links = [
         harness.node.accepted(LISTEN_BUS, f"10.9.9.9:{port}", "10.0.0.1:16379", harness.now_ms)

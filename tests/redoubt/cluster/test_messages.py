@@ -211,7 +211,7 @@ def test_any_split_of_the_stream_gives_the_same_packets(stream: list[Message], s
     assert found == whole
 
 
-def test_a_stranger_may_not_announce_more_than_a_ping_can_need() -> None:
+def test_an_unknown_peer_cannot_announce_a_large_packet() -> None:
     reader = PacketReader()
     claim = b"RCmb" + (PACKET_BYTES_MAX + 1).to_bytes(4, "big") + b"\x00\x01\x00\x00\x00\x04\x00\x00"
     with pytest.raises(BadPacket):

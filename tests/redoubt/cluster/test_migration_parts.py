@@ -37,7 +37,7 @@ def taken_over(move, policy="noeviction"):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_value_that_changes_on_its_way_arrives_with_its_changes(kind):
+def test_a_value_that_changes_during_its_migration_arrives_with_the_changes(kind):
     move = Move()
     key = move.keys[0]
     run(move.client, making(kind, key, 9000))
@@ -100,7 +100,7 @@ def test_a_value_in_parts_is_shown_whole():
 
 
 @pytest.mark.parametrize("then", [("SNAPSHOT-EOF",), ("STREAM", NAME, b"*1\r\n$8\r\nFLUSHALL\r\n")])
-def test_nothing_may_come_within_a_value(then):
+def test_another_record_inside_a_partial_value_fails_the_import(then):
     _, source, client = importing()
     source.say("CAPA", "PARTS")
     source.say("KEYS", NAME, BATCH[:-1])

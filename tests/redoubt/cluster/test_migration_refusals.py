@@ -118,7 +118,7 @@ def test_a_target_believes_only_the_owner_that_it_knows() -> None:
     ]
 
 
-def test_a_stranger_cannot_speak_in_a_move_of_others() -> None:
+def test_only_the_migration_client_can_send_syncslots_records() -> None:
     stage = stage_of()
     assert Source(stage).establish(5461, 5470) == [SimpleString(b"OK")]
     stranger = stage.connect()

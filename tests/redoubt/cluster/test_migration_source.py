@@ -323,7 +323,7 @@ def test_an_export_keeps_no_table_alive_after_its_end() -> None:
     assert sys.getrefcount(table) <= references
 
 
-def test_a_silent_target_is_given_up() -> None:
+def test_an_unresponsive_target_times_out() -> None:
     move = Move("--repl-timeout", "2")
     move.begin()
     move.stage.talk(2_500)
@@ -391,7 +391,7 @@ def test_the_grant_is_persisted_before_it_is_sent() -> None:
     assert move.name in seen[-1] or b"redoubt-slot-grants" in seen[-1]
 
 
-def test_a_grant_that_cannot_be_written_down_is_not_said() -> None:
+def test_a_grant_that_cannot_be_persisted_is_not_sent() -> None:
     move = Move(keys=5)
     move.target.say(b"+OK\r\n")
     move.until_paused()

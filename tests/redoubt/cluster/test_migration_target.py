@@ -200,7 +200,7 @@ def test_a_source_that_goes_away_leaves_nothing() -> None:
     assert Source(stage).establish(FIRST, LAST) == [OK]
 
 
-def test_a_source_that_is_silent_is_given_up() -> None:
+def test_an_unresponsive_source_times_out() -> None:
     stage, source, client = importing("--repl-timeout", "2")
     stage.talk(1_500)
     source.say("ACK")

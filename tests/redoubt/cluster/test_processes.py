@@ -118,7 +118,7 @@ def cli(words: list[str]) -> str:
     ).stdout
 
 
-def test_names_travel_both_ways_and_nothing_of_ours_annoys_a_real_redis(nodes: Nodes) -> None:
+def test_hostnames_are_exchanged_with_redis_without_log_errors(nodes: Nodes) -> None:
     for kind, name in (("ours", "one.example.com"), ("real", "two.example.com")):
         nodes.start(kind)
         nodes.ask(len(nodes.all) - 1, "CONFIG", "SET", "cluster-announce-hostname", name)

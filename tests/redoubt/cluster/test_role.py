@@ -152,7 +152,7 @@ def test_a_restarted_master_without_slots_leads_by_order_under_a_new_epoch() -> 
     assert made.cluster.topology.myself.config_epoch == before + 1
 
 
-def test_an_order_gives_the_slots_back_under_an_epoch_above_all() -> None:
+def test_role_master_restores_the_slots_under_a_new_epoch() -> None:
     made = stage(LONE)
     assert ask(made, "REDOUBT", "ROLE", "master", "4", "1") == OK
     myself = made.cluster.topology.myself
@@ -164,14 +164,14 @@ def test_an_order_gives_the_slots_back_under_an_epoch_above_all() -> None:
     assert made.cluster.role.data_lost
 
 
-def test_an_order_that_holds_already_changes_nothing() -> None:
+def test_role_master_is_idempotent() -> None:
     made = stage(LONE)
     for _ in range(3):
         assert ask(made, "REDOUBT", "ROLE", "master", "4", "1") == OK
     assert made.cluster.topology.myself.config_epoch == 5
 
 
-def test_an_order_that_saw_an_older_epoch_of_the_slots_is_stale() -> None:
+def test_role_master_with_an_outdated_epoch_is_stale() -> None:
     made = stage(LONE)
     reply = ask(made, "REDOUBT", "ROLE", "master", "3", "1")
     assert reply == ErrorReply(b"STALE the slots are held at config epoch 4")

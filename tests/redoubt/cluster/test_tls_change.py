@@ -123,7 +123,9 @@ def test_a_cluster_keeps_working_after_its_plaintext_ports_close(nodes: Nodes, c
 
 
 @pytest.mark.parametrize(("ours", "real"), [("allow", "no"), ("prefer", "yes")])
-def test_a_redis_server_takes_part_in_either_way(nodes: Nodes, ca: Authority, ours: str, real: str) -> None:
+def test_redis_joins_the_cluster_with_and_without_tls(
+    nodes: Nodes, ca: Authority, ours: str, real: str
+) -> None:
     for kind, mode in (("ours", ours), ("real", real), ("real", real)):
         words = ["--tls-cluster", mode, "--tls-port", str(free_port()), "--tls-replication", real]
         start(nodes, ca, kind, *words)

@@ -213,7 +213,7 @@ def test_a_later_claim_of_the_dead_master_is_the_candidates_inheritance() -> Non
     assert kinds == [messages.UPDATE, messages.AUTH_ACK]
 
 
-def test_a_new_epoch_that_has_not_claimed_the_candidates_slots_is_no_objection() -> None:
+def test_a_newer_epoch_without_a_claim_to_the_slots_does_not_block_a_vote() -> None:
     made = stage()
     third, copy = made.peers[THIRD], made.peers[COPY]
     made.cluster.topology.nodes[THIRD].config_epoch = 1
@@ -225,7 +225,7 @@ def test_a_new_epoch_that_has_not_claimed_the_candidates_slots_is_no_objection()
     assert votes(copy) == 1
 
 
-def test_strangers_are_neither_answered_nor_believed() -> None:
+def test_fail_and_update_from_unknown_nodes_are_ignored() -> None:
     made = Stage(FILE)
     made.talk(300)
     third = made.peers[THIRD]

@@ -55,13 +55,13 @@ def test_a_master_whose_slots_have_all_gone_elsewhere_follows_them() -> None:
     assert myself.master is not None and myself.master.node_id == THIRD
 
 
-def test_a_claim_under_its_own_epoch_is_no_succession() -> None:
+def test_a_claim_with_an_equal_epoch_does_not_end_yielding() -> None:
     made = yielding()
     claim(made.peers[COPY], 0b11, 4)
     assert made.cluster.role.phase == YIELDING
 
 
-def test_a_master_with_other_slots_is_no_successor() -> None:
+def test_a_claim_to_other_slots_does_not_end_yielding() -> None:
     made = yielding()
     claim(made.peers[THIRD], made.peers[THIRD].slots, 9)
     assert made.cluster.role.phase == YIELDING

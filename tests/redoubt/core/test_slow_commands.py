@@ -91,7 +91,7 @@ def test_a_slow_untimed_batch_is_logged_with_its_command_count() -> None:
     assert logged(client) == [(SLOW_US, b"(one of 2 pipelined commands up to) MSET c 1")]
 
 
-def test_a_pipeline_of_any_length_is_no_slow_command() -> None:
+def test_a_long_pipeline_of_fast_commands_is_not_logged() -> None:
     client, clock = slow_server()
     start = clock.readings
     client.pipeline(*["SET a 1"] * 1000)

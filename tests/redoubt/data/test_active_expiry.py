@@ -33,7 +33,7 @@ def test_keys_that_are_not_due_stay() -> None:
     assert len(keyspace) == 500
 
 
-def test_one_call_deletes_a_bounded_number_and_says_that_it_is_behind() -> None:
+def test_an_expiry_cycle_is_bounded_and_reports_its_backlog() -> None:
     keyspace = filled(3 * KEYS_DELETED_MAX, NOW_MS - 1)
     expiry = ActiveExpiry([keyspace])
     assert KEYS_DELETED_MAX <= expiry.run(NOW_MS) < KEYS_DELETED_MAX + 200
@@ -95,7 +95,7 @@ def test_more_effort_tolerates_less() -> None:
     assert deleted[0] < 300 < deleted[1]
 
 
-def test_the_average_lifetime_is_seen_on_the_way() -> None:
+def test_active_expiry_estimates_the_average_ttl() -> None:
     keyspace = filled(1000, NOW_MS + 5_000)
     expiry = ActiveExpiry([keyspace])
     for _ in range(50):

@@ -78,7 +78,7 @@ def test_the_dataset_is_brought_below_the_limit(policy: str, is_cluster: bool) -
 
 
 @pytest.mark.parametrize("policy", POLICIES)
-def test_nothing_that_may_go_means_no_room(policy: str) -> None:
+def test_eviction_fails_without_evictable_keys(policy: str) -> None:
     keyspace = Keyspace(0, Random(1), False)
     if policy.startswith("volatile"):
         keyspace.set(b"persistent", b"v")
@@ -98,7 +98,7 @@ def test_noeviction_frees_nothing() -> None:
     assert evictor.make_room()
 
 
-def test_one_call_has_a_limit_and_says_that_it_is_behind() -> None:
+def test_an_eviction_call_is_bounded_and_reports_its_backlog() -> None:
     keyspace = filled(VICTIMS_MAX + 500)
     evictor = evictor_of("allkeys-random", [keyspace])
     evictor.limit_bytes = 1

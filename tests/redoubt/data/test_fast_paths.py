@@ -189,7 +189,7 @@ def test_a_sorted_set_loses_its_outermost_members(pairs: list[tuple[bytes, bytes
 
 
 @pytest.mark.skipif(not entries.IS_PACKED, reason="interpreted, no structure lies in its bucket")
-def test_common_scores_go_the_short_way() -> None:
+def test_common_scores_take_the_fast_path() -> None:
     model = SortedSet()
     model.put(b"first", 1.0, LIMITS)
     db = keyspace(model)

@@ -99,7 +99,7 @@ def test_a_large_value_that_goes_elsewhere_stays_whole(call: list[str]) -> None:
     assert client.ask("SISMEMBER", client.ask("RANDOMKEY"), members(7000)[-1]) == 1
 
 
-def test_large_values_of_a_flushed_database_go_little_by_little_too() -> None:
+def test_an_async_flush_frees_large_values_incrementally() -> None:
     harness = Harness()
     client = harness.connect()
     for number in range(3):

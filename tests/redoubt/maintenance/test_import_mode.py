@@ -37,7 +37,7 @@ def test_a_time_in_the_past_ends_nothing_that_is_imported() -> None:
     assert source.ask("EXISTS", "old", "copy") == 2
 
 
-def test_all_of_it_ends_with_the_import() -> None:
+def test_expiry_resumes_when_import_mode_ends() -> None:
     harness = Harness()
     source = importing(harness)
     source.ask("SET", "session", "1", "PX", 50)
@@ -47,7 +47,7 @@ def test_all_of_it_ends_with_the_import() -> None:
     assert source.ask("DBSIZE") == 0
 
 
-def test_nothing_is_evicted_meanwhile() -> None:
+def test_import_mode_refuses_writes_instead_of_evicting() -> None:
     harness = Harness("--maxmemory-policy", "allkeys-lru")
     source = importing(harness)
     for number in range(100):

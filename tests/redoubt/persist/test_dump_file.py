@@ -285,7 +285,7 @@ def test_a_scheduled_save_waits_as_long_as_one_that_failed():
 
 
 @pytest.mark.parametrize("mode", ["fork", "forkless"])
-def test_both_ways_of_saving_report_how_they_ended(mode):
+def test_both_snapshot_modes_report_success_and_failure(mode):
     node = filled("--snapshot-mode", mode, "--save", "3600", "1")
     client = node.connect()
     assert client.ask("BGSAVE") == SimpleString(b"Background saving started")

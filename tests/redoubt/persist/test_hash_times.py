@@ -170,7 +170,7 @@ def test_forms_from_before_the_release_have_absolute_times() -> None:
     "words",
     [[], [b"f", b"v"], [b"f", b"v", b"x"], [b"f", b"v", b"-1"], [b"f", b"v", b"1", b"f", b"w", b"2"]],
 )
-def test_pack_that_is_no_hash_with_times_is_refused(words: list[bytes]) -> None:
+def test_a_malformed_listpack_hash_with_ttls_is_refused(words: list[bytes]) -> None:
     packed = listpack.build(words)
     source = RdbSource("file")
     source.feed(bytes(8) + bytes([len(packed)]) + packed)
@@ -180,7 +180,7 @@ def test_pack_that_is_no_hash_with_times_is_refused(words: list[bytes]) -> None:
 
 
 @pytest.mark.parametrize("body", [b"\x00", b"\x02\x00\x01f\x01v\x00\x01f\x01w"])
-def test_table_that_is_no_hash_with_times_is_refused(body: bytes) -> None:
+def test_a_malformed_hash_table_with_ttls_is_refused(body: bytes) -> None:
     source = RdbSource("file")
     source.feed((100).to_bytes(8, "little") + body)
     source.gather()

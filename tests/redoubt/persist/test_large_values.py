@@ -130,7 +130,7 @@ def test_an_interrupted_full_sync_frees_a_partial_value_incrementally(kind):
 
 
 @pytest.mark.parametrize("is_value_begun", [False, True])
-def test_the_long_strings_of_a_step_that_breaks_off_are_freed_little_by_little(is_value_begun):
+def test_an_interrupted_load_frees_long_strings_incrementally(is_value_begun):
     field = Random(1).randbytes(LONG_STRING_BYTES)
     _, client, state = server_with(words=("--rdbcompression", "no"))
     run(client, [["HSET", "hash", field, field]])
@@ -240,7 +240,7 @@ def test_pending_snapshot_output_is_written_at_the_end_of_the_iteration(command,
         assert held_by(Harness(*words, files=harness.files).node.state) == expected
 
 
-def test_a_snapshot_that_is_given_up_lets_go_of_its_values():
+def test_a_cancelled_snapshot_releases_its_values():
     _, _, state = server_with(*KINDS)
     snapshot = begin_snapshot(state)
     step(snapshot)

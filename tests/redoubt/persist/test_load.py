@@ -65,7 +65,7 @@ def test_a_key_and_its_expiry_share_one_object() -> None:
         assert all(id(key) in names for key in bucket.expiries)
 
 
-def test_room_for_keys_that_had_expired_is_given_back() -> None:
+def test_the_table_shrinks_after_a_load_of_mostly_expired_keys() -> None:
     keyspace = loaded(file_of(30, 30_000), False, DUE_MS + 1)
     assert len(keyspace) == 20
     assert len(keyspace.buckets) <= 2

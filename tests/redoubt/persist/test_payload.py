@@ -71,7 +71,7 @@ def test_an_unknown_payload_version_is_refused(version: int) -> None:
 @pytest.mark.parametrize(
     "body", [b"", b"\x00", b"\x00\x05hell", b"\xfe\x00", b"\x07x", b"\x00\xc3\x03\x0aabc"]
 )
-def test_a_body_that_is_no_value_is_bad_and_not_untrusted(body: bytes) -> None:
+def test_an_invalid_body_with_a_valid_checksum_is_a_bad_payload(body: bytes) -> None:
     with pytest.raises(BadPayload):
         restore(sealed(body))
 

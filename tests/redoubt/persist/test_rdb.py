@@ -139,7 +139,7 @@ def test_expiry_in_seconds_and_in_milliseconds():
     assert read(data).entries == [(0, b"s", b"v", 1000000), (0, b"m", b"v", 1234567), (0, b"n", b"v", 0)]
 
 
-def test_everything_beside_keys_is_understood():
+def test_the_reader_parses_all_metadata_opcodes():
     data = sealed(
         b"\xfa\x04name\xc0\x05"  # an auxiliary field whose text is an integer
         b"\xf5\x07library"

@@ -24,7 +24,7 @@ def client() -> Client:
     return Harness("--enable-debug-command", "yes").connect()
 
 
-def test_everything_comes_back_from_the_file() -> None:
+def test_debug_reload_keeps_all_data() -> None:
     ours = client()
     ours.ask("SET", "k", "v", "PXAT", "1800000000000")
     ours.ask("RPUSH", "l", *range(1000))

@@ -279,7 +279,7 @@ def test_a_key_is_saved_at_its_first_change_with_its_expiry_and_access_hints(pol
     assert snapshot.held_bytes == 0
 
 
-def test_a_snapshot_that_is_given_up_releases_the_keyspace():
+def test_a_cancelled_snapshot_releases_the_keyspace():
     keyspace = Keyspace(0, Random(1), False)
     keyspace.set(b"key", b"value")
     snapshot = begin([keyspace])

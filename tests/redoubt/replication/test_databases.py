@@ -78,7 +78,7 @@ def test_a_copy_that_was_made_while_the_history_is_in_that_database_takes_no_wri
     assert (dataset(replica), is_linked(replica)) == (before, False)
 
 
-def test_databases_that_both_have_are_no_reason_to_stop(caplog) -> None:
+def test_a_replica_with_fewer_databases_follows_writes_to_those_it_has(caplog) -> None:
     network = Network()
     master, replica = network.add(7001), network.add(7002, *FEWER)
     follow(network, replica, 7001)

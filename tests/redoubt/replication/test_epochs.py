@@ -124,7 +124,7 @@ def test_no_such_file_replaces_another():
     assert len([path for path in old.files if "diverged" in path]) == 3
 
 
-def test_nothing_is_kept_beyond_its_limit():
+def test_no_diverged_file_is_saved_above_the_size_limit():
     network = Network()
     old, new = network.add(1, "--diverged-size-max", "1000"), network.add(2)
     for node in (old, new):

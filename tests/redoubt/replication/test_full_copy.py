@@ -211,7 +211,7 @@ def test_a_replica_may_be_over_the_soft_limit_for_its_time():
 
 
 @pytest.mark.parametrize("soft_mb", [2, 0])
-def test_so_may_one_whose_copy_holds_up_the_history(soft_mb):
+def test_the_soft_limit_counts_the_stream_retained_for_a_full_sync(soft_mb):
     network = Network()
     limit = ("--client-output-buffer-limit", "replica", "0", f"{soft_mb}mb", "5")
     master, replica = network.add(1, *limit), network.add(2)

@@ -275,7 +275,7 @@ def test_acknowledgements_come_every_second_and_when_asked():
     assert master.say(encode_command([b"SET", b"a", b"2"])) == b""
 
 
-def test_nothing_but_acknowledgements_is_answered():
+def test_a_replica_sends_no_command_replies_to_its_master():
     master = Master()
     master.to_flow()
     assert master.say(encode_command([b"GET", b"a"]) + encode_command([b"PING"])) == b""
@@ -294,7 +294,7 @@ def test_the_first_harmless_failures_are_logged_and_all_are_counted(caplog):
     assert len([one for one in caplog.records if "changes no key" in one.message]) == FAILURES_LOGGED
 
 
-def test_a_silent_master_is_given_up():
+def test_an_unresponsive_master_times_out():
     master = Master("--repl-timeout", "5")
     master.to_flow((b"a", b"1"))
     master.node.advance(4900)

@@ -180,7 +180,7 @@ def test_sums_hold_while_keys_are_evicted(policy: str) -> None:
     assert harness.node.state.statistics.evicted_keys > 0
 
 
-def test_everything_deleted_leaves_nothing() -> None:
+def test_memory_totals_return_to_zero_after_all_keys_are_deleted() -> None:
     harness = Harness()
     run(harness, Writer(11, ""), 300)
     client = harness.connect()

@@ -140,7 +140,7 @@ def test_a_full_disk_is_reported_with_the_system_error() -> None:
     assert job.outcomes == ["No space left on device"]
 
 
-def test_a_child_given_up_is_silent_and_its_successor_undisturbed(tmp_path: Path) -> None:
+def test_a_cancelled_child_reports_nothing_and_does_not_affect_the_next_save(tmp_path: Path) -> None:
     async def work() -> tuple[Job, Job]:
         children = Children(asyncio.get_running_loop(), lambda: 7)
         first, second = Job([b"1"] * 10_000, pause_s=0.01), Job([b"2"])

@@ -57,7 +57,7 @@ def test_the_page_that_is_prepared_for_the_kernel_is_touched_and_not_kept() -> N
     assert huge_bytes("self") == before
 
 
-def test_nothing_is_put_together_where_no_page_can_be_prepared() -> None:
+def test_no_range_is_collapsed_without_a_prepared_huge_page() -> None:
     class Exhausted(HugePages):
         def prepare_page(self) -> bool:
             return False
@@ -102,7 +102,7 @@ def test_a_scan_is_due_after_page_faults_of_a_sixty_fourth_of_the_heap() -> None
     assert [pages.is_scan_due(size * mib) for size in (51, 52, 61, 62)] == [False, True, False, True]
 
 
-def test_nothing_is_touched_while_a_child_shares_the_heap() -> None:
+def test_collapsing_pauses_while_a_child_shares_the_heap() -> None:
     class Watched(HugePages):
         def __init__(self) -> None:
             super().__init__()

@@ -72,7 +72,7 @@ def test_a_full_disk_costs_lines_and_nothing_else(capfd: pytest.CaptureFixture[s
     os.close(log.descriptor)
 
 
-def test_bytes_that_are_no_text_are_written_in_a_readable_way(log: LogFile, tmp_path: Path) -> None:
+def test_invalid_utf8_is_escaped_in_the_log(log: LogFile, tmp_path: Path) -> None:
     say(log, b"caf\xe9".decode("utf-8", "surrogateescape"))
     assert (tmp_path / "log").read_bytes() == b"caf\\udce9\n"
 

@@ -15,7 +15,7 @@ from redoubt_operator.resource.spec import read_spec
 from testbed.processes import Connection, anonymous_bytes, server_process, until
 
 
-def test_memory_is_given_back_where_glibc_is() -> None:
+def test_releasing_memory_is_supported_exactly_with_glibc() -> None:
     assert RunningProcess().release_memory() is (platform.libc_ver()[0] == "glibc")
 
 

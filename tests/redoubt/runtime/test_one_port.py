@@ -118,7 +118,9 @@ def test_a_client_of_either_kind_can_end_a_script_that_takes_long(
         assert new.ask("PING") == PONG
 
 
-def test_redis_cli_redis_py_and_real_replicas_come_either_way(server: ServerProcess, ca: Authority) -> None:
+def test_redis_clients_and_replicas_connect_with_and_without_tls(
+    server: ServerProcess, ca: Authority
+) -> None:
     for words in ([], ca.cli_words()):
         command = ["redis-cli", "-p", str(server.port), *words, "PING"]
         assert subprocess.run(command, capture_output=True, timeout=PROCESS_TIMEOUT_S).stdout == b"PONG\n"

@@ -79,7 +79,7 @@ def test_readiness_is_sent_to_the_systemd_notify_socket(tmp_path: Path, is_abstr
             systemd.recv(100)
 
 
-def test_a_supervisor_that_is_not_there_is_no_reason_to_end(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_missing_supervisor_only_causes_a_warning(caplog: pytest.LogCaptureFixture) -> None:
     assert Supervisor("systemd", {}).kind == ""
     assert Supervisor("upstart", {}).kind == ""
     assert Supervisor("auto", {}).kind == ""

@@ -55,7 +55,7 @@ def test_a_failed_save_calls_the_end_off_until_the_next_sigterm() -> None:
         assert obstacle.is_file()
 
 
-def test_signals_that_people_send_for_a_new_log_file_do_no_harm() -> None:
+def test_sighup_and_sigusr1_do_not_stop_the_server() -> None:
     with server_process() as running:
         for number in (signal.SIGHUP, signal.SIGUSR1):
             running.process.send_signal(number)

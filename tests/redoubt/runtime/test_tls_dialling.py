@@ -49,7 +49,7 @@ def test_a_peer_that_speaks_plainly_has_failed(process: Process, listener: socke
     peer.close()
 
 
-def test_a_link_that_is_given_up_within_the_handshake_is_closed_once(
+def test_a_link_cancelled_during_the_handshake_is_closed_once(
     process: Process, listener: socket.socket
 ) -> None:
     witness = Witness()

@@ -87,7 +87,7 @@ def test_functions_give_no_object_back(client: Client, source: str) -> None:
     assert kind in (b"string", b"table", b"nil"), kind
 
 
-def test_of_the_operating_system_only_the_clock_is_there(client: Client) -> None:
+def test_the_os_library_has_only_clock(client: Client) -> None:
     names = "local names = {} for name in pairs(os) do names[#names + 1] = name end return names"
     assert client.ask("EVAL", names, 0) == [b"clock"]
 
@@ -121,7 +121,7 @@ def test_unsafe_globals_do_not_exist(client: Client, name: str) -> None:
         "for k, v in pairs(redis) do redis[k] = nil end",
     ],
 )
-def test_nothing_outlives_a_script(client: Client, source: str) -> None:
+def test_a_script_cannot_modify_shared_tables(client: Client, source: str) -> None:
     reply = client.ask("EVAL", source, 0)
     assert isinstance(reply, ErrorReply) and b"Attempt to modify a readonly table" in reply.text
     kept = "return {string.format('%d', 1), type(redis.call), tostring(rawget(_G, 'x')), #bit, ('a'):rep(2)}"

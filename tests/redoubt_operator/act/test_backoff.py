@@ -112,7 +112,9 @@ def test_a_refused_request_is_held_back_ever_longer_and_a_changed_one_is_made_at
         (0, "", False),
     ],
 )
-def test_an_overload_or_a_conflict_is_no_refusal(status: int, said: str, is_refusal: bool) -> None:
+def test_overload_and_conflict_errors_cause_no_refusal_backoff(
+    status: int, said: str, is_refusal: bool
+) -> None:
     noted = RefusalBackoff().note(META, pod(), "Pod x", ApiError(status, "", "", api_message=said))
     assert (noted is not None) == is_refusal
 

@@ -457,7 +457,7 @@ def test_apply_that_changes_nothing_asks_for_nothing() -> None:
     run(scenario())
 
 
-def test_claim_that_is_gone_already_is_no_failure() -> None:
+def test_deleting_a_missing_claim_succeeds() -> None:
     async def scenario() -> None:
         async with world() as w:
             assert await w.do(DeleteClaim("data", "uid", "1", BECAUSE, shard=0)) == []

@@ -101,7 +101,7 @@ def test_an_invalid_certificate_secret_is_reported_with_the_cause(changes, probl
     assert read_certificate(secret("web", **{**PARTS, **changes}), MEMBERS).fault(NOW_S) == problem
 
 
-def test_data_that_is_not_base64_is_no_traceback():
+def test_invalid_base64_is_reported_as_a_problem():
     broken = {**GOOD, "data": {**GOOD["data"], "tls.key": "%"}}
     assert read_certificate(broken, MEMBERS).problem == "has invalid base64 in tls.key"
 

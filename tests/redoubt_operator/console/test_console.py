@@ -228,7 +228,7 @@ def test_page_loads_nothing_from_elsewhere_and_answers_no_foreign_name() -> None
     run(scenario())
 
 
-def test_all_parts_of_the_page_are_asked_for_at_once() -> None:
+def test_the_page_preloads_all_scripts() -> None:
     page = files("redoubt_operator.console") / "page"
     asked = re.findall(r'(?:href|src)="(\w+\.js)"', (page / "index.html").read_text())
     assert sorted(asked) == sorted(one.name for one in page.iterdir() if one.name.endswith(".js"))

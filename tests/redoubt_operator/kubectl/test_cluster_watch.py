@@ -124,7 +124,7 @@ def test_a_cluster_that_is_deleted_ends_it_with_a_word() -> None:
         watch_cache(api, watching, story)
 
 
-def test_rights_that_end_are_no_passing_trouble() -> None:
+def test_a_forbidden_request_ends_the_watch() -> None:
     api, watching = api_with_cache(), Watching(False)
 
     async def story() -> None:

@@ -44,7 +44,7 @@ def test_values_of_flags_are_offered() -> None:
     assert complete(["status", "--kubeconfig", ""]) == [":0"]
 
 
-def test_nothing_is_offered_where_nothing_can_stand() -> None:
+def test_an_unknown_verb_or_extra_argument_has_no_completions() -> None:
     assert offered("stauts", "") == []
     assert offered("status", "cache", "") == []
 
@@ -97,7 +97,7 @@ def test_completion_prints_nothing_after_an_error(tmp_path: Path, capsys: pytest
     assert capsys.readouterr() == ("", "")
 
 
-def test_both_commands_answer_alike(capsys: pytest.CaptureFixture[str]) -> None:
+def test_both_completion_entry_points_give_the_same_output(capsys: pytest.CaptureFixture[str]) -> None:
     """The file of a release is one program; a script beside it asks it by the verb `__complete`."""
     with arguments("stat"):
         main()

@@ -48,7 +48,7 @@ def test_events_are_asked_for_when_a_pod_does_not_say_why_its_container_waits(
     assert is_unexplained(waits(container)) is asks
 
 
-def test_the_log_of_a_server_that_was_ended_from_outside_is_no_cause() -> None:
+def test_the_log_is_not_quoted_after_an_external_kill() -> None:
     assert log_tail(Termination(1, "Error", 2.0, message="a\nb\n\nc\nd\n")) == ": b; c; d"
     assert log_tail(Termination(137, "Error", 2.0, message="Ready to accept connections")) == ""
 

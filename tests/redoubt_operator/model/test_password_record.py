@@ -57,7 +57,7 @@ def test_a_record_without_the_age_of_its_passwords_is_read() -> None:
     assert record.used_since_s == 0
 
 
-def test_people_find_the_working_password_under_its_own_key() -> None:
+def test_the_record_secret_has_the_working_password_under_its_own_key() -> None:
     manifest = render_record_secret(
         "cache",
         "ns",
@@ -135,5 +135,5 @@ def test_the_keyring_ignores_an_empty_password() -> None:
         ("1.5h", None),
     ],
 )
-def test_durations_are_read_as_people_write_them(text: str, seconds: int | None) -> None:
+def test_durations_parse_to_seconds(text: str, seconds: int | None) -> None:
     assert seconds_of(text) == seconds

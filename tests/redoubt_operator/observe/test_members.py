@@ -73,7 +73,7 @@ def test_nodes_are_read_with_slots_open_slots_hostnames_and_missing_addresses() 
     )
 
 
-def test_one_round_trip_asks_everything_and_servers_are_asked_at_once() -> None:
+def test_members_are_queried_concurrently_in_one_round_trip() -> None:
     async def scenario() -> None:
         async with server() as one, server() as two:
             two.replies["REDOUBT STATUS"] = status_reply(role="replica", slots=0)

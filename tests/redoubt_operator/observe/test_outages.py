@@ -70,7 +70,7 @@ def test_an_outage_after_a_freeze_starts_at_the_first_failed_observation() -> No
     assert outages.all() == (Outage(0, 105, 109, "cache-a", "cache-b"),)
 
 
-def test_silence_that_ends_with_the_same_run_of_the_same_process_is_forgotten() -> None:
+def test_an_outage_is_dropped_if_the_same_process_answers_again() -> None:
     outages = Outages()
     outages.update(seen(a=serving(0, 100)), 100)
     outages.update(seen(a=GONE), 105)

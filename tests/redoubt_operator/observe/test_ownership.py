@@ -58,7 +58,7 @@ def test_only_the_uid_of_an_owner_makes_an_object_ours() -> None:
     assert is_own(theirs("Service", "cache", ownerReferences=[OWNER, {"uid": META.uid}]), META)
 
 
-def test_services_and_budgets_of_others_stay_as_they_are_and_the_members_come_all_the_same() -> None:
+def test_foreign_services_and_pdbs_stay_unchanged_and_do_not_block_pods() -> None:
     async def scenario() -> None:
         async with world({"shards": 1, "replicasPerShard": 1}) as w:
             labelled = {"redoubt.dev/cluster": "cache", "redoubt.dev/shard": "0"}

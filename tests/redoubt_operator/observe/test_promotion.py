@@ -31,7 +31,7 @@ def test_the_wait_for_a_promotion_ends_when_a_replica_serves() -> None:
     run(scenario())
 
 
-def test_a_master_without_slots_or_role_is_no_successor_and_waiting_ends() -> None:
+def test_the_wait_for_a_promotion_times_out_without_a_serving_master() -> None:
     async def scenario() -> None:
         async with server() as fake:
             links = ConnectionPool(lambda _: None)

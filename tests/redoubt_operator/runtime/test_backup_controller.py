@@ -274,7 +274,7 @@ def test_retention_applies_keep_last_and_keep_for() -> None:
         assert expired_backups(resource, spec, backups, now_s) == tuple(f"nightly-{day}" for day in expected)
 
 
-def test_backups_in_an_earlier_store_are_left_to_people() -> None:
+def test_retention_ignores_backups_in_a_previous_store() -> None:
     resource = schedule(keepLast=1, backup=SPEC | {"store": {"claimName": "disk"}})
     spec = read_schedule(resource)
     assert isinstance(spec, ScheduleSpec)

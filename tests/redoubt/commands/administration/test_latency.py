@@ -31,7 +31,7 @@ def test_columns_have_three_heights_in_each_row() -> None:
     assert render_graph("command", event, 104) == PICTURE
 
 
-def test_one_sample_is_a_column_of_no_height() -> None:
+def test_a_latency_graph_of_one_sample_is_flat() -> None:
     lines = render_graph("command", event_of((0, 30)), 3600 * 12).splitlines()
     assert lines[2:] == [" ", " ", " ", "_", " ", "1", "2", "h"]
 

@@ -112,7 +112,7 @@ def test_bcast_invalidates_each_key_once_per_iteration() -> None:
     assert client.replies() == [invalidated(b"u:1", b"u:2")]
 
 
-def test_nothing_is_remembered_when_the_last_tracker_has_gone() -> None:
+def test_the_tracking_table_is_cleared_after_the_last_client_leaves() -> None:
     harness = Harness()
     client = tracker(harness)
     client.ask("GET", "k")

@@ -213,7 +213,7 @@ def test_exec_answers_nil_when_a_watched_key_has_changed(line: str, is_changed: 
     assert client.ask("EXEC") == (NULL_ARRAY if is_changed else [PONG])
 
 
-def test_one_s_own_change_counts_too_and_unwatch_forgets_it() -> None:
+def test_an_own_write_aborts_exec_unless_unwatch_came_first() -> None:
     client = Harness().connect()
     client.ask("WATCH", "k")
     client.ask("SET", "k", "1")

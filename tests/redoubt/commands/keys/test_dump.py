@@ -73,7 +73,7 @@ def test_a_payload_of_an_older_version_is_propagated_unchanged() -> None:
     assert recorded.propagation.lines == ["RESTORE k 0 " + older.decode("latin-1")]
 
 
-def test_nothing_changes_where_restore_is_refused() -> None:
+def test_a_refused_restore_changes_nothing() -> None:
     recorded = Recorded()
     recorded.ask("SET k old")
     assert restore(recorded) == (ErrorReply(b"BUSYKEY Target key name already exists."), [])

@@ -199,7 +199,7 @@ def test_a_target_that_does_not_answer_costs_the_timeout_and_no_key() -> None:
     assert answers(silent) == [NOT_CONNECTED]
 
 
-def test_a_target_that_is_no_redis_is_not_believed() -> None:
+def test_migrate_keeps_the_key_after_an_invalid_reply() -> None:
     pair = Pair()
     pair.client.ask("SET", "k", "v")
     pair.begin("k", 0, 1000)
@@ -223,7 +223,7 @@ def test_a_client_that_leaves_takes_nothing_back() -> None:
     assert pair.source.connect().ask("SET", "k", "v") == OK
 
 
-def test_nothing_is_deleted_while_a_pause_forbids_changes() -> None:
+def test_migrate_deletes_its_key_only_after_a_write_pause_ends() -> None:
     pair = Pair()
     pair.client.ask("SET", "k", "v")
     pair.begin("k", 0, 1000)
@@ -238,7 +238,7 @@ def test_nothing_is_deleted_while_a_pause_forbids_changes() -> None:
     assert pair.holds() == ([], [b"k"])
 
 
-def test_nothing_is_deleted_while_its_slot_passes_to_another_node() -> None:
+def test_migrate_deletes_its_key_only_after_its_slot_is_released() -> None:
     stage = Stage(ALONE)
     stage.talk(300)
     client = stage.connect()
@@ -268,7 +268,7 @@ def test_a_master_that_became_a_replica_meanwhile_deletes_nothing() -> None:
     assert pair.holds() == ([b"k"], [b"k"])
 
 
-def test_a_key_that_expires_on_the_way_is_gone_in_both() -> None:
+def test_a_key_that_expires_during_migrate_is_deleted_on_both_sides() -> None:
     pair = Pair()
     pair.client.ask("SET", "k", "v", "PX", 50)
     pair.begin("k", 0, 1000)

@@ -67,7 +67,7 @@ def test_a_corrupt_value_is_refused_and_left_as_it_is() -> None:
 
 
 @pytest.mark.parametrize("text", [b"", b"HYLL", b"hyll\x01" + bytes(11), b"HYLL\x02" + bytes(11), b"12345"])
-def test_other_strings_are_no_hyperloglogs(text: bytes) -> None:
+def test_hyperloglog_commands_refuse_other_strings(text: bytes) -> None:
     recorded = Recorded()
     recorded.client.ask("SET", "s", text)
     for line in ("PFADD s a", "PFCOUNT s", "PFCOUNT s s", "PFMERGE d s", "PFMERGE s", "PFDEBUG ENCODING s"):

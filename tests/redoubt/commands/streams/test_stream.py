@@ -276,7 +276,7 @@ def test_only_new_entries_wake_a_blocked_consumer() -> None:
     assert client.replies() == [[[b"s", [[b"10-1", [b"f", b"v"]]]]]]
 
 
-def test_nothing_waits_inside_a_transaction() -> None:
+def test_stream_reads_do_not_block_inside_a_transaction() -> None:
     recorded = with_group()
     for line in ("MULTI", "XREAD BLOCK 0 STREAMS s $", "XREADGROUP GROUP g alice BLOCK 0 STREAMS s >"):
         recorded.ask(line)

@@ -25,9 +25,7 @@ def table_of(one: bytes, other: bytes) -> list[list[int]]:
 
 
 @given(TEXTS, TEXTS)
-def test_the_subsequence_is_the_one_that_the_way_back_through_the_table_finds(
-    one: bytes, other: bytes
-) -> None:
+def test_lcs_matches_equal_a_backtrack_through_the_full_table(one: bytes, other: bytes) -> None:
     table = table_of(one, other)
     assert longest_length(one, other) == table[-1][-1]
     at, other_at = len(one), len(other)

@@ -74,7 +74,7 @@ def test_a_password_of_unknown_age_counts_from_the_first_reconcile():
     assert replaced(world) == 1
 
 
-def test_it_waits_for_a_member_that_cannot_be_asked():
+def test_rotation_waits_for_an_unreachable_member():
     world = running(MONTHLY)
     silent = next(iter(world.hosts.values()))
     silent.is_silent = True

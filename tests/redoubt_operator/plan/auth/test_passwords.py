@@ -121,7 +121,7 @@ def made_by_an_earlier_operator(world: World) -> None:
         host.pod, host.secret = replace(host.pod, template=1), "demo-auth"
 
 
-def test_pods_that_mount_the_secret_roll_for_another_name_when_its_password_works():
+def test_a_renamed_secret_replaces_pods_that_mount_the_secret_directly():
     world = running()
     made_by_an_earlier_operator(world)
     revisions = {host.pod.revision for host in world.hosts.values()}
@@ -174,7 +174,7 @@ def test_a_deleted_generated_secret_is_written_again_with_the_same_password():
     assert accepted(world) == {(old,)}
 
 
-def test_a_secret_that_people_made_is_never_written():
+def test_a_user_provided_secret_is_never_written():
     world = World({"resources": {"limits": {"memory": "256Mi"}}})
     world.passwords.write("demo-auth", "theirs")
     world.converge()
@@ -211,7 +211,7 @@ def test_a_cluster_of_an_earlier_operator_is_taken_over_and_no_pod_restarts():
 @pytest.mark.parametrize(
     ("is_old", "way_out"), [(True, "kill -HUP 1"), (False, "cat /etc/redoubt-auth/password")]
 )
-def test_servers_that_accept_no_known_password_are_no_dead_pods(is_old, way_out):
+def test_pods_that_refuse_all_known_passwords_are_not_deleted(is_old, way_out):
     world = running()
     [had] = sent(world)
     if is_old:

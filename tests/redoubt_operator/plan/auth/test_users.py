@@ -253,7 +253,7 @@ def test_refused_rules_of_a_new_user_make_none() -> None:
     assert (accepted(world), blockers(world)) == ({None}, ["UserRefused"])
 
 
-def test_changed_users_roll_nothing() -> None:
+def test_user_changes_restart_no_pod() -> None:
     world = with_app()
     before = pod_uids(world)
     world.edit(users=[{**APP, "acl": ["~*", "+@all"]}, {**APP, "name": "reader", "acl": ["~*", "+get"]}])

@@ -86,7 +86,9 @@ def test_how_far_it_is_costs_one_write_a_minute() -> None:
         (137, {}, "PodFailed"),
     ],
 )
-def test_it_is_tried_again_for_ever(exit_code: int, report: dict[str, str], reason: str) -> None:
+def test_a_failed_archiver_is_retried_without_limit(
+    exit_code: int, report: dict[str, str], reason: str
+) -> None:
     world = archived()
     for attempt in range(2, 12):
         assert world.archive is not None
@@ -164,7 +166,7 @@ def test_a_lagging_archive_is_reported() -> None:
     assert event.because == "The archive in s3://backups is more than 120 s behind the cluster."
 
 
-def test_it_ends_with_the_wish_and_while_the_cluster_hibernates() -> None:
+def test_the_archiver_stops_when_disabled_or_hibernated() -> None:
     world = archived()
     world.edit(hibernate=True)
     rounds(world, 30)

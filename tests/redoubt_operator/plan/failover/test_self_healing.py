@@ -93,7 +93,7 @@ def test_role_is_given_only_where_no_majority_can_vote():
     assert kinds(wanted, ForceFailover) == []
 
 
-def test_silence_with_three_shards_is_left_to_the_majority():
+def test_the_operator_leaves_an_unreachable_master_to_the_quorum():
     world = running(elects=False)
     world.hosts["demo-0-0"].is_silent = True
     assert kinds(look(world), ForceFailover, AssignMaster, DeletePod) == []
@@ -191,7 +191,7 @@ def test_no_role_is_given_while_a_copy_has_not_been_seen():
     assert kinds(look(world), AssignMaster, ForceFailover) == []
 
 
-def test_all_members_of_a_shard_back_at_once_the_newest_copy_serves():
+def test_the_newest_dataset_becomes_master_after_a_whole_shard_restarts():
     world = running({"storage": {"size": "1Gi"}}, elects=False)
     world.hosts["demo-0-1"].server.offset += 7
     for name in ("demo-0-0", "demo-0-1"):
@@ -250,7 +250,7 @@ def test_data_loss_seen_by_operator_and_server_gives_one_event():
     assert [one.reason for one in world.events].count("DataLost") == 1
 
 
-def test_data_loss_is_cleared_by_a_person():
+def test_an_acknowledgement_clears_data_lost():
     world = running(elects=False)
     for name in ("demo-0-0", "demo-0-1"):
         world.kill(name)

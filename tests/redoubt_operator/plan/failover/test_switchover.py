@@ -110,7 +110,7 @@ def test_a_replica_that_is_not_in_sync_is_refused_with_the_reason():
     assert (row["result"], row["message"]) == ("Refused", "Pod demo-0-1 has not completed its sync.")
 
 
-def test_the_master_that_is_asked_for_is_there_already():
+def test_a_switchover_to_the_current_master_is_done_at_once():
     world = running()
     assert ask(world, "0/demo-0-0")["result"] == "Done"
     assert handovers(world) == []

@@ -78,7 +78,7 @@ def test_the_password_is_a_file_and_never_an_argument_or_variable():
     }
 
 
-def test_where_the_name_of_the_record_is_taken_a_pod_mounts_the_secret_of_people():
+def test_a_pod_mounts_the_user_secret_if_the_record_name_is_taken():
     body = pods.pod(spec(auth={"secretName": "mine"}), META, 1, 4, "", mounts_record=False)["spec"]
     assert body["containers"][0]["args"][0] == "/etc/redoubt/redoubt.conf"
     assert body["volumes"][2]["secret"] == {"secretName": "mine", "defaultMode": 0o440}

@@ -116,7 +116,7 @@ def test_a_serial_is_not_used_again_while_its_pod_exists():
     assert created == ["demo-1-2"]
 
 
-def test_a_roll_goes_replica_first_then_hands_over_then_the_old_master():
+def test_a_rolling_update_replaces_the_replica_before_the_switchover():
     world = running({"shards": 1})
     world.log.clear()
     world.edit(image="redoubt-server:next")
@@ -138,7 +138,7 @@ def test_the_first_pod_of_a_revision_goes_alone():
     assert kinds(world.reconcile(), DeletePod) == []
 
 
-def test_a_pod_of_the_new_revision_that_cannot_start_stops_the_roll_and_reverting_replaces_it():
+def test_a_pod_that_cannot_start_halts_the_update_until_it_is_reverted():
     world = running()
     world.edit(image="redoubt-server:typo")
     world.reconcile()
@@ -156,14 +156,14 @@ def test_a_pod_of_the_new_revision_that_cannot_start_stops_the_roll_and_revertin
     assert [one.pod for one in kinds(look(world), DeletePod)] == ["demo-0-1"]
 
 
-def test_a_roll_waits_for_a_replica_that_lags():
+def test_a_rolling_update_waits_for_a_disconnected_replica():
     world = running({"shards": 1, "replicasPerShard": 2})
     world.edit(image="redoubt-server:next")
     world.hosts["demo-0-1"].server.link_up = False
     assert kinds(look(world), DeletePod, Handover) == []
 
 
-def test_a_lone_master_rolls_over_a_temporary_replica():
+def test_a_master_without_replicas_is_updated_through_a_temporary_replica():
     world = running({"shards": 1, "replicasPerShard": 0})
     world.edit(image="redoubt-server:next")
     assert [one.manifest["metadata"]["name"] for one in kinds(look(world), CreatePod)] == ["demo-0-1"]
@@ -301,7 +301,7 @@ def test_a_directive_that_is_refused_is_not_sent_for_ever():
     assert kinds(world.reconcile(prefix=0), SetConfig) == []
 
 
-def test_units_and_case_are_no_difference():
+def test_equal_values_in_other_units_cause_no_config_set():
     world = running({"config": {"client-query-buffer-limit": "1gb", "hz": "10"}})
     for host in world.hosts.values():
         host.server.config["client-query-buffer-limit"] = "1073741824"

@@ -91,7 +91,7 @@ def test_the_next_member_gets_the_address_of_the_one_that_went() -> None:
     assert external(world)["demo-external-0-1"] == member(0, 2)
 
 
-def test_a_member_that_is_there_for_a_while_can_be_reached_meanwhile() -> None:
+def test_a_temporary_member_gets_an_external_service() -> None:
     world = running({**PORTS, "shards": 1, "replicasPerShard": 0})
     assert external(world) == {"demo-external": {}, "demo-external-0-0": member(0, 0)}
     world.edit(image="redoubt-server:next")

@@ -78,14 +78,14 @@ def test_lesson_2_the_members_of_a_shard_never_roll_together():
 
 
 @pytest.mark.parametrize("lag", [LAG_BYTES_MAX, LAG_BYTES_MAX + 1])
-def test_lesson_3_a_replica_that_lags_by_too_much_holds_the_roll(lag):
+def test_lesson_3_a_lagging_replica_delays_a_rolling_update(lag):
     world = running({"shards": 1, "replicasPerShard": 2})
     world.edit(image="redoubt-server:next")
     world.master(0).server.offset += lag
     assert bool(kinds(look(world), DeletePod)) == (lag <= LAG_BYTES_MAX)
 
 
-def test_lesson_3_a_full_sync_that_runs_holds_the_roll():
+def test_lesson_3_a_full_sync_delays_a_rolling_update():
     world = running({"shards": 1, "replicasPerShard": 2})
     world.edit(image="redoubt-server:next")
     world.hosts["demo-0-2"].server.synced = False
@@ -149,7 +149,7 @@ def test_the_first_pod_serves_for_a_moment_before_others_follow():
 
 
 @pytest.mark.parametrize(("served_s", "goes_on"), [(2.5, False), (3.0, True)])
-def test_the_first_pod_of_a_roll_serves_for_three_seconds(served_s, goes_on):
+def test_the_first_updated_pod_must_serve_for_three_seconds(served_s, goes_on):
     world = running()
     new = begin(world)
     rounds(world, 2)
@@ -331,7 +331,7 @@ def test_lesson_19_a_pod_that_never_answered_goes_with_the_revert():
     assert [one.pod for one in kinds(look(world), DeletePod)] == [new.pod.name]
 
 
-def test_a_spec_that_changes_in_mid_roll_leads_to_the_newest():
+def test_a_rolling_update_converges_to_the_latest_spec():
     world = running()
     for number in range(5):
         world.edit(image=f"redoubt-server:{number}")
@@ -419,7 +419,7 @@ def test_a_temporary_replica_without_room_is_a_blocker():
     assert world.master(0).server.keys == 100
 
 
-def test_no_roll_begins_in_a_shard_whose_slots_move():
+def test_a_rolling_update_waits_for_a_slot_migration():
     world = running({"shards": 2})
     world.edit(image="redoubt-server:next")
     world.status = {

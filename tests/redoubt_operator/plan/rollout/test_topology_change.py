@@ -244,7 +244,7 @@ def test_a_cluster_becomes_one_redis_member_by_member(replicas: int) -> None:
 
 @pytest.mark.parametrize("replicas", [0, 1, 2])
 @pytest.mark.parametrize("shards", [1, 3])
-def test_one_redis_becomes_a_cluster_and_then_gets_its_shards(replicas: int, shards: int) -> None:
+def test_replicated_changes_to_cluster_and_then_scales_out(replicas: int, shards: int) -> None:
     world = running({**REPLICATED, "replicasPerShard": replicas})
     scraped(world)
     written = keys(world)
@@ -316,9 +316,7 @@ def test_a_key_that_comes_to_another_database_meanwhile_turns_the_change_back() 
 
 @pytest.mark.parametrize("prefix", [0, 1, 2])
 @pytest.mark.parametrize(("before", "after"), [("Cluster", "Replicated"), ("Replicated", "Cluster")])
-def test_an_operator_that_dies_in_every_plan_changes_the_topology_all_the_same(
-    prefix: int, before: str, after: str
-) -> None:
+def test_a_topology_change_converges_despite_operator_crashes(prefix: int, before: str, after: str) -> None:
     world = running({"topology": before, "shards": 1, "replicasPerShard": 2})
     scraped(world)
     written = keys(world)

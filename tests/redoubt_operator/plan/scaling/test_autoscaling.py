@@ -83,7 +83,7 @@ def test_an_hour_of_a_filling_writer_never_fills_a_member_and_does_not_flap() ->
     assert changes(world) == grown, "the same load asks for no other size"
 
 
-def test_it_shrinks_after_a_calm_and_keeps_headroom() -> None:
+def test_scale_down_waits_for_its_delay_and_keeps_headroom() -> None:
     world = running({"shards": 2, "autoscaling": BOTH})
     live(world, 1200, 1500)
     large = changes(world)
@@ -129,7 +129,7 @@ def test_too_many_commands_or_evictions_ask_for_more_too() -> None:
     assert size(evicting) == (2, "576Mi"), "it went on for a minute"
 
 
-def test_people_have_the_last_word_within_the_bounds() -> None:
+def test_a_manual_shard_count_applies_within_the_bounds() -> None:
     world = running({"shards": 2, "autoscaling": BOTH})
     live(world, 1500, 1500)
     assert size(world)[0] == 3

@@ -87,7 +87,7 @@ def test_a_cluster_that_hibernates_is_left_alone_and_misses_no_master() -> None:
         ),
     ],
 )
-def test_nothing_stops_whose_data_would_be_lost(spec: dict[str, Any], lack: str) -> None:
+def test_hibernation_is_blocked_if_it_would_lose_data(spec: dict[str, Any], lack: str) -> None:
     world = running(spec)
     before = set(world.hosts)
     hibernate(world)
@@ -150,7 +150,7 @@ def at(text: str) -> float:
     return datetime.fromisoformat(text).timestamp()
 
 
-def test_it_sleeps_and_wakes_by_its_schedule() -> None:
+def test_a_cluster_hibernates_and_wakes_on_schedule() -> None:
     world = running(VOLUMES)
     before = keys(world)
     world.now_s = at("2026-03-27T19:59:30+01:00")  # a Friday

@@ -81,7 +81,7 @@ def test_a_fourth_shard_comes_and_goes_with_all_keys():
 
 
 @pytest.mark.slow
-def test_one_three_twelve_three():
+def test_repeated_scaling_keeps_all_keys_and_stays_balanced():
     world = running({"shards": 1})
     before = keys_of(world)
     for shards in (3, 12, 3):
@@ -277,7 +277,7 @@ def test_lesson_07_a_master_killed_during_its_move_leaves_no_slot_behind(victim,
     assert keys_of(world) == 300
 
 
-def test_the_slots_that_people_moved_elsewhere_are_left_where_they_are():
+def test_manually_migrated_slots_are_not_moved_back():
     world = running()
     world.move_steps = 10**6
     world.edit(shards=4, update={"movesAtOnce": 1})
@@ -420,7 +420,7 @@ def test_a_shard_whose_master_was_restarted_in_its_life_can_go():
     assert (is_balanced(world, 1), keys_of(world)) == (True, 200)
 
 
-def test_an_empty_shard_whose_volume_lost_its_node_goes_all_the_same():
+def test_an_empty_shard_is_removed_although_its_volume_is_stranded():
     world = running({"shards": 2, "replicasPerShard": 0, **VOLUME})
     world.edit(shards=3)
     until(world, lambda: world.shard(2) != [] and world.shard(2)[0].server is not None)
@@ -513,7 +513,7 @@ def test_a_manual_resharding_is_not_interrupted():
 # --- together with other work -----------------------------------------------------------------------------
 
 
-def test_a_roll_and_a_change_of_shards_at_once_both_come_to_their_end():
+def test_a_simultaneous_rolling_update_and_scale_out_both_finish():
     world = running()
     world.edit(shards=4, image="redoubt-server:next")
     world.converge(200)

@@ -53,7 +53,7 @@ def test_the_slots_of_a_removed_shard_go_to_adjacent_ranges():
     assert max(len(ranges) for ranges in as_ranges(placed).values()) <= 2
 
 
-def test_one_three_twelve_three_moves_no_slot_twice_on_one_way():
+def test_one_resharding_moves_no_slot_twice():
     owned = even(1)
     for shards in (3, 12, 3):
         placed = place_slots(owned, range(shards), EVEN)

@@ -180,7 +180,7 @@ def test_a_foreign_object_with_the_certificate_name_is_left_alone(kind):
     assert not [one for one in world.log[before:] if isinstance(one, ApplyObject)]
 
 
-def test_one_certificate_has_one_source():
+def test_a_certificate_secret_and_an_issuer_are_mutually_exclusive():
     found = read_spec({"tls": {**ASKING, "certificateSecretName": "web"}})
     assert found == InvalidSpec(("spec.tls: certificateSecretName and issuerRef are mutually exclusive",))
     assert read_spec({"tls": {"mode": "Allowed", "issuerRef": {}}}) == InvalidSpec(

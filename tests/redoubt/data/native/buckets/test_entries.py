@@ -183,7 +183,9 @@ class Side:
 
 @settings(max_examples=300)
 @given(STEPS, st.integers(1, 4), st.booleans())
-def test_both_forms_say_the_same(steps: list[tuple[str, bytes, Any]], rank: int, is_volatile: bool) -> None:
+def test_the_kernel_matches_its_twin(
+    steps: list[tuple[str, bytes, Any]], rank: int, is_volatile: bool
+) -> None:
     sides = [Side(form, rank, is_volatile) for form in (twin_of(entries), entries)]
     for step in steps:
         said = [side.do(*step) for side in sides]

@@ -20,7 +20,7 @@ FORMS = [listpack_ops, twin_of(listpack_ops)]
 both_forms = pytest.mark.parametrize("packs", FORMS, ids=["built", "plain"])
 
 
-def test_the_plain_form_is_there_in_every_build() -> None:
+def test_the_python_twin_is_available_in_every_build() -> None:
     assert not is_compiled(FORMS[1])
 
 

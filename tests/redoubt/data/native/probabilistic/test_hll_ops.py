@@ -36,7 +36,7 @@ def test_estimates_are_within_four_standard_errors(count: int) -> None:
 
 @settings(max_examples=30)
 @given(st.lists(st.tuples(st.integers(0, hll.REGISTERS - 1), st.integers(1, 40)), max_size=60))
-def test_both_forms_hold_the_same_registers(changes: list[tuple[int, int]]) -> None:
+def test_sparse_and_dense_encodings_hold_the_same_registers(changes: list[tuple[int, int]]) -> None:
     sparse = bytearray(hll.EMPTY)
     model = bytearray(hll.REGISTERS)
     for index, number in changes:

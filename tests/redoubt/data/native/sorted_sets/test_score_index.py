@@ -89,7 +89,7 @@ def test_entries_in_order_are_taken_as_they_are() -> None:
     assert [made.rank_of(*entry) for entry in entries[::500]] == list(range(0, 3000, 500))
 
 
-def test_an_order_that_grows_at_its_end_keeps_full_rows() -> None:
+def test_ascending_inserts_keep_the_rows_full() -> None:
     made = filled([(float(number), b"%d" % number) for number in range(20 * score_index.ROW_MAX)])
     fill = made.count / len(rows_of(made)) / score_index.ROW_MAX
     assert fill > 0.9
@@ -97,7 +97,7 @@ def test_an_order_that_grows_at_its_end_keeps_full_rows() -> None:
 
 @pytest.mark.parametrize("way", ["falling", "rising", "shuffled"])
 @pytest.mark.parametrize("count", [1, 2, 511, 512, 513, 1500])
-def test_an_order_made_at_once_is_the_one_made_entry_by_entry(way: str, count: int) -> None:
+def test_a_bulk_load_equals_single_inserts(way: str, count: int) -> None:
     random = Random(count)
     entries = [(random.choice([0.0, -0.0, 1.5, float("inf")]), b"%d" % number) for number in range(count)]
     if way != "shuffled":
