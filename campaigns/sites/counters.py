@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
-from typing import Final
+from typing import Any, Final
 
 from redis.cluster import RedisCluster
 from redis.exceptions import ReadOnlyError
@@ -22,12 +22,14 @@ PAUSE_S: Final = 0.002
 def try_increment(client: RedisCluster, key: str) -> object:
     """Increment a key at its master, or return None if the site is read-only.
 
-    The cluster client itself takes READONLY for a failover, and would retry for several seconds.
+    The cluster client itself takes READONLY for a failover, and would retry for several seconds. The
+    REDOUBT command makes a former primary refuse at once, instead of delaying and closing the connection.
     """
     node = client.get_node_from_key(key)
     assert node is not None and node.redis_connection is not None
     try:
-        return node.redis_connection.incr(key)
+        pipeline: Any = node.redis_connection.pipeline(transaction=False)
+        return pipeline.execute_command("REDOUBT", "NOWAIT").incr(key).execute()[-1]
     except ReadOnlyError:
         return None
 

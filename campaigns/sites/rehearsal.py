@@ -57,12 +57,14 @@ class Rehearsal:
         shared = {"primary": "eu", "members": members, "passwordSecretName": "link", "caSecretName": "trust"}
         for name, site in self.sites.items():
             site.write_secret("link", password="rehearsal")
+            site.write_secret("application", password="shared")
             site.apply(
                 **THREE_SHARDS,
+                auth={"secretName": "application"},
                 tls={"mode": "Required"},
                 expose={"type": "LoadBalancer"},
                 config={"enable-debug-command": "yes"},  # For DEBUG DIGEST.
-                sites={"self": name, **shared},
+                sites={"self": name, "redirectClients": True, **shared},
             )
         self._exchange_cas(clusters["eu"].state.root / "sites-ca.crt")
         self.wait_linked()

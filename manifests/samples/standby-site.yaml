@@ -15,6 +15,8 @@ spec:
     size: 1Gi
   persistence:
     mode: aof
+  auth:
+    secretName: application-password  # The same password at both sites.
   tls:
     mode: Required
   expose:
@@ -30,3 +32,4 @@ spec:
     passwordSecretName: site-password
     caSecretName: site-trust  # The CAs of both sites.
     compression: true
+    redirectClients: true  # External cluster clients follow a switchover.

@@ -151,6 +151,7 @@ curl -g 'http://127.0.0.1:9121/metrics?name[]=redis_up&name[]=redis_db_keys'
 | `/metrics` | Prometheus text format, or OpenMetrics if the `Accept` header allows OpenMetrics |
 | `/livez` | Liveness probe: 200 while the server responds |
 | `/readyz` | Readiness probe: 200 if the server is ready, otherwise 503 with the reason |
+| `/primary-site` | Like `/readyz`, but 503 on every member of a [standby site](../how-to/site-clients.md) |
 
 A server is ready when all of the following are true:
 

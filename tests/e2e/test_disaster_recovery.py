@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from campaigns.sites.application import Application
 from campaigns.sites.counters import Counters, try_increment
 from campaigns.sites.load_balancers import LoadBalancers
 from devcluster.cluster import DevCluster
@@ -95,12 +96,14 @@ def test_the_guide_sets_up_rehearses_recovers_and_fails_back(regions: Regions, e
     patch(us, archive={"store": store.spec})
 
     with eu.cluster_client() as at_eu, us.cluster_client() as at_us:
-        with Counters({"eu": at_eu, "us": at_us}) as counters:
+        application = Application(eu, regions.networks["eu"].entry)
+        with Counters({"eu": at_eu, "us": at_us}) as counters, application:
             wait(us, lambda: us.condition("Archived") == "True", "the standby archives")
             regions.follow("Rehearse with a switchover")
             wait(us, lambda: counters.are_at("us"), "us takes all writes")
-        assert not counters.failure
-        expected = {key: b"%d" % count for key, count in counters.counts.items()}
+            application.take_longest_wait_s()
+        assert not counters.failure and not application.failure
+        expected = {key: b"%d" % count for key, count in (counters.counts | application.counts).items()}
         wait(eu, lambda: {key: at_eu.get(key) for key in expected} == expected, "eu has every write")
 
         for network in regions.networks.values():

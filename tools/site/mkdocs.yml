@@ -64,6 +64,7 @@ nav:
           - how-to/kept-copies.md
           - how-to/point-in-time-recovery.md
           - how-to/disaster-recovery.md
+          - how-to/site-clients.md
       - Operate:
           - how-to/monitoring.md
           - how-to/console.md

@@ -2526,6 +2526,10 @@ spec:
                   compression:
                     type: boolean
                     description: Compresses the stream between sites. Defaults to `false`.
+                  redirectClients:
+                    type: boolean
+                    description: Makes a standby redirect external cluster clients to the primary site.
+                      Defaults to `false`.
                 required:
                 - self
                 - primary
@@ -5838,6 +5842,10 @@ spec:
                   compression:
                     type: boolean
                     description: Compresses the stream between sites. Defaults to `false`.
+                  redirectClients:
+                    type: boolean
+                    description: Makes a standby redirect external cluster clients to the primary site.
+                      Defaults to `false`.
                 required:
                 - self
                 - primary

@@ -76,6 +76,7 @@ WITHHELD: Final = frozenset(
         "site-password",
         "site-password-file",
         "site-primary",
+        "site-redirect",
         "site-shard",
         "site-user",
         # Aliases of reserved directives.

@@ -23,9 +23,10 @@ SELF_IS_FIXED: Final = "sites.self cannot change"
 
 PASSWORD: Final = "site-password"
 """The observation has this directive's digest instead of its value."""
+REDIRECT: Final = "site-redirect"
 DIRECTIVES: Final = (
     *("site-primary", "site-name", "site-members", "site-shard", "site-compression"),
-    *("site-user", PASSWORD, "site-ca-cert"),
+    *("site-user", PASSWORD, "site-ca-cert", REDIRECT),
 )
 LINK_RULES: Final = ("+replconf", "+psync", "+redoubt|site-hello")
 
@@ -86,6 +87,10 @@ class Sites:
         ),
     )
     compression: bool = field(default=False, metadata=about("Compresses the stream between sites."))
+    redirect_clients: bool = field(
+        default=False,
+        metadata=about("Makes a standby redirect external cluster clients to the primary site."),
+    )
 
     @property
     def others(self) -> tuple[SiteMember, ...]:

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.access.databases import named_database
 from redoubt.clients import blocking, holds, key_waits, pauses
 from redoubt.cluster.failover.availability import Availability
-from redoubt.cluster.model.endpoints import endpoint_for
+from redoubt.cluster.model.endpoints import endpoint_for, primary_site_for
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.slots import SLOTS, ranges_of, slots_of
@@ -116,6 +116,8 @@ class Routing:
 
     def refusal(self, ctx: Session, row: Row, argv: list[bytes]) -> ErrorReply | NoReply | None:
         """Return None if the command may run, NO_REPLY if it was postponed, or else the error."""
+        if ctx.is_external and primary_site_for(ctx) is not None:
+            return self._to_primary_site(ctx, declare.keys_of(row, argv, True))
         if row.first_key == row.last_key and row.first_key and not row.flags & declare.MOVABLE_KEYS:
             slot = ctx.db.slot_of(argv[row.first_key])
             if self.serves[slot]:
@@ -133,6 +135,14 @@ class Routing:
         for index, queued_row in enumerate(transaction.rows):
             keys += declare.keys_of(queued_row, transaction.calls[index], True) or []
         return self._refusal_of_keys(ctx, row, transaction.flags, argv, keys)
+
+    def _to_primary_site(self, ctx: Session, keys: list[bytes] | None) -> ErrorReply | None:
+        """Redirect reads too, so that a client which writes to the primary site sees its own writes."""
+        if not keys:
+            return None
+        slot = ctx.db.slot_of(keys[0])
+        owner = self.topology.owners[slot]
+        return UNSERVED if owner is None else self.moved(ctx, slot, owner)
 
     def _refusal_of_keys(
         self, ctx: Session, row: Row, flags: int, argv: list[bytes], keys: list[bytes] | None

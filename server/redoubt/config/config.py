@@ -353,6 +353,7 @@ class Config:
     site_ca_cert_file: str = ""
     site_ca_cert: str = ""
     site_compression: bool = False
+    site_redirect: bool = False
 
     # Cluster
     cluster_enabled: bool = False

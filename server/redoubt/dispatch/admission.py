@@ -151,6 +151,8 @@ def admit_as(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: int) 
         if refusal is not None:
             return refusal
     refusal = write_refusal(ctx, gates, flags)
+    if refusal is READ_ONLY and ctx.state.replication.is_standby and ctx.state.sites.divert_write(ctx, argv):
+        return NO_REPLY
     if refusal is not None:
         return refusal
     if gates & GATE_SUBSCRIBER and not row.flags & SUBSCRIBED:

@@ -60,6 +60,21 @@ class SitesHook:
         """Return the size of the primary site's stream that is received but not applied."""
         return 0
 
+    def is_switching(self) -> bool:
+        """Return whether writes wait, because this read-only site may be about to accept them."""
+        return False
+
+    def divert_write(self, link: Link, argv: list[bytes]) -> bool:
+        """Postpone a write to this standby, or disconnect its client. Return False to reply READONLY."""
+        return False
+
+    def dismiss_writer(self, link: Link) -> None:
+        """Disconnect a client after its reply, because its script has tried to write to a former primary."""
+
+    def redirection(self) -> tuple[str, int] | None:
+        """Return the address to which this standby redirects external cluster clients, if any."""
+        return None
+
     def status(self) -> list[tuple[str, str | int]]:
         """Return the fields for REDOUBT STATUS and INFO."""
         return []

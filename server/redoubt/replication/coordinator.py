@@ -15,7 +15,7 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-from redoubt.clients import key_waits
+from redoubt.clients import holds, key_waits
 from redoubt.command_table.gates import GATES_FROZEN
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.hooks.replication import ChangeListener, ReplicationHook
@@ -264,7 +264,9 @@ class Replication(ReplicationHook):
             self.is_standby = is_standby
             refresh_gates(self.master)
             if is_standby and not self.is_replica:
-                key_waits.unblock_all_after_demotion(self.state)
+                # Client libraries resend a command without a reply, but would report UNBLOCKED.
+                for ctx in key_waits.sessions(self.state):
+                    holds.close_after_replies(ctx, "this site has become a standby")
 
     # Roles.
 

@@ -1,4 +1,4 @@
-"""The readiness checks behind /readyz.
+"""The readiness checks behind /readyz and /primary-site.
 
 A node is ready when it has a role, its dataset is loaded and, on a replica, the sync is complete. A replica
 with a broken link stays ready for the node timeout plus 5 seconds, the duration of a failover. Otherwise all
@@ -33,6 +33,11 @@ def register(check: Check) -> None:
 def reasons(state: ServerState, now_ms: int) -> list[str]:
     """Return all reasons why the node is not ready. An empty list means ready."""
     return [reason for check in _CHECKS if (reason := check(state, now_ms))]
+
+
+def primary_site_reasons(state: ServerState, now_ms: int) -> list[str]:
+    """Return why a global load balancer must not choose this node's site. Replicas answer as masters do."""
+    return ["this site does not accept writes"] if state.replication.is_standby else reasons(state, now_ms)
 
 
 def role_is_known(state: ServerState, now_ms: int) -> str:

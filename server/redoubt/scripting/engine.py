@@ -182,6 +182,7 @@ class ScriptEngine:
             if gates & GATE_MIN_REPLICAS:
                 return NO_REPLICAS
             if gates & GATE_REPLICA:
+                self.state.sites.dismiss_writer(run.caller)
                 return READ_ONLY
         if gates & GATE_STALE and not flags & FLAG_ALLOW_STALE:
             return MASTER_DOWN
@@ -278,6 +279,7 @@ class ScriptEngine:
             return READ_ONLY_SCRIPT
         if flags & WRITE:
             if gates & GATE_REPLICA:
+                self.state.sites.dismiss_writer(run.caller)
                 return READ_ONLY
             if gates & GATE_DISK:
                 return DISK

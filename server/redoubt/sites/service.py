@@ -15,6 +15,7 @@ from redoubt.persist.replay.markers import SITE_FIELD, UPSTREAM_FIELD
 from redoubt.resp.replies import CommandError
 from redoubt.sites import containment, removed_shards
 from redoubt.sites import switchover_checks as checks
+from redoubt.sites.clients import SiteClients
 from redoubt.sites.directory import REPEAT_MS, Directory
 from redoubt.sites.downstream import Downstream
 from redoubt.sites.messages import (
@@ -33,12 +34,12 @@ from redoubt.sites.slots import SlotFollower
 from redoubt.sites.transitions import Transitions
 from redoubt.sites.upstream import Upstream
 from redoubt.sites.write_rate import WriteRate
+from redoubt.state.server import Session
 
 if TYPE_CHECKING:
     from redoubt.cluster.cluster import Cluster
     from redoubt.data.keyspace.database import Keyspace
     from redoubt.interfaces import Link
-    from redoubt.state.server import Session
 
 
 class Sites(SitesHook):
@@ -57,6 +58,7 @@ class Sites(SitesHook):
             site, self.directory, self.slots, self.upstream, self.downstream, self.probes
         )
         self.write_rate = WriteRate()
+        self.clients = SiteClients(site)
         # The newest record that the replicas have too.
         self._replicated: Record | None = None
         self._seen: tuple[int, ...] = ()
@@ -79,6 +81,7 @@ class Sites(SitesHook):
             self._wanted, self.site.wanted_since_ms = self.site.config.site_primary, self.state.now_ms
             self.site.await_replicas()
         self.site.refresh()
+        self.clients.settle()
 
     # SitesHook.
 
@@ -139,6 +142,20 @@ class Sites(SitesHook):
 
     def unapplied_bytes(self) -> int:
         return 0 if self.upstream.stream is None else self.upstream.stream.applier.unapplied_bytes
+
+    def is_switching(self) -> bool:
+        return self.clients.is_switching()
+
+    def divert_write(self, link: Link, argv: list[bytes]) -> bool:
+        assert isinstance(link, Session)
+        return self.clients.divert_write(link, argv)
+
+    def dismiss_writer(self, link: Link) -> None:
+        assert isinstance(link, Session)
+        self.clients.dismiss_writer(link)
+
+    def redirection(self) -> tuple[str, int] | None:
+        return self.clients.redirection()
 
     def status(self) -> list[tuple[str, str | int]]:
         site, term, record, problem = self.site, self.site.term, self.site.record, self.problem()
@@ -292,6 +309,7 @@ class Sites(SitesHook):
             # One master can complete several steps at once, such as draining and activating.
             while self._step():
                 pass
+            self.clients.settle()
         finally:
             self._is_running = False
 

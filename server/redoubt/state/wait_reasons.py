@@ -111,7 +111,7 @@ OPERATION: Final =     Reason("operation",      Stage.BLOCKED,   Input.BOUNDED, 
 RESULT: Final =        Reason("result",         Stage.BLOCKED,   Input.BOUNDED,  End.FINISH,  False,  False)
 # A new server may not have the password yet. Ends with the password, or with a disconnection.
 LOGIN: Final =         Reason("login",          Stage.BLOCKED,   Input.BOUNDED,  End.ABANDON, False,  False)
-# A standalone client has written to a former master. Ends with a disconnection.
+# A client has written to a former master or a former primary site. Ends with a disconnection.
 FORMER_MASTER: Final = Reason("former_master",  Stage.BLOCKED,   Input.BOUNDED,  End.ABANDON, True,   False)
 # Another wait has ended. The client continues at the end of this event-loop iteration.
 RESUMING: Final =      Reason("resuming",       Stage.BETWEEN,   Input.UNREAD,   End.FINISH,  False,  False)

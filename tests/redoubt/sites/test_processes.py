@@ -5,9 +5,11 @@ from __future__ import annotations
 import socket
 import ssl
 from contextlib import ExitStack, closing
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
+from redis.sentinel import Sentinel
 
 from redoubt.backup.create.snapshots import start_snapshots
 from redoubt.resp.replies import OK, ErrorReply
@@ -52,6 +54,8 @@ def sites(tmp_path):
                     *("--site-name", name, "--site-primary", "eu", "--site-compression", "yes"),
                     *("--site-members", f"{other}={HOST}:{ports[other]}", "--site-user", "site"),
                     *("--site-password", "wrong"),
+                    *("--metrics-port", str(free_port()), "--sentinel-port", str(free_port())),
+                    *("--cluster-announce-ip", HOST),
                     *("--site-ca-cert-file", authorities[other].path(f"{other}-ca.crt")),
                 )
             )
@@ -107,6 +111,33 @@ def test_every_value_function_and_index_survives_a_sync_a_switchover_and_a_failb
         wait_equal(primary, standby)
     assert [status(one)["site_full_syncs"] for one in sites] == ["0", "1"], eu.log() + us.log()
     assert b"user=site" in ask(eu, "CLIENT", "LIST", "TYPE", "replica")
+
+
+def port_of(server: ServerProcess, name: str) -> int:
+    return int(ask(server, "CONFIG", "GET", f"{name}-port")[1])
+
+
+def health(server: ServerProcess) -> int:
+    with closing(HTTPConnection(HOST, port_of(server, "metrics"))) as connection:
+        connection.request("GET", "/primary-site")
+        return connection.getresponse().status
+
+
+def test_the_health_endpoint_and_a_sentinel_client_follow_the_primary_site(sites):
+    eu, us = sites
+    for server in sites:
+        assert ask(server, "CONFIG", "SET", "site-password", "secret") == OK
+    sentinel = Sentinel([(HOST, port_of(one, "sentinel")) for one in (us, eu)])
+    with sentinel.master_for("mymaster") as client:
+        for count, (name, primary, standby) in enumerate((("eu", eu, us), ("us", us, eu), ("eu", eu, us))):
+            for server in sites:
+                assert ask(server, "CONFIG", "SET", "site-primary", name) == OK
+            until(lambda: health(primary) == 200, "the switchover")  # noqa: B023
+            wait_equal(primary, standby)
+            assert health(standby) == 503
+            assert client.incr("writes") == count + 1
+    for one in sentinel.sentinels:
+        one.close()
 
 
 def test_a_wrong_password_or_ca_is_named_in_the_status(sites):

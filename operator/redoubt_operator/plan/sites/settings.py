@@ -20,7 +20,7 @@ from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server
 from redoubt_operator.plan.sites.group import PRIMARY, current_term, master_status
 from redoubt_operator.plan.sites.switchover import stale_request
-from redoubt_operator.resource.sites import PASSWORD, Sites
+from redoubt_operator.resource.sites import PASSWORD, REDIRECT, Sites
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.tls import TlsMode
 
@@ -53,7 +53,8 @@ def configure_sites(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
     }
     for server in view.reachable_servers:
         if "site-name" in _config(server) and server.is_staying:
-            _join(view, {**wanted, "site-shard": str(server.shard)}, credentials, server, draft)
+            own = {"site-shard": str(server.shard), **_redirect(sites, server, draft)}
+            _join(view, wanted | own, credentials, server, draft)
 
 
 def why_handover_waits(sites: Sites, view: ClusterView, draft: Draft) -> str:
@@ -67,6 +68,16 @@ def why_handover_waits(sites: Sites, view: ClusterView, draft: Draft) -> str:
     if view.journal.unfinished:
         return "the resharding"
     return "spec.bootstrap" if draft.restore is not None and not draft.restore.is_over else ""
+
+
+def _redirect(sites: Sites, server: Server, draft: Draft) -> dict[str, str]:
+    """Return the directive for `redirectClients`, unless the server is too old and would reject it."""
+    if REDIRECT in _config(server):
+        return {REDIRECT: "yes" if sites.redirect_clients else "no"}
+    if sites.redirect_clients:
+        evidence = "The image of some Pods does not support spec.sites.redirectClients."
+        draft.block(Blocker("RedirectUnsupported", evidence, "Set spec.image to a newer image."))
+    return {}
 
 
 def _join(

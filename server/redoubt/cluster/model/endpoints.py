@@ -29,9 +29,21 @@ class Endpoint:
 def endpoint_for(ctx: Session, node: ClusterNode) -> Endpoint | None:
     """Return the address at which this client can reach a node, or None if there is none."""
     if ctx.is_external:
+        primary = primary_site_for(ctx)
+        if primary is not None:
+            # With no address of this site left in its map, the client's next refresh asks the primary site.
+            return primary if node.is_master else None
         address = ctx.state.config.external_addresses.get(node.node_id)
         return None if address is None else Endpoint(address[0], address[1])
     return Endpoint(preferred_host(ctx.state, node), node.client_port(ctx.is_encrypted))
+
+
+def primary_site_for(ctx: Session) -> Endpoint | None:
+    """Return the address to which a standby site sends this external client (`site-redirect`), or None."""
+    if not ctx.state.replication.is_standby or ctx.cluster_mode.knows_redoubt:
+        return None
+    address = ctx.state.sites.redirection()
+    return None if address is None else Endpoint(address[0], address[1])
 
 
 def preferred_host(state: ServerState, node: ClusterNode) -> str | None:

@@ -7,6 +7,8 @@ A client is a normal session with the same users, passwords and limits, but `Sen
 dispatcher runs the connection commands (AUTH, HELLO, CLIENT and QUIT), and this module runs the rest. The
 channels are separate from the data port's channels, where any writer may publish.
 
+A standby site names no master, so a client that lists the Sentinels of all sites finds the primary site.
+
 SENTINEL MONITOR, SET and FAILOVER do not exist, because the members and the operator make those decisions.
 
 Source: the Redis Sentinel documentation, "Sentinel API" and "Pub/Sub messages". The texts match Redis.
@@ -84,6 +86,7 @@ class SentinelPort(SessionOwner):
         # The master's last published plain and TLS addresses, or empty if no master was known yet.
         self._addresses: list[tuple[bytes, bytes]] = []
         self._flags: dict[str, bytes] = {}
+        self._was_read_only = self._was_standby = False
 
     # Links.
 
@@ -192,7 +195,7 @@ class SentinelPort(SessionOwner):
             return [] if master is None else [as_map(view.master_fields(master, origin))]
         if subcommand == b"get-master-addr-by-name":
             master = view.master()
-            is_known = master is not None and argv[2] == view.name()
+            is_known = master is not None and argv[2] == view.name() and not view.is_standby()
             return list(view.address(master, origin)) if master is not None and is_known else NULL_ARRAY
         master = view.master_named(argv[2])
         if subcommand == b"master":
@@ -232,7 +235,7 @@ class SentinelPort(SessionOwner):
         if len(masters) == 1:
             master = masters[0]
             host, port = self.view.address(master, origin)
-            status = {b"": "ok", b",s_down": "sdown"}.get(health_of(master), "odown")
+            status = {b"": "ok", b",s_down": "sdown"}.get(self.view.health(master, b"master"), "odown")
             about = f"name={self.state.config.sentinel_master_name},status={status}"
             about += f",address={host.decode()}:{port.decode()},slaves={len(master.replicas)}"
             fields.append(("master0", f"{about},sentinels={len(self.view.others()) + 1}"))
@@ -248,12 +251,28 @@ class SentinelPort(SessionOwner):
         master = masters[0]
         self._publish_health(master)
         addresses = [self.view.address(master, ClientOrigin(bool(kind), "")) for kind in (0, 1)]
-        if addresses == self._addresses or not addresses[0][0]:
+        if not addresses[0][0] or self._follow_site():
             return
-        before, self._addresses = self._addresses, addresses
+        if addresses == self._addresses and not self._was_read_only:
+            return
+        # A promoted site does not know the previous master's address. Clients use only the new address.
+        before = addresses if self._was_read_only else self._addresses
+        self._addresses, self._was_read_only = addresses, False
         for kind, old in enumerate(before):
             words = [self.view.name(), *old, *addresses[kind]]
             pubsub.publish(self.subscribers[kind], b"+switch-master", b" ".join(words))
+
+    def _follow_site(self) -> bool:
+        """Return whether this site is read-only. At a demotion, make the subscribers ask again."""
+        is_standby = self.view.is_standby()
+        if is_standby and not self._was_standby:
+            for ctx in list(self.state.sessions.values()):
+                if ctx.owner is self and ctx.subscriptions is not None:
+                    holds.close_after_replies(ctx, "this site has become a standby")
+        self._was_standby = is_standby
+        is_read_only = self.state.replication.is_standby
+        self._was_read_only = self._was_read_only or is_read_only
+        return is_read_only
 
     def _publish_health(self, master: ClusterNode) -> None:
         """Publish `+sdown`, `+odown` and their reversals for the master and its replicas."""

@@ -56,6 +56,14 @@ class SentinelView:
             raise CommandError(NO_SUCH_MASTER)
         return master
 
+    def is_standby(self) -> bool:
+        """Return whether clients must ask the Sentinels of another site for the master."""
+        return self.state.replication.is_standby and not self.state.sites.is_switching()
+
+    def health(self, node: ClusterNode, role: bytes) -> bytes:
+        """Return a node's down flags. Clients skip a master that is down, and so a standby's master."""
+        return b",s_down,o_down" if role == b"master" and self.is_standby() else health_of(node)
+
     def name(self) -> bytes:
         """Return the name that clients use for the master."""
         return self.state.config.sentinel_master_name.encode()
@@ -139,7 +147,7 @@ class SentinelView:
             (b"ip", host),
             (b"port", port),
             (b"runid", node.node_id.encode()),
-            (b"flags", role + health_of(node)),
+            (b"flags", role + self.health(node, role)),
             (b"link-pending-commands", b"%d" % (node.ping_sent_ms != 0)),
             (b"link-refcount", b"1"),
             (b"last-ping-sent", b"%d" % waiting_ms),

@@ -59,4 +59,9 @@ ROWS: Final[list[Directive]] = [
         YesNo(),
         "Ask the primary site to compress the replication stream. Applies from the next connection.",
     ),
+    Directive(
+        "site-redirect",
+        YesNo(),
+        "At a standby, redirect the cluster clients of `external-port` to the primary site's first address.",
+    ),
 ]

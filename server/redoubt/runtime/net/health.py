@@ -6,6 +6,7 @@ responds. During a script, `redoubt.runtime.busy.heartbeat` drives the port.
 - /livez ignores role, loading and links, so that a slow command cannot get a healthy master killed.
 - /readyz asks `redoubt.reports.readiness`. With `?wait=SECONDS`, a starting node responds as soon as it is
   ready, so the kubelet need not poll often.
+- /primary-site also fails at a standby site, for global load balancers and DNS failover.
 - /metrics is rendered in time slices, as OpenMetrics if the client accepts that. `?name[]=a&name[]=b` selects
   metric families.
 
@@ -227,6 +228,9 @@ class HealthConnection(Receiver):
             self.respond(405, PLAIN, b"method not allowed: use GET\n")
         elif target.path == "/livez":
             self.respond(200, PLAIN, b"ok\n")
+        elif target.path == "/primary-site":
+            reasons = readiness.primary_site_reasons(self.port.state, self.port.clock_ms())
+            self.respond(503 if reasons else 200, PLAIN, ("\n".join(reasons or ["ok"]) + "\n").encode())
         elif target.path == "/readyz":
             try:
                 wait_s = float(parse_qs(target.query).get("wait", ["0"])[0])
@@ -247,7 +251,7 @@ class HealthConnection(Receiver):
             pieces = metrics.render(self.port.state, names, is_open)
             self.render(pieces, [], OPEN if is_open else TEXT)
         else:
-            self.respond(404, PLAIN, b"/metrics, /livez, /readyz\n")
+            self.respond(404, PLAIN, b"/metrics, /livez, /readyz, /primary-site\n")
 
     def begin_answer(self) -> None:
         """Pause reading until `end_answer`, because the response takes several iterations."""
