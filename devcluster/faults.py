@@ -298,6 +298,12 @@ class RealnodeFaults:
     def heal_api(self) -> None:
         """Do nothing, because this provider cannot slow the API server."""
 
+    def process_id(self, pod: str, namespace: str = "default") -> int:
+        """Return the ID on this machine of the main process in a Pod's first container."""
+        identity = self._container_id(pod, namespace, "")
+        tasks = (line.split() for line in _run([*self._ctr, "task", "ls"]).splitlines())
+        return next(int(task[1]) for task in tasks if task[0] == identity)
+
     def _signal_pod(self, pod: str, namespace: str, verb: str) -> None:
         _require(self, Fault.FREEZE)
         for status in self._pod(pod, namespace)["status"]["containerStatuses"]:

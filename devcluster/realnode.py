@@ -67,16 +67,16 @@ class Realnode:
         """Replace earlier volumes with empty local PersistentVolumes that have no StorageClass."""
         self.kubectl("delete", "pv", "-l", VOLUME_LABEL, "--wait=false")
         batch = time.strftime("%H%M%S")
-        volumes = [self._volume(f"local-{batch}-{number}", size) for number in range(count)]
+        node = self.kubectl("get", "nodes", "-o", "jsonpath={.items[0].metadata.name}")
+        volumes = [self._volume(f"local-{batch}-{number}", size, node) for number in range(count)]
         self.kubectl(
             "apply", "-f", "-", input=json.dumps({"kind": "List", "apiVersion": "v1", "items": volumes})
         )
 
-    def _volume(self, name: str, size: str) -> dict[str, Any]:
+    def _volume(self, name: str, size: str, node: str) -> dict[str, Any]:
         # Unlike a hostPath volume, a local volume gets the Pod's fsGroup.
         path = self.directory / "volumes" / name
         path.mkdir(parents=True)
-        node = self.kubectl("get", "nodes", "-o", "jsonpath={.items[0].metadata.name}")
         label, _, value = VOLUME_LABEL.partition("=")
         here = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
         return {

@@ -1,0 +1,100 @@
+"""One long-lived client, which writes at its own pace during an event and to every shard afterwards."""
+
+from __future__ import annotations
+
+import itertools
+import threading
+import time
+from dataclasses import dataclass
+from typing import Final
+
+from campaigns.client_matrix.drivers import NO_ANSWER, Answer, Driver
+
+# The pause between two writes. An occasional writer uses an outdated slot map while a Pod is away.
+PAUSES_S: Final = {"busy": 0.1, "occasional": 3.0, "idle": None}
+# One key in each eighth of the slots. Consecutive keys belong to different shards.
+KEYS: Final = ('k41', 'k39', 'k42', 'k38', 'k43', 'k161', 'k40', 'k160')
+RECOVERY_TIMEOUT_S: Final = 30.0
+RETRY_S: Final = 0.25
+_serials: Final = itertools.count()
+
+
+@dataclass(frozen=True, slots=True)
+class Cell:
+    """One combination in the matrix."""
+
+    library: str
+    topology: str
+    has_tls: bool
+    pace: str
+
+    def __str__(self) -> str:
+        return f"{self.library}, {self.topology}{' with TLS' if self.has_tls else ''}, {self.pace}"
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """What one client noticed of one event."""
+
+    cell: Cell
+    answers: tuple[Answer, ...]
+    is_stranded: bool
+
+    @property
+    def errors(self) -> list[str]:
+        return [one.error for one in self.answers if one.error]
+
+    @property
+    def longest_s(self) -> float:
+        return max(one.took_s for one in self.answers)
+
+
+class Application:
+    """A client that lives through all events. `settings` are its host, its password and any CA file."""
+
+    def __init__(self, cell: Cell, driver: Driver, settings: tuple[str, ...]) -> None:
+        self.cell = cell
+        self._driver = driver
+        self._settings = settings
+        self._client = ""
+        self._answers: list[Answer] = []
+        self._keys = itertools.cycle(KEYS)
+
+    def start(self) -> None:
+        """Connect to every shard, unless the client is still running."""
+        if self._client:
+            return
+        self._client = str(next(_serials))
+        opened = self._driver.ask(self._client, "open", self.cell.library, self.cell.topology, *self._settings)
+        self._answers = [opened]
+        if opened.error or not self._reaches_all_shards():
+            self._close()
+
+    def live_through(self, ended: threading.Event) -> Outcome:
+        """Write until the event has ended, and then check that the client still works."""
+        if self._client:
+            self._answers = []
+            while not ended.wait(PAUSES_S[self.cell.pace]) and not self._hangs():
+                self._write()
+            if not self._reaches_all_shards():
+                self._close()  # The next event gets a new client, so that the results are independent.
+        return Outcome(self.cell, tuple(self._answers), is_stranded=not self._client)
+
+    def _reaches_all_shards(self) -> bool:
+        deadline = time.monotonic() + RECOVERY_TIMEOUT_S
+        while not self._hangs() and time.monotonic() < deadline:
+            if all(self._write() for _ in KEYS):
+                return True
+            time.sleep(RETRY_S)
+        return False
+
+    def _write(self) -> bool:
+        self._answers.append(self._driver.ask(self._client, "set", next(self._keys), "value"))
+        return not self._answers[-1].error
+
+    def _hangs(self) -> bool:
+        return bool(self._answers) and self._answers[-1].error == NO_ANSWER
+
+    def _close(self) -> None:
+        self._driver.ask(self._client, "close", timeout_s=RETRY_S)
+        self._client = ""
