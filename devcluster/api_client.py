@@ -29,10 +29,13 @@ class ApiRefusal(RuntimeError):
 class ApiClient:
     """The administrator's connections to one API server. Several threads can share a client."""
 
-    def __init__(self, url: str, token: str, ca_file: Path) -> None:
+    def __init__(self, url: str, token: str, ca_file: Path, identity: Path | None = None) -> None:
+        """`identity` is a file with a client certificate and its key, for an empty token."""
         self._address = urlsplit(url).netloc
         self._token = token
         self._context = ssl.create_default_context(cafile=str(ca_file))
+        if identity is not None:
+            self._context.load_cert_chain(identity)
         self._idle: deque[http.client.HTTPSConnection] = deque()
 
     def request(self, method: str, path: str, body: dict[str, Any] | None = None) -> dict[str, Any]:

@@ -9,11 +9,15 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+import tempfile
 import time
+from base64 import b64decode
+from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
+from devcluster.api_client import ApiClient
 from devcluster.faults import RealnodeFaults
 
 RESTRICTED: Final = "pod-security.kubernetes.io/enforce=restricted"
@@ -56,8 +60,20 @@ class Realnode:
 
     def read(self, path: str) -> dict[str, Any]:
         """Read an object or a list from the API server by its path."""
-        parsed: dict[str, Any] = json.loads(self.kubectl("get", "--raw", path))
-        return parsed
+        return self._api.request("GET", path)
+
+    @cached_property
+    def _api(self) -> ApiClient:
+        """Polling with kubectl would take CPU time from the Pods that are being measured."""
+        config = json.loads(self.kubectl("config", "view", "--minify", "--flatten", "-o", "json"))
+        cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
+        with tempfile.TemporaryDirectory() as directory:
+            ca, identity = Path(directory, "ca"), Path(directory, "identity")
+            ca.write_bytes(b64decode(cluster["certificate-authority-data"]))
+            if "token" in user:
+                return ApiClient(cluster["server"], user["token"], ca)
+            identity.write_bytes(b64decode(user["client-certificate-data"]) + b64decode(user["client-key-data"]))
+            return ApiClient(cluster["server"], "", ca, identity)
 
     def restrict(self, namespace: str = "default") -> None:
         """Enforce the restricted Pod Security level in a namespace."""
