@@ -62,11 +62,17 @@ def main() -> int:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(description="Run client libraries with default options through maintenance.")
-    parser.add_argument("--addresses", choices=ADDRESSES, default="services", help="what clients are redirected to")
+    parser = argparse.ArgumentParser(
+        description="Run client libraries with default options through maintenance."
+    )
+    parser.add_argument(
+        "--addresses", choices=ADDRESSES, default="services", help="what clients are redirected to"
+    )
     parser.add_argument("--without-volumes", action="store_true", help="keep the data in memory only")
     for name, choices in (("events", EVENTS), ("clusters", CLUSTERS), ("libraries", LANGUAGES)):
-        parser.add_argument(f"--{name}", nargs="+", choices=choices, default=list(choices), help="default: all")
+        parser.add_argument(
+            f"--{name}", nargs="+", choices=choices, default=list(choices), help="default: all"
+        )
     return parser
 
 

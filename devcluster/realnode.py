@@ -72,7 +72,9 @@ class Realnode:
             ca.write_bytes(b64decode(cluster["certificate-authority-data"]))
             if "token" in user:
                 return ApiClient(cluster["server"], user["token"], ca)
-            identity.write_bytes(b64decode(user["client-certificate-data"]) + b64decode(user["client-key-data"]))
+            identity.write_bytes(
+                b64decode(user["client-certificate-data"]) + b64decode(user["client-key-data"])
+            )
             return ApiClient(cluster["server"], "", ca, identity)
 
     def restrict(self, namespace: str = "default") -> None:

@@ -13,7 +13,7 @@ from campaigns.client_matrix.drivers import NO_ANSWER, Answer, Driver
 # The pause between two writes. An occasional writer uses an outdated slot map while a Pod is away.
 PAUSES_S: Final = {"busy": 0.1, "occasional": 3.0, "idle": None}
 # One key in each eighth of the slots. Consecutive keys belong to different shards.
-KEYS: Final = ('k41', 'k39', 'k42', 'k38', 'k43', 'k161', 'k40', 'k160')
+KEYS: Final = ("k41", "k39", "k42", "k38", "k43", "k161", "k40", "k160")
 RECOVERY_TIMEOUT_S: Final = 30.0
 RETRY_S: Final = 0.25
 _serials: Final = itertools.count()
@@ -65,7 +65,9 @@ class Application:
         if self._client:
             return
         self._client = str(next(_serials))
-        opened = self._driver.ask(self._client, "open", self.cell.library, self.cell.topology, *self._settings)
+        opened = self._driver.ask(
+            self._client, "open", self.cell.library, self.cell.topology, *self._settings
+        )
         self._answers = [opened]
         if opened.error or not self._reaches_all_shards():
             self._close()

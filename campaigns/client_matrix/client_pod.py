@@ -9,11 +9,11 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Final
 
 from devcluster.realnode import Realnode
 from redoubt_operator.resource.spec import DEFAULT_IMAGE
-from pathlib import Path
 
 NAME: Final = "matrix-clients"
 RESTRICTED: Final = {
@@ -27,8 +27,17 @@ RESTRICTED: Final = {
 @contextmanager
 def client_pod(node: Realnode, directory: Path) -> Iterator[list[str]]:
     """Run an idle Pod, and yield the command prefix that runs a program in the Pod's network."""
-    container = {"name": "idle", "image": DEFAULT_IMAGE, "command": ["sleep", "infinity"], "securityContext": RESTRICTED}
-    spec = {"containers": [container], "terminationGracePeriodSeconds": 0, "automountServiceAccountToken": False}
+    container = {
+        "name": "idle",
+        "image": DEFAULT_IMAGE,
+        "command": ["sleep", "infinity"],
+        "securityContext": RESTRICTED,
+    }
+    spec = {
+        "containers": [container],
+        "terminationGracePeriodSeconds": 0,
+        "automountServiceAccountToken": False,
+    }
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": NAME}, "spec": spec}
     node.kubectl("apply", "-f", "-", input=json.dumps(pod))
     try:

@@ -66,9 +66,20 @@ def command_of(language: str) -> list[str]:
     if language == "python":
         return [python_with(*PYTHON_PACKAGES), str(PROGRAMS / "python_clients.py")]
     if language == "node":
-        return ["env", f"NODE_PATH={node_path_with(*NODE_PACKAGES)}", "node", str(PROGRAMS / "node_clients.js")]
+        return [
+            "env",
+            f"NODE_PATH={node_path_with(*NODE_PACKAGES)}",
+            "node",
+            str(PROGRAMS / "node_clients.js"),
+        ]
     if language == "java":
-        return ["java", *JAVA_OPTIONS, "-cp", class_path_with(JAVA_PROJECT), str(PROGRAMS / "JavaClients.java")]
+        return [
+            "java",
+            *JAVA_OPTIONS,
+            "-cp",
+            class_path_with(JAVA_PROJECT),
+            str(PROGRAMS / "JavaClients.java"),
+        ]
     return [str(build_module(PROGRAMS / "goclients"))]
 
 

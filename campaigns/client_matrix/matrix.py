@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import tempfile
 import threading
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any, Final
 
@@ -85,7 +85,9 @@ class Matrix:
         with ThreadPoolExecutor(CONNECTS_AT_ONCE) as pool:
             list(pool.map(Application.start, [one for clients in clusters.values() for one in clients]))
         with ThreadPoolExecutor(len(self.clusters)) as pool:
-            runs = [pool.submit(_run_on, deployment, clients, event) for deployment, clients in clusters.items()]
+            runs = [
+                pool.submit(_run_on, deployment, clients, event) for deployment, clients in clusters.items()
+            ]
         return [outcome for one in runs for outcome in one.result()]
 
     def _host_of(self, deployment: Deployment) -> str:

@@ -22,8 +22,9 @@ LANES: Final = 3
 # Listener kinds.
 LISTEN_CLIENT: Final = 0
 LISTEN_BUS: Final = 1
-LISTEN_SENTINEL: Final = 2  # this kind and the next open and close together with LISTEN_CLIENT
+LISTEN_SENTINEL: Final = 2  # this kind and the next two open and close together with LISTEN_CLIENT
 LISTEN_EXTERNAL: Final = 3
+LISTEN_REDIRECT: Final = 4
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -87,6 +88,8 @@ class Link:
         self.tls_bytes = 0  # see redoubt.clients.connection_memory
         # The client connected to `external-port`, so it receives the nodes' external addresses.
         self.is_external = False
+        # The client connected to `redirect-port`, through an address that belongs to no node.
+        self.is_redirected = False
         # The runtime's handle for this stream, opaque to the node.
         self.handle: object | None = None
 

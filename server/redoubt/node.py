@@ -51,6 +51,7 @@ from redoubt.interfaces import (
     LISTEN_BUS,
     LISTEN_CLIENT,
     LISTEN_EXTERNAL,
+    LISTEN_REDIRECT,
     LISTEN_SENTINEL,
     Effect,
     Exit,
@@ -209,6 +210,7 @@ class Node(LifecycleHook):
             return state.cluster.accepted(peer, local, now_ms)
         session = self.connections.accept(peer, local)
         session.is_external = kind == LISTEN_EXTERNAL
+        session.is_redirected = kind == LISTEN_REDIRECT
         self.clients.memory.measure(session)
         self.clients.admit(session, kind != LISTEN_SENTINEL)
         if kind == LISTEN_SENTINEL and state.cluster is not None:

@@ -1787,6 +1787,10 @@ spec:
               network:
                 type: object
                 properties:
+                  stableAddresses:
+                    type: boolean
+                    description: Gives each member a Service, whose address cluster clients receive instead
+                      of the Pod IP. Clients must be able to reach cluster IPs. Defaults to `false`.
                   ipFamilyPolicy:
                     type: string
                     enum:
@@ -5103,6 +5107,10 @@ spec:
               network:
                 type: object
                 properties:
+                  stableAddresses:
+                    type: boolean
+                    description: Gives each member a Service, whose address cluster clients receive instead
+                      of the Pod IP. Clients must be able to reach cluster IPs. Defaults to `false`.
                   ipFamilyPolicy:
                     type: string
                     enum:

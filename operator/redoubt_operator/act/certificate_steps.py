@@ -81,7 +81,7 @@ async def store_certificate(kube: Kube, action: StoreCertificate, meta: ClusterM
     certificate, key = (base64.b64decode(shown["data"][part]) for part in (CERTIFICATE, KEY))
     if action.is_signed and action.is_replaced:
         hosts = dns_names(meta.name, meta.namespace, meta.cluster_domain or cluster_domain(), action.services)
-        certificate, key = sign_member_certificate(trusted[0], key, meta.name, hosts, time.time())
+        certificate, key = sign_member_certificate(trusted[0], key, meta.name, hosts, time.time(), action.ips)
     data = {CERTIFICATE: certificate, KEY: key, CA_BUNDLE: join_pem(trusted)}
     return await _write(kube, meta, name, data, action.mounted_version)
 

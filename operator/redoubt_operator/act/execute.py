@@ -100,6 +100,7 @@ from redoubt_operator.model.observation import (
     Observation,
 )
 from redoubt_operator.observe.observer import ObservationResult
+from redoubt_operator.resource.directives import STABLE_ADDRESSES
 from redoubt_operator.servers.connections import (
     CommandRefused,
     ConnectionFailed,
@@ -260,7 +261,7 @@ class Executor:
             self._metrics.actions.labels(name, "done").inc()
             if is_changed:
                 log.info(name, extra=details | {"because": action.because})
-                event = _EVENTS.get(type(action))
+                event = _event_of(action)
                 if event is None:
                     self._listener.on_action(key, "Step", name, action.because)
                 else:
@@ -355,6 +356,12 @@ def _object_of(action: Action, meta: ClusterMeta) -> str:
     return next(
         (f"{kind} {getattr(action, name)}" for name, kind in kinds.items() if hasattr(action, name)), ""
     )
+
+
+def _event_of(action: Action) -> tuple[str, str] | None:
+    """Return the type and reason of an action's Event. Each new Pod changes all servers' stable addresses."""
+    is_routine = isinstance(action, SetConfig) and STABLE_ADDRESSES in dict(action.directives)
+    return None if is_routine else _EVENTS.get(type(action))
 
 
 def _subject(action: Action) -> dict[str, str]:

@@ -46,7 +46,9 @@ def read_certificate(secret: Mapping[str, Any], dns_name: str, changed_at_s: flo
         signed_by=digest_of(signers[-1]),
         trusted_cas=tuple(digest_of(one) for one in authorities),
         lacks_root=not _has_root(signers[-1], chain, authorities),
-        dns_names=tuple(_dns_names(chain[0])),
+        dns_names=_alternative_names(chain[0], x509.DNSName),
+        ips=_alternative_names(chain[0], x509.IPAddress),
+        fingerprint=digest_of(chain[0]),
         not_before_s=max(one.not_valid_before_utc.timestamp() for one in signers),
         not_after_s=min(one.not_valid_after_utc.timestamp() for one in signers),
         changed_at_s=changed_at_s,
@@ -175,18 +177,17 @@ def _has_signed(issuer: x509.Certificate, other: x509.Certificate) -> bool:
     return True
 
 
-def _dns_names(own: x509.Certificate) -> list[str]:
+def _alternative_names(own: x509.Certificate, kind: type[x509.GeneralName]) -> tuple[str, ...]:
     try:
         named = own.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
-        return []
-    found: list[str] = named.get_values_for_type(x509.DNSName)
-    return found
+        return ()
+    return tuple(str(one.value) for one in named if isinstance(one, kind))
 
 
 def _check_use(own: x509.Certificate, dns_name: str) -> None:
     """Check the DNS name, and that the certificate is valid for both TLS servers and TLS clients."""
-    dns_names = _dns_names(own)
+    dns_names = _alternative_names(own, x509.DNSName)
     if dns_name.lower() not in (one.lower() for one in dns_names):
         names = ", ".join(dns_names) or "no DNS names (subjectAltName)"
         raise UnusableCertificate(f"has a certificate for {names}, but the members need {dns_name}")

@@ -7,6 +7,7 @@ Sources: RFC 5280, and the extensions that OpenSSL requires in strict mode.
 """
 
 from datetime import UTC, datetime, timedelta
+from ipaddress import ip_address
 from typing import Final
 
 from cryptography import x509
@@ -41,13 +42,19 @@ def make_ca(cluster: str, now_s: float) -> tuple[bytes, bytes]:
 
 
 def sign_member_certificate(
-    ca: x509.Certificate, ca_key: bytes, cluster: str, dns_names: list[str], now_s: float
+    ca: x509.Certificate,
+    ca_key: bytes,
+    cluster: str,
+    dns_names: list[str],
+    now_s: float,
+    ips: tuple[str, ...] = (),
 ) -> tuple[bytes, bytes]:
     """Sign a new certificate for a cluster's members, and return the certificate and key as PEM."""
     signer = load_pem_private_key(ca_key, None)
     assert isinstance(signer, ec.EllipticCurvePrivateKey)
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, cluster)])
+    hosts = [*map(x509.DNSName, dns_names), *(x509.IPAddress(ip_address(one)) for one in ips)]
     uses = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
     signed_by = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
     own = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
@@ -56,7 +63,7 @@ def sign_member_certificate(
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(_key_usage(signs_certificates=False), critical=True)
         .add_extension(x509.ExtendedKeyUsage(uses), critical=False)
-        .add_extension(x509.SubjectAlternativeName([x509.DNSName(one) for one in dns_names]), critical=False)
+        .add_extension(x509.SubjectAlternativeName(hosts), critical=False)
         .add_extension(own, critical=False)
         .add_extension(signed_by, critical=False)
     )

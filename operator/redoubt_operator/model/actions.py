@@ -136,6 +136,7 @@ class StoreCertificate:
     is_replaced: bool = True  # If false, only the trusted CAs change.
     keeps_trusted_cas: bool = False  # Keep trusting the previous CAs in addition to the source's.
     services: tuple[str, ...] = ()  # Additional Services that a signed certificate must cover.
+    ips: tuple[str, ...] = ()
     shard: int | None = None
 
 

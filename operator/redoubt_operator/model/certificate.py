@@ -33,6 +33,8 @@ class Certificate:
     changed_at_s: float = 0.0  # When the operator last wrote the mounted Secret.
     dns_names: tuple[str, ...] = ()
     lacks_root: bool = False  # ca.crt has an intermediate CA of the chain, but not the root CA.
+    fingerprint: str = ""  # Of the certificate alone, as the servers report it.
+    ips: tuple[str, ...] = ()
 
     def fault(self, now_s: float) -> str:
         """Return why the certificate is unusable now, in the form of `problem`, or an empty string."""
@@ -43,6 +45,10 @@ class Certificate:
         if now_s < self.not_before_s:
             return f"has a certificate that is not valid before {format_time(self.not_before_s)}"
         return ""
+
+    def covers(self, host: str) -> bool:
+        """Return whether a client accepts the certificate for a DNS name."""
+        return host in self.dns_names or f"*.{host.partition('.')[2]}" in self.dns_names
 
     def is_renewal_due(self, now_s: float) -> bool:
         """Return whether the issuer should renew the certificate."""

@@ -70,6 +70,7 @@ class MemberStatus:
     write_refusal: str = ""  # The error that a write would get. It begins with a code such as OOM.
     disk_refuses_writes: int = -1  # 1 if writes fail with MISCONF. -1 for an older server.
     disk_free_bytes: int = -1  # 0 if the data directory is not writable. -1 for an older server.
+    certificate: str = ""  # The fingerprint of the certificate that the server has loaded.
     dataset_bytes: int = 0  # In memory. A snapshot is usually smaller.
     busy: bool = False  # Commands fail with BUSY.
     linked_replicas: int = -1  # -1 for an older server.

@@ -25,6 +25,8 @@ LABEL_SERIAL: Final = f"{GROUP}/serial"
 LABEL_ROLE: Final = f"{GROUP}/role"
 LABEL_PLACE: Final = f"{GROUP}/place"
 """On external access Services: the member's position in its shard, from 0, or `any`."""
+LABEL_ADDRESS: Final = f"{GROUP}/address"
+"""On the Services of stable addresses: the number of the address in its shard, from 0."""
 LABEL_RETIRED: Final = f"{GROUP}/retired"
 """On volumes of removed shards and on replaced volumes. No member reuses them."""
 LABEL_APP: Final = "app.kubernetes.io/name"
@@ -65,6 +67,8 @@ ANNOTATION_IMAGE: Final = f"{GROUP}/image"
 """On Pods: the image that the operator requested, which an admission webhook may have rewritten."""
 ANNOTATION_REPLACED: Final = f"{GROUP}/replaced"
 """On volumes that the operator has replaced: the reason and the RFC 3339 time, separated by a space."""
+ANNOTATION_HOLDER: Final = f"{GROUP}/holder"
+"""On the Services of stable addresses: the operator's record of the current or last member."""
 ANNOTATION_REVISION: Final = f"{GROUP}/revision"
 """On Pods: the hash of the spec fields whose change requires a restart."""
 
@@ -100,6 +104,8 @@ PORT_CONSOLE: Final = 8081
 PORT_SENTINEL: Final = 26379
 PORT_EXTERNAL: Final = 6380
 """For external clients."""
+PORT_REDIRECT: Final = 6381
+"""For clients that connect to the stable address of an absent member."""
 
 SECRET_KEY: Final = "password"
 START_KEY: Final = "start.conf"
@@ -164,6 +170,16 @@ def external_service_name(cluster: str) -> str:
 def place_service_name(cluster: str, shard: int, place: int) -> str:
     """Return the name of the external Service for one member of a shard."""
     return f"{cluster}-external-{shard}-{place}"
+
+
+def address_service_name(cluster: str, shard: int, number: int) -> str:
+    """Return the name of the Service for one stable address of a shard."""
+    return f"{cluster}-node-{shard}-{number}"
+
+
+def service_host(service: str, namespace: str) -> str:
+    """Return a Service's DNS name, which resolves in every namespace."""
+    return f"{service}.{namespace}.svc"
 
 
 def config_map_name(cluster: str) -> str:

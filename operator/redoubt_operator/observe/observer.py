@@ -16,6 +16,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final, TypeAlias
 
+from redoubt_operator.certificates.host_names import address_names
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.resources import (
     BUDGETS,
@@ -153,7 +154,8 @@ class Observer:
         secret, record, user_secrets, connection = secrets
         further = _further_services(meta, spec, services)
         tls, expose = (None, None) if isinstance(spec, InvalidSpec) else (spec.tls, spec.expose)
-        found = await self.certificates.observe(meta, tls, pods, (*further, *external_dns_names(expose)))
+        hosts = (*further, *external_dns_names(expose), *_address_names(meta, spec, services))
+        found = await self.certificates.observe(meta, tls, pods, hosts)
         passwords = self._passwords.read(key, secret, record, _secret_key(spec))
         keyring = self._passwords.keyring(key)
         site_secrets, others = await observe_site_secrets(self._kube, meta.namespace, spec, keyring)
@@ -370,6 +372,18 @@ def _further_services(
     found = () if isinstance(services, Unknown) else services
     own = [one["metadata"]["name"] for one in found if is_own(one, meta)]
     return optional_services(meta.name, spec.topology, spec.shards, own)
+
+
+def _address_names(
+    meta: ClusterMeta, spec: ClusterSpec | InvalidSpec, services: Seen[tuple[Json, ...]]
+) -> tuple[str, ...]:
+    """Return the names of the stable addresses, for a certificate from cert-manager."""
+    if isinstance(spec, InvalidSpec) or spec.tls.issuer_ref is None:
+        return ()
+    shards = spec.shards if spec.network.stable_addresses else 0
+    return address_names(
+        meta, shards, spec.members_per_shard, () if isinstance(services, Unknown) else services
+    )
 
 
 def _external_services(meta: ClusterMeta, spec: ClusterSpec | InvalidSpec, shards: int) -> tuple[str, ...]:

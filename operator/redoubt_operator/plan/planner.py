@@ -58,9 +58,11 @@ from redoubt_operator.plan.members.membership import (
 )
 from redoubt_operator.plan.members.pod_repair import repair_pods
 from redoubt_operator.plan.members.volume_replacement import delete_replaced_volumes
+from redoubt_operator.plan.network.address_holders import assign_addresses
 from redoubt_operator.plan.network.external_access import advertise_external_addresses
 from redoubt_operator.plan.network.sentinel import reconcile_sentinel_port
 from redoubt_operator.plan.network.services import reconcile_services
+from redoubt_operator.plan.network.stable_addresses import advertise_stable_addresses
 from redoubt_operator.plan.owned.api_errors import report_api_errors
 from redoubt_operator.plan.owned.disruption_budgets import reconcile_disruption_budgets
 from redoubt_operator.plan.owned.name_conflicts import report_name_conflicts
@@ -163,7 +165,7 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     reconcile_availability_zones(spec, view, draft)
     overridden = handle_override_request(view, draft, now_s)
     if should_hibernate(spec, view, draft, now_s):
-        reconcile_services(spec, view, draft)
+        reconcile_services(spec, view, draft, assign_addresses(spec, view, now_s))
         differences = reconcile_live_config(spec, view, draft, now_s)
         hibernate(view, differences, draft, now_s)
         reconcile_archive(spec, view, draft, now_s)
@@ -178,6 +180,10 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     handle_surge_capacity(view, draft)
     meet_members(view, draft)
     forget_removed_members(view, draft)
+
+    # Planned work waits for stable addresses. The repairs above do not.
+    addresses = assign_addresses(spec, view, now_s)
+    advertise_stable_addresses(spec, view, addresses, draft, now_s)
 
     # Resharding.
     reshard(spec, view, draft, now_s)
@@ -202,7 +208,7 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     # Client access. The Services come after every rule that can change a master.
     reconcile_sentinel_port(spec, view, draft)
     advertise_external_addresses(spec, view, draft, now_s)
-    reconcile_services(spec, view, draft)
+    reconcile_services(spec, view, draft, addresses)
 
     reconcile_archive(spec, view, draft, now_s)
     return differences

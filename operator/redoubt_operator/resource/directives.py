@@ -63,6 +63,8 @@ ZONE: Final = "availability-zone"
 
 EXTERNAL_PORT: Final = "external-port"
 EXTERNAL_ADDRESSES: Final = "external-addresses"
+REDIRECT_PORT: Final = "redirect-port"
+STABLE_ADDRESSES: Final = "stable-addresses"
 
 APPENDONLY: Final = "appendonly"
 SAVE_POINTS: Final = "3600 1 300 100 60 10000"  # The Redis default: pairs of seconds and changes.
@@ -104,7 +106,7 @@ def watched_directives(spec: ClusterSpec) -> tuple[str, ...]:
     the spec lacks.
     """
     named = {HOST_NAME: ""} if advertises_hostnames(spec) else {}
-    named |= {EXTERNAL_PORT: "", EXTERNAL_ADDRESSES: ""}
+    named |= {EXTERNAL_PORT: "", EXTERNAL_ADDRESSES: "", REDIRECT_PORT: "", STABLE_ADDRESSES: ""}
     named |= dict.fromkeys((MEMORY_LIMIT, LUA_LIMIT, BACKLOG_SIZE, OUTPUT_LIMIT), "")
     named |= dict.fromkeys((user_limits.DIRECTIVE, HIDDEN, ZONE), "")
     if spec.tls.mode is not TlsMode.OFF:

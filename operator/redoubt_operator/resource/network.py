@@ -18,6 +18,13 @@ DOMAIN_PROBLEM: Final = "expected a domain such as cluster.local"
 class Network:
     """Settings that adapt the cluster to the Kubernetes network."""
 
+    stable_addresses: bool = field(
+        default=False,
+        metadata=about(
+            "Gives each member a Service, whose address cluster clients receive instead of the Pod IP. "
+            "Clients must be able to reach cluster IPs."
+        ),
+    )
     ip_family_policy: str | None = field(
         default=None,
         metadata=about(

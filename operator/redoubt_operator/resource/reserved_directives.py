@@ -61,6 +61,9 @@ WITHHELD: Final = frozenset(
         "external-port",
         "sentinel-master-name",
         "sentinel-port",
+        # Set by `spec.network.stableAddresses`.
+        "redirect-port",
+        "stable-addresses",
         # Set by `spec.durability`.
         "synchronous-fsync",
         "synchronous-replicas",

@@ -33,6 +33,7 @@ from redoubt.cluster.model import nodes_conf
 from redoubt.cluster.model.nodes import MASTER, MYSELF, NOFAILOVER, ClusterNode, new_id
 from redoubt.cluster.model.ports import own_bus_port, own_ports
 from redoubt.cluster.model.topology import Topology
+from redoubt.cluster.redirect_port import RedirectPort
 from redoubt.cluster.routing import Routing
 from redoubt.cluster.sentinel.port import SentinelPort
 from redoubt.cluster.slot_sweeper import SlotSweeper
@@ -93,6 +94,7 @@ class Cluster(ClusterRouter):
         state.replication.quorum = self.synchronous
         self.availability = Availability(state, self.topology, self.bus, self.fence, now_ms)
         self.routing = Routing(state, self.topology, self.availability)
+        self.redirect_port = RedirectPort(state, self.routing)
         self.is_cluster_mode = state.config.is_cluster_mode
         self.standalone_clients = StandaloneClients(
             state, self.topology, self.manual_failover, self.fence, self.availability
@@ -148,6 +150,7 @@ class Cluster(ClusterRouter):
         for name in ANNOUNCED:
             self.state.config.on_change(name, self.announce_self)
         self.state.config.on_change("dir", self._dir_changed)
+        self.state.config.on_change("stable-addresses", self.redirect_port.addresses_changed)
         self.usage.start()
         self.role.boot(now_ms)
         self.migrations.boot(now_ms)
@@ -176,6 +179,8 @@ class Cluster(ClusterRouter):
             if self.standalone_clients.is_steady and self.state.now_ms <= self.fence.deadline_ms:
                 return None
             return self.standalone_clients.refusal(ctx, flags_of(ctx, row, argv), argv)
+        if ctx.is_redirected:
+            return self.redirect_port.refusal(ctx, row, argv)
         if self.state.now_ms > self.fence.deadline_ms and row.flags & WRITE:
             refusal = self.routing.refusal(ctx, row, argv)
             if refusal is None and self.fence.engage_if_expired(self.state.now_ms) and ctx.may_postpone():

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.access.databases import named_database
 from redoubt.clients import blocking, holds, key_waits, pauses
 from redoubt.cluster.failover.availability import Availability
-from redoubt.cluster.model.endpoints import endpoint_for, primary_site_for
+from redoubt.cluster.model.endpoints import direct_endpoint, endpoint_for, primary_site_for
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.slots import SLOTS, ranges_of, slots_of
@@ -255,7 +255,8 @@ class Routing:
         return self._redirect(ctx, b"MOVED", slot, owner)
 
     def _redirect(self, ctx: Session, kind: bytes, slot: int, node: ClusterNode) -> ErrorReply:
-        endpoint = endpoint_for(ctx, node)
+        # The target of ASK may have no slots yet, which can hide it from the slot map.
+        endpoint = endpoint_for(ctx, node) or direct_endpoint(ctx, node)
         if endpoint is None:
             return NO_EXTERNAL_ADDRESS
         return ErrorReply(b"%s %d %s:%d" % (kind, slot, (endpoint.host or "").encode(), endpoint.port))

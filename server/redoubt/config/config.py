@@ -32,6 +32,7 @@ PERCENTILES: Final = [50.0, 99.0, 99.9]
 OOM_SCORES: Final = [0, 200, 800]  # The Redis defaults for a master, a replica and a save child.
 NO_WORDS: Final[list[str]] = []
 AUDITED_EVENTS: Final[list[str]] = ["login", "failed-login", "denial", "admin"]
+NO_HOSTS: Final[dict[str, tuple[str, str]]] = {}
 NO_ADDRESSES: Final[dict[str, tuple[str, int]]] = {}
 NO_USER_LIMITS: Final[dict[str, dict[str, int]]] = {}
 NO_SITES: Final[list[tuple[str, str, int]]] = []
@@ -391,6 +392,8 @@ class Config:
     await_role: bool = False
     external_port: int = 0
     external_addresses: dict[str, tuple[str, int]] = NO_ADDRESSES
+    stable_addresses: dict[str, tuple[str, str]] = NO_HOSTS
+    redirect_port: int = 0
     sentinel_port: int = 0
     sentinel_master_name: str = "mymaster"
 

@@ -29,6 +29,7 @@ NO_SENTINEL: Final = (
 )
 SENTINEL_PORT_NEEDS_CLUSTER: Final = "sentinel-port requires cluster-enabled yes"
 EXTERNAL_PORT_NEEDS_CLUSTER: Final = "external-port requires cluster-enabled yes"
+REDIRECT_PORT_NEEDS_CLUSTER: Final = "redirect-port requires cluster-enabled yes"
 # Error messages for Redis features that Redoubt lacks.
 UNSUPPORTED_DIRECTIVES: Final = {
     "loadmodule": (
@@ -245,6 +246,8 @@ def _check_combinations(config: Config, lines: list[_Line]) -> None:
         _reject_directive(lines, "sentinel-port", SENTINEL_PORT_NEEDS_CLUSTER)
     if config.external_port and not config.cluster_enabled:
         _reject_directive(lines, "external-port", EXTERNAL_PORT_NEEDS_CLUSTER)
+    if config.redirect_port and not config.cluster_enabled:
+        _reject_directive(lines, "redirect-port", REDIRECT_PORT_NEEDS_CLUSTER)
     if config.site_name and not config.cluster_enabled:
         _reject_directive(lines, "site-name", "site-name requires cluster-enabled yes")
 

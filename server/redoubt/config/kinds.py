@@ -401,14 +401,40 @@ class NodeAddresses(Kind):
         for word in words if words != [""] else []:
             node_id, _, text = word.partition("=")
             address = _host_and_port(text)
-            is_id = len(node_id) == 40 and all(one in "0123456789abcdef" for one in node_id)
-            if not is_id or address is None:
+            if not _is_node_id(node_id) or address is None:
                 raise ValueError(f"expected NODE-ID=HOST:PORT, found {word!r}")
             addresses[node_id] = address
         return addresses
 
     def render(self, value: Any) -> str:
         return " ".join([_named_address(node_id, host, port) for node_id, (host, port) in value.items()])
+
+    def split(self, text: str) -> list[str]:
+        return text.split() or [""]
+
+
+class NodeHosts(Kind):
+    """A list of `ID=HOST` or `ID=HOST,TLS-HOST` entries. The empty string means no entries."""
+
+    form = "node-id=host[,tls-host] ..."
+
+    def parse(self, words: list[str]) -> dict[str, tuple[str, str]]:
+        hosts: dict[str, tuple[str, str]] = {}
+        for word in words if words != [""] else []:
+            node_id, _, text = word.partition("=")
+            host, comma, tls_host = text.partition(",")
+            has_port = host.count(":") == 1 or tls_host.count(":") == 1
+            if (
+                has_port
+                or not (_is_node_id(node_id) and _is_host(host))
+                or (comma and not _is_host(tls_host))
+            ):
+                raise ValueError(f"expected NODE-ID=HOST[,TLS-HOST] without a port, found {word!r}")
+            hosts[node_id] = (host, tls_host)
+        return hosts
+
+    def render(self, value: Any) -> str:
+        return " ".join([f"{node_id}={','.join(hosts).rstrip(',')}" for node_id, hosts in value.items()])
 
     def split(self, text: str) -> list[str]:
         return text.split() or [""]
@@ -444,9 +470,16 @@ class SiteAddresses(Kind):
 def _host_and_port(text: str) -> tuple[str, int] | None:
     host, _, port = text.rpartition(":")
     host = host.strip("[]")
-    is_host = bool(host) and all((one.isascii() and one.isalnum()) or one in "-.:" for one in host)
     is_port = port.isascii() and port.isdigit() and 0 < int(port) < 65536
-    return (host, int(port)) if is_host and is_port else None
+    return (host, int(port)) if _is_host(host) and is_port else None
+
+
+def _is_host(text: str) -> bool:
+    return bool(text) and all((one.isascii() and one.isalnum()) or one in "-.:" for one in text)
+
+
+def _is_node_id(text: str) -> bool:
+    return len(text) == 40 and all(one in "0123456789abcdef" for one in text)
 
 
 def _named_address(name: str, host: str, port: int) -> str:

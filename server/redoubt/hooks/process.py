@@ -44,6 +44,10 @@ class ProcessHook:
         """Return the current RSS."""
         return 0
 
+    def certificate_fingerprint(self) -> str:
+        """Return the SHA-256 fingerprint of the certificate that clients see, or "" without TLS."""
+        return ""
+
     def disk_free_bytes(self) -> int:
         """Return the space for new files in the data directory, which is 0 if it is not writable.
 

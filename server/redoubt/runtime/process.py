@@ -66,6 +66,9 @@ class RunningProcess(ProcessHook):
     def resident_and_unreclaimable_bytes(self) -> tuple[int, int]:
         return self._memory.resident_and_unreclaimable_bytes()
 
+    def certificate_fingerprint(self) -> str:
+        return "" if self.busy is None else self.busy.runtime.network.credentials.fingerprint
+
     def disk_free_bytes(self) -> int:
         return disk.free_bytes(".")  # The working directory follows `dir`.
 

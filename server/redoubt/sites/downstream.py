@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from redoubt.cluster.model.endpoints import endpoint_for
+from redoubt.cluster.model.endpoints import direct_endpoint
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.interfaces import Link
 from redoubt.replication.peer import ONLINE, Peer
@@ -83,7 +83,7 @@ class Downstream:
                 return self._description()
             return Answer(site.term)
         master = self.directory.master_of(hello.shard)
-        endpoint = None if master is None else endpoint_for(ctx, master)
+        endpoint = None if master is None else direct_endpoint(ctx, master)
         if master is None or endpoint is None:
             return Answer(site.term, departures=site.record.departures if site.record else ())
         return Answer(site.term, host=endpoint.host or master.ip, port=endpoint.port)

@@ -143,6 +143,7 @@ class ClusterMode:
         self.is_cluster_aware = False  # has used CLUSTER or REDOUBT commands, so it can find a new master
         self.knows_redoubt = False  # has used a REDOUBT command (see redoubt.clients.cluster_visibility)
         self.knows_databases = False  # has shown that it expects several databases in cluster mode
+        self.redirected_ms = 0  # when `redirect-port` first answered with MOVED
         self.has_failed_select = False  # the latest SELECT in cluster mode failed
 
 

@@ -23,6 +23,7 @@ from redoubt_operator.plan.durability.settings import durability_directives
 from redoubt_operator.plan.manifests import objects
 from redoubt_operator.plan.network.external_access import external_directives
 from redoubt_operator.plan.network.sentinel import unsupported_sentinel_directives
+from redoubt_operator.plan.network.stable_addresses import stable_directives
 from redoubt_operator.plan.owned.apply import apply_missing
 from redoubt_operator.resource.spec import ClusterSpec
 
@@ -47,7 +48,12 @@ def reconcile_config_map(spec: ClusterSpec, view: ClusterView, draft: Draft, now
     left_out = {*unknown_directives(spec, view), *refused, *unsupported_sentinel_directives(view, lines)}
     durability = durability_directives(spec, view)
     limits = user_limit_directives(spec, view, draft)
-    further = {**external_directives(spec, view, lines), **durability, **limits}
+    further = {
+        **external_directives(spec, view, lines),
+        **stable_directives(spec, view, lines),
+        **durability,
+        **limits,
+    }
     standalone = standalone_directives(spec, view)
     further |= standalone
     own = durability.keys() | limits.keys() | standalone.keys()

@@ -46,6 +46,9 @@ class Draft:
     # Returns the action itself, a harmless substitute, or the reason why it must wait. See copies/guard.py.
     guard: Callable[[Action], Action | Blocker | None] = lambda action: action
     busy: set[int] = field(default_factory=set)  # Shards that this plan changes. Never iterated.
+    # Names of the Pods whose stable address clients cannot use yet, but soon. Never iterated.
+    awaiting_address: set[str] = field(default_factory=set)
+    awaiting_certificate: set[str] = field(default_factory=set)  # The same, for TLS clients only.
     can_create_pods: bool = True  # False while an object that Pods mount is foreign or unusable.
     switchover: Mapping[str, Any] | None = None  # status.lastSwitchover, if it changes.
     override: Mapping[str, Any] | None = None  # status.lastDataLossOverride, if it changes.
@@ -88,6 +91,10 @@ class Draft:
         """Request another reconcile after at most `after_s` seconds."""
         if self.requeue_after_s is None or after_s < self.requeue_after_s:
             self.requeue_after_s = after_s
+
+    def awaits_address(self, server: Server) -> bool:
+        """Return whether some clients would still learn this member's own address."""
+        return server.pod.name in self.awaiting_address or server.pod.name in self.awaiting_certificate
 
     def is_busy(self, shard: int) -> bool:
         """Return whether this plan already changes the shard."""

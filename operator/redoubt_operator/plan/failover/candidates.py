@@ -107,4 +107,6 @@ def switch_over(
 ) -> None:
     """Start a switchover to `candidate`. `is_leaving` means that the master's Pod is deleted next."""
     assert shard.master is not None
+    if draft.awaits_address(candidate) and not draft.awaits_address(shard.master):
+        return  # Clients would keep the candidate's Pod IP.
     draft.do(Handover(target(shard.master), candidate.node_id, because, shard.index, is_leaving), WAITING_S)

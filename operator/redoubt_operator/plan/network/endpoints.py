@@ -19,6 +19,7 @@ from redoubt_operator.model.observation import Unknown
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView
+from redoubt_operator.plan.network.address_holders import is_address
 from redoubt_operator.plan.network.external_access import is_external
 from redoubt_operator.resource.directives import advertises_hostnames
 from redoubt_operator.resource.spec import ClusterSpec
@@ -44,7 +45,7 @@ def missing_endpoints(spec: ClusterSpec, view: ClusterView, draft: Draft) -> str
     for_members = names.headless_service_name(seen.meta.name)
     for service in seen.services:
         name, selector = service["metadata"]["name"], service["spec"].get("selector") or {}
-        if selector.get(names.LABEL_ROLE) or is_external(service):
+        if selector.get(names.LABEL_ROLE) or is_external(service) or is_address(service):
             continue  # There may be no replicas, and in-cluster clients need no external Service.
         listed = seen.endpoints.get(name, frozenset())
         if ready.keys().isdisjoint(listed):
@@ -52,6 +53,9 @@ def missing_endpoints(spec: ClusterSpec, view: ClusterView, draft: Draft) -> str
         master = view.shards[0].master
         if names.LABEL_SERIAL in selector and master is not None and master.pod.uid not in listed:
             return f"The EndpointSlices of Service {name} do not list master {master.pod.name} yet."
+    masters = [shard.master.pod.name for shard in view.shards if shard.master and not shard.is_empty]
+    if awaiting := [name for name in masters if name in draft.awaiting_address]:
+        return f"Waiting for the stable address of {named('Pod', awaiting)}."
     listed = seen.endpoints.get(for_members, frozenset())
     unnamed = [name for uid, name in ready.items() if uid not in listed]
     if for_members in own and unnamed and advertises_hostnames(spec):
@@ -70,6 +74,8 @@ def _services_being_applied(draft: Draft, view: ClusterView) -> set[str]:
     refused = {one.subject for one in view.seen.api_refusals}
     applied = [one.manifest for one in draft.actions if isinstance(one, ApplyObject)]
     services = {
-        one["metadata"]["name"] for one in applied if one["kind"] == "Service" and not is_external(one)
+        one["metadata"]["name"]
+        for one in applied
+        if one["kind"] == "Service" and not (is_external(one) or is_address(one))
     }
     return {name for name in services if f"Service {name}" not in refused}

@@ -4,6 +4,7 @@
     <name>           Selects all members in the Cluster topology, and the master in the Replicated topology.
     <name>-primary   Selects the master of a single shard.
     <name>-replicas  Selects the replicas that are in sync.
+    <name>-node-*    The stable addresses. See address_holders.py.
 
 A Service selects the master by the labels of one Pod, not by role. A change of master is then one write, and
 the Service never selects two Pods or none. Nodes follow a Service about 0.1 s late, so the operator writes
@@ -22,9 +23,11 @@ from redoubt_operator.model.observation import ClusterMeta, Manifest, Role, Unkn
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Draft
 from redoubt_operator.plan.core.view import ClusterView, Server
 from redoubt_operator.plan.manifests.objects import contains, owned_object
+from redoubt_operator.plan.network.address_holders import Address
 from redoubt_operator.plan.network.external_access import delete_unused_services, external_services
 from redoubt_operator.plan.network.gateway import reconcile_tls_routes
 from redoubt_operator.plan.network.service_settings import with_service_settings
+from redoubt_operator.plan.network.stable_addresses import address_services
 from redoubt_operator.plan.owned.apply import apply_missing
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.topology import Topology, optional_services
@@ -32,7 +35,9 @@ from redoubt_operator.resource.topology import Topology, optional_services
 ONLY_SHARD = 0
 
 
-def reconcile_services(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
+def reconcile_services(
+    spec: ClusterSpec, view: ClusterView, draft: Draft, addresses: tuple[Address, ...]
+) -> None:
     """Apply missing or changed Services. Call this after every rule that can change a master."""
     live = view.seen.services
     if isinstance(live, Unknown):
@@ -45,7 +50,11 @@ def reconcile_services(spec: ClusterSpec, view: ClusterView, draft: Draft) -> No
     staying = [one for one in external if one["metadata"]["name"] not in removed]
     wanted = tuple(
         with_service_settings(one, spec, found.get(one["metadata"]["name"]))
-        for one in (*services(spec, view.seen.meta, primary, found), *staying)
+        for one in (
+            *services(spec, view.seen.meta, primary, found),
+            *staying,
+            *address_services(spec, view, addresses, primary),
+        )
     )
     apply_missing(_client_service_first(view, wanted, found, draft), live, view, draft)
     reconcile_tls_routes(spec, view, staying, found, draft)

@@ -230,6 +230,8 @@ def _start_move(spec: ClusterSpec, view: ClusterView, move: PlannedMigration, dr
         return False
     donor, receiver = source.master, sink.master
     assert donor is not None and receiver is not None
+    if draft.awaits_address(receiver):
+        return False  # Clients would keep the receiver's Pod IP.
     rest = intersection(move.slots, _owned_slots(view, source))
     is_met = donor.knows(receiver.node_id) is not None
     if isinstance(donor.migrations, Unknown) or donor.exports or not is_met or not rest:

@@ -156,6 +156,8 @@ def _reconciling(
         return Reconciling.MEMBERS_CHANGE(message)
     if any(one.found is not None or one.directive not in spec.config for one in differences):
         return Reconciling.CONFIG_CHANGES("Applying configuration changes.")
+    if awaiting := [one.pod.name for one in view.servers if draft.awaits_address(one)]:
+        return Reconciling.CONFIG_CHANGES(f"Waiting for the stable address of {named('Pod', awaiting)}.")
     if any(one.reason == INVALID_SPEC for one in draft.blockers):
         return Reconciling.INVALID_SPEC("The cluster runs its last valid spec.")
     if deferred := deferred_work(view, draft):

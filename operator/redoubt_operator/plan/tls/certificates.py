@@ -14,14 +14,14 @@ has three steps, `PROPAGATION_S` apart:
 
 from typing import Final
 
-from redoubt_operator.certificates.host_names import lacks_domain, lacks_names
+from redoubt_operator.certificates.host_names import address_names, lacks_domain, lacks_names
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import RestoreCertificate, SignAuthority, StoreCertificate
 from redoubt_operator.model.certificate import Certificate, format_time
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import CertificateExpires, TLSApplied
 from redoubt_operator.model.issuance import Issuance
-from redoubt_operator.model.observation import Certificates, Observation, Pod, Unknown
+from redoubt_operator.model.observation import Certificates, Manifest, Observation, Pod, Unknown
 from redoubt_operator.plan.core.conditions import previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.messages import named
@@ -70,12 +70,15 @@ def reconcile_certificate(spec: ClusterSpec, view: ClusterView, draft: Draft, no
         )
         _reconcile_provided(given, view, certificates, kept, hint, draft, now_s)
     elif (issuer := spec.tls.issuer_ref) is None:
-        seen = view.seen.services
-        found = () if isinstance(seen, Unknown) else [one["metadata"]["name"] for one in seen]
+        live = () if isinstance(view.seen.services, Unknown) else view.seen.services
+        found = [one["metadata"]["name"] for one in live]
         services = optional_services(view.seen.meta.name, spec.topology, spec.shards, found)
         services += external_dns_names(spec.expose)
+        shards = spec.shards if spec.network.stable_addresses else 0
+        services += address_names(view.seen.meta, shards, spec.members_per_shard, live)
+        ips = _client_service_ips(view.seen.meta.name, live) if shards else ()
         if not restore_retained_ca(view.seen.meta, certificates, draft):
-            _reconcile_self_signed(view, certificates, services, draft, now_s)
+            _reconcile_self_signed(view, certificates, services, ips, draft, now_s)
             update_retained_ca(spec, view.seen.meta, certificates, draft)
     elif request_certificate(
         spec.tls, spec.object_metadata.secrets, certificates.issuance or Issuance(), view, kept, draft, now_s
@@ -87,6 +90,12 @@ def reconcile_certificate(spec: ClusterSpec, view: ClusterView, draft: Draft, no
         _reconcile_provided(
             names.issued_name(view.seen.meta.name), view, certificates, kept, hint, draft, now_s
         )
+
+
+def _client_service_ips(cluster: str, live: tuple[Manifest, ...]) -> tuple[str, ...]:
+    """Return the IPs of the client Service. ioredis resolves its first host, and then verifies the IP."""
+    own = (one for one in live if one["metadata"]["name"] == names.client_service_name(cluster))
+    return tuple(ip for one in own for ip in one["spec"].get("clusterIPs") or ())
 
 
 def _must_restore(certificates: Certificates, now_s: float) -> bool:
@@ -103,7 +112,12 @@ def _must_restore(certificates: Certificates, now_s: float) -> bool:
 
 
 def _reconcile_self_signed(
-    view: ClusterView, certificates: Certificates, services: tuple[str, ...], draft: Draft, now_s: float
+    view: ClusterView,
+    certificates: Certificates,
+    services: tuple[str, ...],
+    ips: tuple[str, ...],
+    draft: Draft,
+    now_s: float,
 ) -> None:
     """Issue the certificate from the operator's own CA, and create or renew that CA."""
     authority, mounted = certificates.source, certificates.mounted
@@ -121,9 +135,10 @@ def _reconcile_self_signed(
         mounted.signed_by != authority.digest
         or mounted.is_renewal_due(now_s)
         or lacks_names(mounted.dns_names, view.seen.meta.namespace, services)
+        or not set(ips) <= set(mounted.ips)
         or lacks_domain(mounted.dns_names, view.seen.meta.cluster_domain)
     )
-    _rotate(authority, mounted, draft, now_s, is_signed=True, is_old=is_old, services=services)
+    _rotate(authority, mounted, draft, now_s, is_signed=True, is_old=is_old, services=services, ips=ips)
 
 
 def _reconcile_provided(
@@ -173,6 +188,7 @@ def _rotate(
     is_signed: bool,
     is_old: bool,
     services: tuple[str, ...] = (),
+    ips: tuple[str, ...] = (),
 ) -> None:
     """Take one rotation step on the mounted Secret. `is_old` means that the certificate must be replaced."""
 
@@ -188,6 +204,7 @@ def _rotate(
                 is_replaced=is_replaced,
                 keeps_trusted_cas=keeps_trusted_cas,
                 services=services,
+                ips=ips,
             ),
             WAITING_S,
         )

@@ -115,6 +115,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("write-refusal", write_refusal(cluster.state)),
         ("disk-refuses-writes", int(cluster.state.gates & GATE_DISK != 0)),
         ("disk-free-bytes", cluster.state.process.disk_free_bytes()),
+        ("certificate", cluster.state.process.certificate_fingerprint()),
         ("dataset-bytes", used_memory(cluster.state.keyspaces)),
         ("busy", int(cluster.state.gates & GATE_BUSY != 0)),
         ("linked-replicas", replication.successor_count()),

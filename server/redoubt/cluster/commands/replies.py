@@ -36,7 +36,7 @@ def _lines(cluster: Cluster, nodes: list[ClusterNode], ctx: Session) -> list[str
         endpoint = endpoint_for(ctx, node)
         if endpoint is None:
             continue
-        address = f"{endpoint.host}:{endpoint.port}" if ctx.is_external else ""
+        address = f"{endpoint.host}:{endpoint.port}" if endpoint.is_exclusive else ""
         lines.append(
             nodes_conf.describe(
                 cluster.topology,
@@ -81,9 +81,9 @@ def _endpoint(node: ClusterNode, ctx: Session) -> Reply:
     assert endpoint is not None, "only who can be reached is shown"
     kind = ctx.state.config.cluster_preferred_endpoint_type
     more: list[Reply] = []
-    if kind != "ip" and not ctx.is_external:
+    if kind != "ip" and not endpoint.is_exclusive:
         more += [b"ip", node.ip.encode()]
-    if kind != "hostname" and node.hostname and not ctx.is_external:
+    if kind != "hostname" and node.hostname and not endpoint.is_exclusive:
         more += [b"hostname", node.hostname.encode()]
     shown = None if endpoint.host is None else endpoint.host.encode()
     return [shown, endpoint.port, node.node_id.encode(), more]
@@ -119,7 +119,7 @@ def _member(cluster: Cluster, node: ClusterNode, ctx: Session) -> Reply:
     assert endpoint is not None, "only who can be reached is shown"
     # The external port serves both plain and TLS clients, if the node does.
     port, tls_port, address, hostname = node.port, node.tls_port, node.ip, node.hostname
-    if ctx.is_external:
+    if endpoint.is_exclusive:
         port, tls_port = port and endpoint.port, tls_port and endpoint.port
         address, hostname = endpoint.host or "", ""
     pairs: list[tuple[Reply, Reply]] = [(b"id", node.node_id.encode())]

@@ -18,6 +18,9 @@ some seconds after CLUSTER SLOTS stops listing it:
 
 This wait is skipped if the node persists data, because the next Pod needs the volume, or if all nodes are
 exiting.
+
+A stable address outlives its Pod. The node then waits only until that address leads to another node, and does
+so even if it persists data.
 """
 
 from __future__ import annotations
@@ -46,6 +49,8 @@ LINGER_MS: Final = 300
 MASTER_LINGER_MS: Final = 6_000
 REPLICA_LINGER_MS: Final = 9_000
 SUCCESSION_LINGER_MS: Final = 2_000
+# The EndpointSlice controller and kube-proxy can each delay a change of a Service by a second.
+SERVICE_LINGER_MS: Final = 3_000
 # The longest wait of a client that requested a switchover.
 SWITCHOVER_TIMEOUT_MS: Final = 10_000
 NO_REPLICA: Final = ErrorReply(b"NOREPLICA no synced replica is available for the switchover")
@@ -98,6 +103,8 @@ class Switchover(QueryListener):
 
     def _lingers_until_ms(self, now_ms: int) -> int:
         state = self.state
+        if self.exits and state.config.stable_addresses and self._has_surviving_peer():
+            return self.free_ms + SERVICE_LINGER_MS
         keeps_data = state.persistence.saves_at_exit() or state.log.is_on
         is_pod = self.exits and state.config.await_role and not keeps_data
         if not is_pod or not self._has_surviving_peer():

@@ -5,6 +5,10 @@ Clients of `external-port` cannot reach those addresses and receive `external-ad
 without an external address is hidden from external clients, which would otherwise hang on an unreachable
 address.
 
+`stable-addresses` replaces the internal addresses for applications. Other nodes, the operator and the tools
+send a REDOUBT command, and keep receiving the nodes' own addresses. A master without a stable address
+also appears under its own address, so a failover never waits for an address.
+
 Source: `cluster-preferred-endpoint-type` in the Redis documentation.
 """
 
@@ -12,7 +16,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from redoubt.cluster.model.nodes import ClusterNode
+from redoubt.cluster.model.nodes import MYSELF, ClusterNode
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState, Session
@@ -21,20 +25,35 @@ if TYPE_CHECKING:
 class Endpoint:
     """A node's host and port. A host of None means the host that the client is connected to."""
 
-    def __init__(self, host: str | None, port: int) -> None:
+    def __init__(self, host: str | None, port: int, is_exclusive: bool = False) -> None:
         self.host = host
         self.port = port
+        # The client must not learn the node's other addresses, which some libraries would prefer.
+        self.is_exclusive = is_exclusive
 
 
 def endpoint_for(ctx: Session, node: ClusterNode) -> Endpoint | None:
-    """Return the address at which this client can reach a node, or None if there is none."""
+    """Return the address at which this client can reach a node, or None if the node is hidden."""
+    if ctx.is_external or ctx.cluster_mode.knows_redoubt or not ctx.state.config.stable_addresses:
+        return direct_endpoint(ctx, node)
+    hosts = ctx.state.config.stable_addresses.get(node.node_id)
+    if hosts is None and not (node.slots or node.flags & MYSELF):
+        return None  # The node is joining or leaving, and the client would remember its address for too long.
+    host, tls_host = hosts if hosts is not None else ("", "")
+    if ctx.is_encrypted:
+        host = tls_host or node.hostname  # The client verifies this name.
+    return Endpoint(host, node.client_port(ctx.is_encrypted), True) if host else direct_endpoint(ctx, node)
+
+
+def direct_endpoint(ctx: Session, node: ClusterNode) -> Endpoint | None:
+    """Return a node's address without regard to `stable-addresses`."""
     if ctx.is_external:
         primary = primary_site_for(ctx)
         if primary is not None:
             # With no address of this site left in its map, the client's next refresh asks the primary site.
             return primary if node.is_master else None
         address = ctx.state.config.external_addresses.get(node.node_id)
-        return None if address is None else Endpoint(address[0], address[1])
+        return None if address is None else Endpoint(address[0], address[1], True)
     return Endpoint(preferred_host(ctx.state, node), node.client_port(ctx.is_encrypted))
 
 

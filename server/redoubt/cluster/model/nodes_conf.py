@@ -104,7 +104,7 @@ def describe(
 ) -> str:
     """Return one node's line of CLUSTER NODES. `is_file` adds the auxiliary fields of nodes.conf.
 
-    `is_encrypted` selects the TLS port. `address` overrides `host:port` for an external client.
+    `is_encrypted` selects the TLS port. `address` overrides the node's own `host:port`.
     """
     port = node.port if is_file else node.client_port(is_encrypted)
     words = [

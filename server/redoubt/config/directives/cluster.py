@@ -16,6 +16,7 @@ from redoubt.config.kinds import (
     Memory,
     Name,
     NodeAddresses,
+    NodeHosts,
     Restricted,
     Text,
     YesNo,
@@ -218,6 +219,19 @@ ROWS: Final[list[Directive]] = [
         "external-addresses",
         NodeAddresses(),
         "Address of each node as advertised to the clients of `external-port`.",
+    ),
+    Directive(
+        "stable-addresses",
+        NodeHosts(),
+        "Host of each node as advertised to applications, and optionally a second host for TLS clients. "
+        "Unlisted nodes without slots are hidden. Connections that have sent a `REDOUBT` command receive "
+        "the nodes' own addresses.",
+    ),
+    Directive(
+        "redirect-port",
+        Integer(0, 65535),
+        "Client port that answers every command with keys with `MOVED`. Forward the stable address of an "
+        "absent node to this port of another node. 0 disables the port.",
     ),
     Directive(
         "sentinel-port",

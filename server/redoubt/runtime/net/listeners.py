@@ -22,8 +22,12 @@ from typing import TYPE_CHECKING
 
 from redoubt.cluster.cluster import BUS_PORT_OFFSET
 from redoubt.cluster.model.ports import own_bus_port
-from redoubt.config.file import EXTERNAL_PORT_NEEDS_CLUSTER, SENTINEL_PORT_NEEDS_CLUSTER
-from redoubt.interfaces import LISTEN_BUS, LISTEN_CLIENT, LISTEN_EXTERNAL, LISTEN_SENTINEL
+from redoubt.config.file import (
+    EXTERNAL_PORT_NEEDS_CLUSTER,
+    REDIRECT_PORT_NEEDS_CLUSTER,
+    SENTINEL_PORT_NEEDS_CLUSTER,
+)
+from redoubt.interfaces import LISTEN_BUS, LISTEN_CLIENT, LISTEN_EXTERNAL, LISTEN_REDIRECT, LISTEN_SENTINEL
 from redoubt.runtime.net.acceptor import Acceptor
 from redoubt.runtime.net.detecting_stream import DetectingStream
 from redoubt.runtime.net.sockets import ListenError, open_sockets, unix_socket
@@ -52,6 +56,8 @@ class Listeners:
         self.ports = ClientPorts(network, LISTEN_CLIENT)
         self.sentinel_ports = ClientPorts(network, LISTEN_SENTINEL)
         self.external_ports = ClientPorts(network, LISTEN_EXTERNAL)
+        self.redirect_ports = ClientPorts(network, LISTEN_REDIRECT)
+        self.all_ports = [self.ports, self.sentinel_ports, self.external_ports, self.redirect_ports]
         self.local: list[Acceptor] = []  # the Unix socket
         self.bus: list[Acceptor] = []
         self.health_acceptors: list[Acceptor] = []
@@ -69,9 +75,8 @@ class Listeners:
                     self.network, sockets, StreamFactory(self.network, kind).make_for_bus, None
                 )
             return
-        self.ports.open()
-        self.sentinel_ports.open()
-        self.external_ports.open()
+        for ports in self.all_ports:
+            ports.open()
         if config.unixsocket and not self.local:
             mode, group = config.unixsocketperm, config.unixsocketgroup
             local = unix_socket(config.unixsocket, mode, group, config.tcp_backlog)
@@ -85,15 +90,14 @@ class Listeners:
             acceptors, self.bus = self.bus, []
         else:
             acceptors, self.local = self.local, []
-            self.ports.close()
-            self.sentinel_ports.close()
-            self.external_ports.close()
+            for ports in self.all_ports:
+                ports.close()
         for acceptor in acceptors:
             acceptor.close()
 
     def for_clients(self) -> list[Acceptor]:
         """Return the acceptors of all client ports and the Unix socket."""
-        opened = [*self.ports.opened, *self.sentinel_ports.opened, *self.external_ports.opened]
+        opened = [port for ports in self.all_ports for port in ports.opened]
         return [*[one for port in opened for one in port.acceptors], *self.local]
 
     def open_health_port(self) -> None:
@@ -123,6 +127,7 @@ class Listeners:
         config.on_change("tcp-keepalive", self.follow_keepalive)
         config.on_change("sentinel-port", self.follow_sentinel_port)
         config.on_change("external-port", self.follow_external_port)
+        config.on_change("redirect-port", self.follow_redirect_port)
         config.on_change(
             "bind",
             lambda: (
@@ -130,6 +135,7 @@ class Listeners:
                 or follow(config.tls_port, BIND_REFUSED)
                 or self.sentinel_ports.follow(config.sentinel_port, BIND_REFUSED)
                 or self.external_ports.follow(config.external_port, BIND_REFUSED)
+                or self.redirect_ports.follow(config.redirect_port, BIND_REFUSED)
             ),
         )
 
@@ -150,9 +156,15 @@ class Listeners:
             return EXTERNAL_PORT_NEEDS_CLUSTER
         return self.external_ports.follow(self.config.external_port, PORT_REFUSED)
 
+    def follow_redirect_port(self) -> str:
+        """Apply `redirect-port`. Return the error text, or an empty string."""
+        if self.config.redirect_port and not self.config.cluster_enabled:
+            return REDIRECT_PORT_NEEDS_CLUSTER
+        return self.redirect_ports.follow(self.config.redirect_port, PORT_REFUSED)
+
 
 class ClientPorts:
-    """The client ports of one kind: `port` and `tls-port`, `sentinel-port`, or `external-port`."""
+    """The client ports of one kind, such as `port` and `tls-port`, or `sentinel-port`."""
 
     def __init__(self, network: Network, kind: int) -> None:
         self.network = network
@@ -185,6 +197,8 @@ class ClientPorts:
             ports = [config.sentinel_port]
         elif self.kind == LISTEN_EXTERNAL:
             ports = [config.external_port]
+        elif self.kind == LISTEN_REDIRECT:
+            ports = [config.redirect_port]
         return [number for number in dict.fromkeys(ports) if number]
 
     def follow(self, number: int, refusal: str) -> str:

@@ -23,6 +23,7 @@ from redoubt.interfaces import (
     LANE_REPLICA,
     LISTEN_CLIENT,
     LISTEN_EXTERNAL,
+    LISTEN_REDIRECT,
     LISTEN_SENTINEL,
     Link,
 )
@@ -50,7 +51,7 @@ ENCRYPT_BYTES_MAX: Final = 64 * 1024
 # A client's further output waits for the next iteration, because encrypting this much takes milliseconds.
 ITERATION_OUTPUT_BYTES_MAX: Final = 4 * 1024 * 1024
 # Listeners whose connections may authenticate by certificate, and whose handshakes are rate-limited.
-FOR_CLIENTS: Final = (LISTEN_CLIENT, LISTEN_SENTINEL, LISTEN_EXTERNAL)
+FOR_CLIENTS: Final = (LISTEN_CLIENT, LISTEN_SENTINEL, LISTEN_EXTERNAL, LISTEN_REDIRECT)
 
 
 class TlsStream(Stream):

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.cluster.model.ports import dials_tls
 from redoubt.runtime.tls.context import TlsError, client_context, server_context, site_context
+from redoubt.runtime.tls.pem import fingerprint
 from redoubt.runtime.tls.site_trust import admit_sites
 
 if TYPE_CHECKING:
@@ -52,6 +53,7 @@ class Credentials:
         self.for_outgoing: ssl.SSLContext | None = None
         self.for_sites: ssl.SSLContext | None = None
         self.for_metrics: ssl.SSLContext | None = None
+        self.fingerprint = ""  # of the certificate that clients see
         self.file_stats: FileStats = []
         self.timer: asyncio.TimerHandle | None = None
 
@@ -68,6 +70,7 @@ class Credentials:
         """Rebuild the contexts. On failure, raise TlsError and keep the current contexts."""
         config = self.config
         file_stats = self.stat_files()  # before reading, so that the next check finds a concurrent change
+        loaded = fingerprint(config.tls_cert_file) if config.tls_port else ""
         for_sites = site_context(config) if config.has_site_tls() else None
         if self.is_wanted():
             if config.cluster_enabled:
@@ -93,6 +96,7 @@ class Credentials:
             for text in dict.fromkeys([*warnings, *conflicting_directives(config)]):
                 log.warning("TLS: %s", text)
         self.for_sites = for_sites
+        self.fingerprint = loaded
         self.file_stats = file_stats
 
     def is_wanted(self) -> bool:

@@ -136,6 +136,17 @@ def read_certificates(directive: str, path: str) -> list[Certificate]:
     return found
 
 
+def fingerprint(path: str) -> str:
+    """Return the SHA-256 fingerprint of the first certificate in a file, or "" if it is unreadable."""
+    import hashlib  # Only a server with a certificate needs the module in memory.
+
+    try:
+        found = _CERTIFICATES.search(read_pem("tls-cert-file", path, CERTIFICATE))
+        return "" if found is None else hashlib.sha256(binascii.a2b_base64(found[2])).hexdigest()
+    except (UnusableFile, ValueError):
+        return ""
+
+
 def decoded(der: bytes) -> Certificate:
     """Parse the names and dates of a DER certificate. Raise ValueError or IndexError if it is malformed."""
     _, at, _ = _element(der, 0)
