@@ -2,8 +2,8 @@
 
     python -m bench.client_matrix [--addresses services] [--events NAME...] [--clusters NAME...]
 
-`campaigns/client_matrix/verdict.py` says what a client may notice. The exit code is 1 if a client noticed more.
-The run uses the real node in REDOUBT_REALNODE. Otherwise it starts a devcluster, and omits TLS for lack of DNS.
+`campaigns/client_matrix/verdict.py` says what a client may notice. The exit code is 1 after a fault.
+The run uses the real node in REDOUBT_REALNODE. Otherwise it starts a devcluster, and omits TLS.
 """
 
 from __future__ import annotations
@@ -83,9 +83,16 @@ def _report(report: Report, event: Event, outcomes: list[Outcome], took_s: float
         f"{event.name}, {took_s:.0f} s: {len(outcomes)} clients, "
         f"{sum(one.is_stranded for one in outcomes)} stranded, "
         f"{sum(one.longest_s > WAIT_S_MAX for one in outcomes)} slow, "
-        f"{sum(len(one.errors) for one in outcomes)} errors in {sum(len(one.answers) for one in outcomes)} writes, "
+        f"{sum(len(one.errors) for one in outcomes)} errors "
+        f"in {sum(len(one.answers) for one in outcomes)} writes, "
         f"longest wait {max(one.longest_s for one in outcomes):.2f} s"
     )
+    longest_s: dict[str, dict[str, float]] = {}
+    for one in outcomes:
+        row = longest_s.setdefault(one.cell.topology, {})
+        row[one.cell.library] = max(one.longest_s, row.get(one.cell.library, 0.0))
+    for topology, row in longest_s.items():
+        report.say(f"  longest wait, {topology}: " + ", ".join(f"{name} {s:.2f}" for name, s in row.items()))
     for one in sorted(noticed, key=lambda one: str(one.cell)):
         if (verdict := fault(event, one)) or not event.is_outage:
             errors = Counter(error[:ERROR_CHARACTERS_MAX] for error in one.errors)

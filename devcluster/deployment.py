@@ -400,8 +400,9 @@ class Deployment:
         """List the slots of a shard's master."""
         host = self.master_of(shard)["status"]["podIP"]
         slots: list[int] = []
+        node_id = self.member_status(host)["node-id"]
         for first, last, master, *_ in self.client(host).execute_command("CLUSTER", "SLOTS"):
-            if master[0].decode() == host:
+            if master[2].decode() == node_id:
                 slots += range(int(first), int(last) + 1)
         return sorted(slots)
 

@@ -6,7 +6,7 @@ A program reads one request per line, and runs the requests of different clients
     CLIENT set KEY VALUE
     CLIENT close
 
-The program answers each request with `reply CLIENT MILLISECONDS [ERROR]`. Other lines are the libraries' logs.
+The program answers each request with `reply CLIENT MILLISECONDS [ERROR]`. Other lines are logs.
 """
 
 from __future__ import annotations

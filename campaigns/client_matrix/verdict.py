@@ -1,18 +1,63 @@
-"""Decide whether a client noticed more of an event than it may."""
+"""Decide whether a client noticed more of an event than it may.
+
+No client may be stranded. During maintenance, no write may take longer than `WAIT_S_MAX` or fail, except with
+an error in `LIBRARY_LIMITS`. docs/how-to/connect.md gives the cause and the remedy of each such error.
+"""
 
 from __future__ import annotations
 
+import re
+from dataclasses import dataclass
 from typing import Final
 
-from campaigns.client_matrix.application import Outcome
+from campaigns.client_matrix.application import Cell, Outcome
 from campaigns.client_matrix.events import Event
 
 WAIT_S_MAX: Final = 2.0
 
 
+@dataclass(frozen=True, slots=True)
+class LibraryLimit:
+    """An error that a library raises although the cluster is reachable, and how often in one event."""
+
+    library: str
+    topology: str
+    pattern: str
+    count_max: int
+    needs_tls: bool = False
+
+    def applies_to(self, cell: Cell) -> bool:
+        return (self.library, self.topology) == (cell.library, cell.topology) and (
+            cell.has_tls or not self.needs_tls
+        )
+
+
+LIBRARY_LIMITS: Final = (
+    # A connection ends with its master's Pod, and these clients never repeat a write.
+    LibraryLimit("Jedis", "Replicated", "Unexpected end of stream|Connection reset|Broken pipe", 1),
+    LibraryLimit("node-redis", "Replicated", "SocketClosedUnexpectedlyError|ECONNRESET", 1),
+    LibraryLimit("valkey-glide", "Replicated", "ConnectionError|TimeoutError", 1),
+    # rueidis has up to four connections to a standalone server, and one to each node of a cluster.
+    LibraryLimit("rueidis", "Replicated", "EOF|connection reset|broken pipe", 4),
+    # go-redis cannot see that an idle TLS connection is closed, and spends its four attempts on finding out.
+    LibraryLimit("go-redis", "Cluster", "^MOVED|EOF", 3, needs_tls=True),
+    # The default timeout of 250 ms includes reconnecting and refreshing the slot map.
+    LibraryLimit("valkey-glide", "Cluster", "TimeoutError", 3),
+)
+
+
 def fault(event: Event, outcome: Outcome) -> str:
+    """Return "stranded", "error" or "slow", or an empty string if the outcome is acceptable."""
     if outcome.is_stranded:
         return "stranded"
     if event.is_outage:
         return ""
-    return "error" if outcome.errors else "slow" if outcome.longest_s > WAIT_S_MAX else ""
+    if outcome.errors and not any(_explains(one, outcome) for one in LIBRARY_LIMITS):
+        return "error"
+    return "slow" if outcome.longest_s > WAIT_S_MAX else ""
+
+
+def _explains(limit: LibraryLimit, outcome: Outcome) -> bool:
+    errors = outcome.errors
+    is_known = all(re.search(limit.pattern, one) for one in errors)
+    return limit.applies_to(outcome.cell) and is_known and len(errors) <= limit.count_max

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from redoubt_operator.model.names import LABEL_PLACE
+from redoubt_operator.model.names import LABEL_ADDRESS, LABEL_PLACE
 from redoubt_operator.model.timestamps import rfc3339
 
 FIRST_PORT = 30000
@@ -16,12 +16,13 @@ class ServiceModel:
 
     def __init__(self) -> None:
         self.node_ports: dict[str, int] = {}
+        self.cluster_ips: dict[str, str] = {}
         self.has_balancers = True  # Whether the cloud creates load balancers.
         self.has_gateway_api = True
         self.gateway_says = ""  # The Gateway's reason for rejecting routes.
 
     def completed(self, manifest: Mapping[str, Any], now_s: float) -> Mapping[str, Any]:
-        """Return an applied object as the API returns it. Only external access objects gain fields."""
+        """Return an applied object as the API returns it. Only addresses that the operator uses are added."""
         if manifest["kind"] == "TLSRoute":
             said = {"type": "Accepted", "status": str(not self.gateway_says), "message": self.gateway_says}
             return {**manifest, "status": {"parents": [{"conditions": [said]}]}}
@@ -29,6 +30,9 @@ class ServiceModel:
         if manifest["kind"] != "Service":
             return manifest
         name = manifest["metadata"]["name"]
+        if LABEL_ADDRESS in manifest["metadata"]["labels"]:
+            ip = self.cluster_ips.setdefault(name, f"10.96.0.{len(self.cluster_ips) + 1}")
+            return {**manifest, "spec": {**manifest["spec"], "clusterIP": ip}}
         if LABEL_PLACE not in manifest["metadata"]["labels"]:
             return manifest
         manifest = {**manifest, "metadata": {**manifest["metadata"], "uid": f"uid-{name}"}}

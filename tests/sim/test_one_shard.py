@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import pytest
 
+from redoubt.cluster.commands.managed import status_pairs
+from redoubt.cluster.failover.notice import NOTICE_MS
 from redoubt.resp.replies import ErrorReply, Reply
 from tests.marks import SLOW_MODULE
 from tests.sim.plain_writer import PlainWriter, Service
@@ -125,9 +127,49 @@ def test_with_a_hidden_cluster_a_probe_keeps_no_client_on_the_former_master() ->
         shards.must(address, "CONFIG", "SET", "cluster-hidden", "yes")
     shards.world.send(later, b"CLUSTER SLOTS\r\n")
     shards.world.send(operator, b"REDOUBT HANDOVER\r\n")
-    shards.world.run(100)
+    shards.world.run(NOTICE_MS + 100)
     assert shards.master_of(0) != before
     assert (earlier.is_closed, later.is_closed, operator.is_closed) == (True, True, False)
+
+
+def announced() -> tuple[Shards, list[PlainWriter], str, str]:
+    """Terminate the master of a hidden cluster, and return that master and the replica that it announces."""
+    shards, writers = begin(0, 2, 0)
+    before = shards.master_of(0)
+    for address in shards.members[0]:
+        shards.must(address, "CONFIG", "SET", "cluster-hidden", "yes")
+    shards.world.terminate(before)
+    shards.world.run(NOTICE_MS // 2)
+    statuses = {
+        one: dict(status_pairs(shards.cluster(one), shards.world.now_ms)) for one in shards.members[0]
+    }
+    (candidate,) = [address for address, status in statuses.items() if status["candidate"]]
+    assert shards.master_of(0) == before and max(writer.gap_ms for writer in writers) < 50
+    return shards, writers, before, candidate
+
+
+@pytest.mark.parametrize(("command", "reply"), [(b"SET a b", b"+OK"), (b"EXISTS 0:0", b":1")])
+def test_the_first_client_of_an_announced_replica_starts_the_switchover(command: bytes, reply: bytes) -> None:
+    shards, writers, before, candidate = announced()
+    idle, early = shards.world.connect(before), shards.world.connect(candidate)
+    shards.world.send(early, command + b"\r\n")
+    shards.world.run_until(lambda: idle.is_closed, 100, "the master closes its clients")
+    assert shards.master_of(0) != candidate, "no write can get stuck in the pause"
+    shards.world.run_until(lambda: bool(early.inbox), 100, "the candidate replies")
+    assert (shards.master_of(0), early.inbox) == (candidate, reply + b"\r\n")
+    shards.world.run_until(lambda: shards.host(before).exit_code == 0, EXIT_MS_MAX, "it has exited")
+    shards.world.start(before)
+    assert lost(shards, writers) == []
+
+
+def test_another_replica_takes_over_if_the_announced_replica_dies() -> None:
+    shards, writers, before, candidate = announced()
+    shards.world.kill(candidate)
+    shards.world.run_until(lambda: shards.host(before).exit_code == 0, EXIT_MS_MAX, "it has exited")
+    assert {shards.master_of(0), before, candidate} == set(shards.members[0])
+    for address in (before, candidate):
+        shards.world.start(address)
+    assert lost(shards, writers) == []
 
 
 @pytest.mark.parametrize("seed", SEEDS)

@@ -42,7 +42,8 @@ async def answer(client: str, verb: str, *words: str) -> None:
             await asyncio.to_thread(method, *words)
     except Exception as error:
         problem = " ".join(f"{type(error).__name__}: {error}".split())
-    print("reply", client, round(1000 * (time.monotonic() - began)), problem, flush=True)
+    # One write, because valkey-glide logs to the same stream from another thread.
+    print(f"\nreply {client} {round(1000 * (time.monotonic() - began))} {problem}\n", end="", flush=True)
 
 
 async def main() -> None:

@@ -49,6 +49,7 @@ class MemberStatus:
     shard_id: str = ""
     loading: bool = False
     terminating: bool = False
+    candidate: bool = False  # The master has announced a switchover to this replica.
     data_lost: bool = False
     marked_epoch: int = 0  # With the offset: the position of a write that this member has had.
     marked_offset: int = 0

@@ -35,6 +35,7 @@ from redoubt_operator.model.names import (
     PORT_CLIENT,
     SECRET_KEY,
     Key,
+    address_service_name,
     auth_secret_name,
     external_service_name,
     password_record_name,
@@ -164,7 +165,8 @@ class Observer:
                 key, user_secrets, {**others, **found.versions, secret_name: version_of(secret)}
             )
         shards = _shards(spec, manifest, pods, claims)
-        wanted = names_wanted(meta.name, shards, (*further, *_external_services(meta, spec, shards)))
+        per_member = (*_external_services(meta, spec, shards), *_address_services(manifest, spec, shards))
+        wanted = names_wanted(meta.name, shards, (*further, *per_member))
         listed = ((SERVICES, services), (CONFIG_MAPS, config_maps), (BUDGETS, budgets))
         nodes, asked, warned, endpoints, conflicts, own = await asyncio.gather(
             self._nodes.observe(key, pods, _zone_label(spec)),
@@ -372,6 +374,15 @@ def _further_services(
     found = () if isinstance(services, Unknown) else services
     own = [one["metadata"]["name"] for one in found if is_own(one, meta)]
     return optional_services(meta.name, spec.topology, spec.shards, own)
+
+
+def _address_services(manifest: Json, spec: ClusterSpec | InvalidSpec, shards: int) -> tuple[str, ...]:
+    """Return the names of the stable addresses that may be needed now. Each missing name costs a request."""
+    if isinstance(spec, InvalidSpec) or not spec.network.stable_addresses:
+        return ()
+    numbers = range(spec.members_per_shard + projection.is_condition_true(manifest, "Reconciling"))
+    cluster = manifest["metadata"]["name"]
+    return tuple(address_service_name(cluster, shard, one) for shard in range(shards) for one in numbers)
 
 
 def _address_names(

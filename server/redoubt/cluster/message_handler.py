@@ -106,6 +106,8 @@ class MessageHandler(BusHandler):
             cluster.file.mark_lazily()
         sender.offset = message.offset
         sender.offset_ms = now_ms
+        if message.mark_flags & messages.MARK_NOTICE:
+            cluster.manual_failover.notice.heard(sender, now_ms)
         if topology.myself.master is sender:
             cluster.manual_failover.heard_master(message, now_ms)
 

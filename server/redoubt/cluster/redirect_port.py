@@ -3,9 +3,9 @@
 A client with an outdated slot map gets MOVED there, instead of a refused connection or a timeout. This node
 redirects even its own slots, so that the client stops using the address.
 
-The address may later belong to a new node. Clients identify a connection by its address, so a client that kept
-its connection to this node would be redirected to that same connection forever. These connections therefore
-close when a node gets an address, and when a client keeps coming back.
+The address may later belong to a new node. Clients identify a connection by its address, so a client that
+kept its connection to this node would be redirected to that same connection forever. These connections
+therefore close when a node gets an address, and when a client keeps coming back.
 """
 
 from __future__ import annotations

@@ -93,7 +93,10 @@ class StandaloneClients:
         elif self.state.now_ms - self.succeeded_ms >= SUCCESSION_MS:
             self.succeeded_ms = 0
         was_candidate = self.is_candidate
-        self.is_candidate = self.topology.myself.is_replica and self.manual_failover.is_in_progress
+        is_notified = self.manual_failover.notice.is_pending(self.state.now_ms)
+        self.is_candidate = is_notified or (
+            self.topology.myself.is_replica and self.manual_failover.is_in_progress
+        )
         if was_candidate and not self.is_candidate:
             pauses.retry_postponed(self.state)
         self.is_steady = not (self.is_candidate or self.succeeded_ms or self._lacks_slots())
@@ -112,6 +115,10 @@ class StandaloneClients:
         if self._lacks_slots():
             return WITHOUT_SLOTS
         is_write = flags & (WRITE | MAY_REPLICATE) != 0
+        if self.is_candidate and self._expects_master(ctx, is_write):
+            self.manual_failover.notice.give_back(self.state.now_ms)
+            holds.postpone(ctx, argv, wait_reasons.FAILOVER)
+            return NO_REPLY
         if not is_write or ctx.is_atomic or ctx.is_blocked:
             return None
         if self.fence.engage_if_expired(self.state.now_ms):
@@ -125,6 +132,18 @@ class StandaloneClients:
             holds.postpone(ctx, argv, wait_reasons.FAILOVER)
             return NO_REPLY
         return self._close_soon(ctx) if self.succeeded_ms else None
+
+    def _expects_master(self, ctx: Session, is_write: bool) -> bool:
+        """Return whether a client may have come through the master's Service. Its reads must not be stale."""
+        notice = self.manual_failover.notice
+        if (
+            ctx.is_atomic
+            or ctx.is_blocked
+            or can_find_master(ctx)
+            or not notice.is_pending(self.state.now_ms)
+        ):
+            return False
+        return is_write or ctx.created_ms >= notice.received_ms
 
     def _close_soon(self, ctx: Session) -> Reply:
         holds.block(ctx, LateWrite(self.state.now_ms + LATE_WRITE_MS), wait_reasons.FORMER_MASTER)

@@ -94,9 +94,14 @@ class Node:
         command = ("CLUSTER", "COUNTKEYSINSLOT", slot)
         return sum(int(self.execute_checked(*command)) for _ in self.each_database(self._databases))
 
+    def cluster_nodes(self) -> list[list[str]]:
+        """Return the fields of every line of CLUSTER NODES, with all nodes under their own addresses."""
+        self.execute("REDOUBT", "NOWAIT")  # Lifts stable-addresses. Redis replies with a harmless error.
+        return [line.split() for line in self.text("CLUSTER", "NODES").splitlines() if line]
+
     def refresh(self) -> list[list[str]]:
         """Update this object from CLUSTER NODES. Return the fields of every line."""
-        lines = [line.split() for line in self.text("CLUSTER", "NODES").splitlines() if line]
+        lines = self.cluster_nodes()
         own = next(words for words in lines if "myself" in words[2].split(","))
         self.id = own[0]
         self.flags = [flag for flag in own[2].split(",") if flag != "myself"]

@@ -57,6 +57,11 @@ class Address:
         return "" if self.live is None else str(self.live["spec"].get("clusterIP", ""))
 
     @property
+    def hosts(self) -> str:
+        """The hosts for plaintext and TLS clients, as in `stable-addresses`."""
+        return f"{self.ip},{self.host}" if self.holder.is_certified else self.ip
+
+    @property
     def is_written(self) -> bool:
         """Whether the live Service already selects the member."""
         if self.live is None or self.member is None:

@@ -44,6 +44,9 @@ def reconcile_services(
         draft.requeue(WAITING_S)
         return
     found = {one["metadata"]["name"]: one for one in live}
+    master = view.shards[ONLY_SHARD].master
+    if spec.standalone and master is not None and not master.is_staying:
+        draft.requeue(SOON_S)  # No watch event reports whom the master announces.
     primary = _primary_selector(view, draft, found)
     external = external_services(spec, view, primary, found)
     removed = delete_unused_services(view, external, draft)
@@ -126,7 +129,7 @@ def _primary_selector(view: ClusterView, draft: Draft, found: Mapping[str, Manif
 
 
 def _next_master(view: ClusterView, draft: Draft) -> Server | None:
-    """Return the member that this plan makes the master of shard 0.
+    """Return the member that this plan makes the master of shard 0, or that the master has announced.
 
     Return None for an election that a sibling may win. A client that connected to the loser would stay
     connected, and every write would fail.
@@ -144,7 +147,7 @@ def _next_master(view: ClusterView, draft: Draft) -> Server | None:
                 shard == ONLY_SHARD
             ):
                 return next((one for one in view.servers if one.pod.uid == chosen.uid), None)
-    return None
+    return next((one for one in replicas if one.status and one.status.candidate and one.is_staying), None)
 
 
 def _port(name: str, number: int) -> dict[str, Any]:

@@ -30,9 +30,8 @@ CERTIFICATE_WAIT_S: Final = 180.0
 def address_services(
     spec: ClusterSpec, view: ClusterView, addresses: Iterable[Address], primary: Mapping[str, str]
 ) -> tuple[Manifest, ...]:
-    """Build the Services. New Services come last, so that a refused creation blocks no update."""
-    ordered = sorted(addresses, key=lambda one: one.live is None)
-    return tuple(_service(spec, view, one, primary) for one in ordered)
+    """Build the Services. `primary` selects the master's Pod."""
+    return tuple(_service(spec, view, one, primary) for one in addresses)
 
 
 def advertise_stable_addresses(
@@ -43,8 +42,9 @@ def advertise_stable_addresses(
         return
     is_on = spec.network.stable_addresses
     entries = _entries(addresses, now_s) if is_on else {}
+    listed = [*entries.values(), *_kept_entries(view, addresses, entries.values())] if is_on else []
     port = names.PORT_REDIRECT if addresses or is_on else 0
-    advertised = _send({REDIRECT_PORT: str(port), STABLE_ADDRESSES: " ".join(entries.values())}, view, draft)
+    advertised = _send({REDIRECT_PORT: str(port), STABLE_ADDRESSES: " ".join(sorted(listed))}, view, draft)
     if not is_on:
         return
     for one in addresses:
@@ -53,6 +53,8 @@ def advertise_stable_addresses(
     _await_certificate(view, addresses, draft, now_s)
     if _is_blocked(view, addresses, draft):
         return
+    if any(not one.member.is_staying for one in addresses if one.member):
+        draft.requeue(SOON_S)  # No watch event reports the end of a terminating master's switchover.
     propagated = {one.holder.pod_uid for one in addresses if one.has_propagated(now_s)}
     for server in view.reachable_servers:
         if server.is_staying and not (
@@ -110,11 +112,37 @@ def _entries(addresses: Iterable[Address], now_s: float) -> dict[str, str]:
     early address therefore does not wait for the nodes.
     """
     return {
-        one.member.pod.uid: f"{one.member.node_id}={one.ip}{f',{one.host}' if one.holder.is_certified else ''}"
-        for one in sorted(addresses, key=lambda one: one.service)
-        if one.member and one.member.node_id and one.ip and one.is_written
+        one.member.pod.uid: f"{one.member.node_id}={one.hosts}"
+        for one in addresses
+        if one.member and one.member.node_id and one.ip and one.is_written and one.holder.since_s
         if one.holder.is_early or one.has_propagated(now_s)
     }
+
+
+def _kept_entries(view: ClusterView, addresses: Iterable[Address], current: Iterable[str]) -> Iterable[str]:
+    """Return the servers' earlier entries for absent nodes that own slots, or that may own them next.
+
+    Such a node stays in the slot map. Without an entry, clients would receive the IP of its deleted Pod, and
+    node-redis would try that IP forever.
+    """
+    shards = {one.ip: view.shards[one.shard] for one in addresses if one.shard < len(view.shards)}
+    listed = dict(map(_id_and_ip, current))
+    configs = (one.config for one in view.reachable_servers)
+    values = {one.get(STABLE_ADDRESSES, "") for one in configs if not isinstance(one, Unknown)}
+    kept = {}
+    for entry in sorted({entry for value in values for entry in value.split()}):
+        node_id, ip = _id_and_ip(entry)
+        if node_id in listed or (shard := shards.get(ip)) is None or shard.is_empty:
+            continue
+        is_down = shard.master is None or not shard.master.is_staying
+        if node_id in shard.owner_ids or (is_down and ip not in listed.values()):
+            kept[node_id] = entry
+    return kept.values()
+
+
+def _id_and_ip(entry: str) -> tuple[str, str]:
+    node_id, _, hosts = entry.partition("=")
+    return node_id, hosts.partition(",")[0]
 
 
 def _send(wanted: Mapping[str, str], view: ClusterView, draft: Draft) -> set[str]:
@@ -150,14 +178,13 @@ def _is_blocked(view: ClusterView, addresses: Iterable[Address], draft: Draft) -
             continue
         draft.block(Blocker(UNAVAILABLE, evidence, hint))
         return True
-    # A refused Service also holds back the Services after it.
-    is_refused = any(one.subject.startswith("Service ") for one in view.seen.api_refusals)
-    taken = {one.name for one in view.seen.foreign if one.kind == "Service"}
-    return is_refused or any(one.service in taken for one in addresses)
+    failed = {one.subject for one in view.seen.api_refusals}
+    failed |= {f"{one.kind} {one.name}" for one in view.seen.foreign}
+    return any(f"Service {one.service}" in failed for one in addresses)
 
 
 def _await_certificate(view: ClusterView, addresses: Iterable[Address], draft: Draft, now_s: float) -> None:
-    """Wait for members to load a certificate that has their names, and report a certificate that lacks one."""
+    """Wait for members to load a certificate that has their names, and report a missing name."""
     if (mounted := mounted_certificate(view)) is None:
         return
     uncovered = []

@@ -114,7 +114,7 @@ class Discovery:
                 raise ClusterError(f"{text}: make one a replica of the other, or name only one with --from")
 
     def _cluster(self, node: Node) -> list[Master]:
-        lines = [line.split() for line in node.text("CLUSTER", "NODES").splitlines() if line]
+        lines = node.cluster_nodes()
         members: dict[str, set[str]] = {}
         for words in lines:
             members.setdefault(words[0] if words[3] == "-" else words[3], set()).add(words[0])

@@ -100,6 +100,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("shard-id", myself.shard_id),
         ("loading", int(cluster.is_loading)),
         ("terminating", int(cluster.is_terminating)),
+        ("candidate", int(cluster.manual_failover.notice.is_pending(now_ms))),
         ("data-lost", int(role.data_lost)),
         ("marked-epoch", role.unsaved_writes.position[0]),
         ("marked-offset", role.unsaved_writes.position[1]),

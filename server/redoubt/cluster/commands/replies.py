@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.model import nodes_conf
-from redoubt.cluster.model.endpoints import endpoint_for
+from redoubt.cluster.model.endpoints import direct_endpoint, endpoint_for
 from redoubt.cluster.model.nodes import FAILED, PFAIL, BusLink, ClusterNode
 from redoubt.cluster.slots import ranges_of
 from redoubt.cluster.wire import messages
@@ -34,6 +34,8 @@ def _lines(cluster: Cluster, nodes: list[ClusterNode], ctx: Session) -> list[str
     lines: list[str] = []
     for node in nodes:
         endpoint = endpoint_for(ctx, node)
+        if endpoint is None and node is cluster.topology.myself:
+            endpoint = direct_endpoint(ctx, node)  # Parsers expect the line of the node that answers.
         if endpoint is None:
             continue
         address = f"{endpoint.host}:{endpoint.port}" if endpoint.is_exclusive else ""

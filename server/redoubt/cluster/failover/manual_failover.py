@@ -23,6 +23,7 @@ from redoubt.cluster.bus.gossip import Gossip
 from redoubt.cluster.bus.transport import Bus
 from redoubt.cluster.failover.claims import SlotClaims
 from redoubt.cluster.failover.election import ASKING, Election
+from redoubt.cluster.failover.notice import Notice
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.wire import messages
@@ -57,6 +58,7 @@ class ManualFailover:
         self.gossip = gossip
         self.claims = claims
         self.election = election
+        self.notice = Notice(topology, gossip)
         self.deadline_ms = 0  # 0 if no failover is in progress
         # On the master: the replica that will take over.
         self.successor: ClusterNode | None = None
@@ -183,6 +185,8 @@ class ManualFailover:
 
     def next_tick_ms(self, now_ms: int) -> int:
         """Return when the next early tick is due, or 0."""
+        if now_ms < self.notice.wait_until_ms:
+            return now_ms + POLL_MS
         return now_ms + POLL_MS if self.final_offset >= 0 and not self.election.is_forced else 0
 
     def cancel(self) -> None:

@@ -19,8 +19,8 @@ some seconds after CLUSTER SLOTS stops listing it:
 This wait is skipped if the node persists data, because the next Pod needs the volume, or if all nodes are
 exiting.
 
-A stable address outlives its Pod. The node then waits only until that address leads to another node, and does
-so even if it persists data.
+A stable address outlives its Pod, and so does the Service of a hidden cluster. The node then waits only until
+that address leads to another node, and does so even if it persists data.
 """
 
 from __future__ import annotations
@@ -28,8 +28,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import blocking, holds
+from redoubt.clients.cluster_visibility import can_find_master
 from redoubt.cluster.bus.peer_query import PeerQuery, QueryListener
 from redoubt.cluster.failover.manual_failover import ManualFailover
+from redoubt.cluster.failover.notice import NOTICE_MS
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.ports import replication_port
 from redoubt.cluster.model.topology import Topology
@@ -81,6 +83,8 @@ class Switchover(QueryListener):
         self._succeeded_ms = 0  # when this replica got a new master
         self._query: PeerQuery | None = None
         self._attempt_ms = 0
+        self._notified: ClusterNode | None = None
+        self._listed_ms = 0  # when this node last had a stable address
 
     @property
     def is_switched(self) -> bool:
@@ -97,14 +101,35 @@ class Switchover(QueryListener):
         if now_ms >= self.deadline_ms:
             self._stop()
             return False
+        if not self.tried and self._gives_notice(now_ms):
+            return True
         if not self.tried or now_ms - self._attempt_ms >= ATTEMPT_MS:
             return self._try_next(now_ms)
         return True
 
+    def _gives_notice(self, now_ms: int) -> bool:
+        """Notify the successor if a Service must move first. Return whether the notice is still running."""
+        config, notice = self.state.config, self.manual_failover.notice
+        has_time = now_ms + NOTICE_MS + 2 * ATTEMPT_MS <= self.deadline_ms
+        if self._notified is None and config.await_role and config.hides_cluster and has_time:
+            self._notified = self.successor()
+            if self._notified is not None:
+                notice.give(self._notified, now_ms)
+        return (
+            self._notified is not None and self._may_succeed(self._notified) and now_ms < notice.wait_until_ms
+        )
+
     def _lingers_until_ms(self, now_ms: int) -> int:
         state = self.state
-        if self.exits and state.config.stable_addresses and self._has_surviving_peer():
-            return self.free_ms + SERVICE_LINGER_MS
+        config = state.config
+        is_behind_service = bool(config.stable_addresses) or (config.await_role and config.hides_cluster)
+        if self.exits and is_behind_service and self._has_surviving_peer():
+            # The operator withdraws the address when it changes the Service.
+            if self.topology.myself.node_id in config.stable_addresses:
+                self._listed_ms = now_ms
+            return min(
+                max(self.free_ms, self._listed_ms) + SERVICE_LINGER_MS, self.free_ms + MASTER_LINGER_MS
+            )
         keeps_data = state.persistence.saves_at_exit() or state.log.is_on
         is_pod = self.exits and state.config.await_role and not keeps_data
         if not is_pod or not self._has_surviving_peer():
@@ -133,7 +158,9 @@ class Switchover(QueryListener):
     def successor(self) -> ClusterNode | None:
         """Return the best replica that has not been tried yet."""
         candidates = [node for node in self.topology.myself.replicas if self._may_succeed(node)]
-        return max(candidates, key=lambda node: (node.offset, node.node_id), default=None)
+        return max(
+            candidates, key=lambda node: (node is self._notified, node.offset, node.node_id), default=None
+        )
 
     def _may_succeed(self, node: ClusterNode) -> bool:
         if node.node_id in self.tried or (self.wanted_id and node.node_id != self.wanted_id):
@@ -147,6 +174,8 @@ class Switchover(QueryListener):
         successor = self.successor()
         if successor is None:
             return False
+        if successor is self._notified:
+            self._close_idle_clients()
         self.tried.append(successor.node_id)
         self._attempt_ms = now_ms
         if not self.manual_failover.order(successor, now_ms):
@@ -154,6 +183,12 @@ class Switchover(QueryListener):
             self._query = PeerQuery(self.state, self, successor.node_id, argv, now_ms)
             self._query.begin(successor.ip, replication_port(self.state.config, successor))
         return True
+
+    def _close_idle_clients(self) -> None:
+        """Send clients to the successor before writes pause. A write that waits here would get no reply."""
+        for ctx in list(self.state.sessions.values()):
+            if not (ctx.holds or ctx.is_replica or ctx.is_master_link or can_find_master(ctx)):
+                holds.close_after_replies(ctx, "a replica is about to take over")
 
     def _stop(self) -> None:
         if self._query is not None:

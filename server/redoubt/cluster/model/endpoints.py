@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from redoubt.cluster.model.nodes import MYSELF, ClusterNode
+from redoubt.cluster.model.nodes import ClusterNode
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState, Session
@@ -37,7 +37,7 @@ def endpoint_for(ctx: Session, node: ClusterNode) -> Endpoint | None:
     if ctx.is_external or ctx.cluster_mode.knows_redoubt or not ctx.state.config.stable_addresses:
         return direct_endpoint(ctx, node)
     hosts = ctx.state.config.stable_addresses.get(node.node_id)
-    if hosts is None and not (node.slots or node.flags & MYSELF):
+    if hosts is None and not node.slots:
         return None  # The node is joining or leaving, and the client would remember its address for too long.
     host, tls_host = hosts if hosts is not None else ("", "")
     if ctx.is_encrypted:

@@ -75,6 +75,7 @@ MARK_SYNCED: Final = 4  # the sender has completed its sync
 MARK_SUCCEED: Final = 8  # a paused master orders the receiver to take over
 MARK_RESIGNING: Final = 16  # the sender is about to be removed and must not be advertised to clients
 MARK_LIGHT: Final = 32  # the sender reads light headers and takes part in round-robin monitoring
+MARK_NOTICE: Final = 64  # a master announces a switchover to the receiver, or a replica asks to begin it
 
 # A gossip entry flag, sent only to MARK_LIGHT nodes: the node's PONG is overdue.
 ENTRY_OVERDUE: Final = 0x8000

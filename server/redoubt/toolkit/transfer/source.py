@@ -137,10 +137,7 @@ def _cluster(node: Node) -> tuple[Layout, list[str]]:
     """Return the layout and the addresses of all reachable members, starting with this node."""
     found: Layout = {}
     members = [node.address]
-    for line in node.text("CLUSTER", "NODES").splitlines():
-        words = line.split()
-        if not words:
-            continue
+    for words in node.cluster_nodes():
         flags = set(words[2].split(","))
         address = words[1].partition("@")[0].partition(",")[0]
         host, _, port = address.rpartition(":")

@@ -1,0 +1,85 @@
+"""`stable-addresses` and `redirect-port`: applications learn only addresses that outlive a node."""
+
+from __future__ import annotations
+
+import pytest
+
+from redoubt.cluster.redirect_port import REDIRECTS_MS
+from redoubt.interfaces import LISTEN_EXTERNAL, LISTEN_REDIRECT
+from redoubt.resp.replies import OK, ErrorReply
+from tests.redoubt.cluster.peers import Stage
+from tests.redoubt.cluster.test_external_clients import TOLD, addresses
+from tests.redoubt.cluster.test_routing import COPY, HALF, ME, OTHER
+from tests.redoubt.harness import Client
+
+MASTERS = f"{ME}=10.96.0.1,one.svc {OTHER}=fd00::2,two.svc"
+ALL = f"{MASTERS} {COPY}=10.96.0.3"
+
+
+def advertising(entries: str) -> tuple[Stage, Client]:
+    stage = Stage(HALF)
+    stage.talk(300)
+    client = stage.connect()
+    assert client.ask("CONFIG", "SET", "stable-addresses", entries) == OK
+    return stage, client
+
+
+def slot_maps(client: Client) -> str:
+    return str([client.ask("CLUSTER", one) for one in ("SLOTS", "SHARDS", "NODES")])
+
+
+def test_no_reply_shows_an_application_the_address_of_a_pod() -> None:
+    _, client = advertising(ALL)
+    assert client.ask("GET", "foo") == ErrorReply(b"MOVED 12182 fd00::2:6379")
+    assert addresses(client)[COPY] == (b"10.96.0.3", 6379)
+    assert "10.0.0." not in slot_maps(client)
+
+
+def test_tls_clients_receive_names() -> None:
+    _, client = advertising(MASTERS)
+    client.session.is_encrypted = True
+    assert {host for host, _ in addresses(client).values()} == {b"one.svc", b"two.svc"}
+    assert "10.96." not in slot_maps(client)
+
+
+def test_the_operator_and_external_clients_keep_their_addresses() -> None:
+    stage, operator = advertising(MASTERS)
+    operator.ask("REDOUBT", "STATUS")
+    assert addresses(operator)[COPY] == (b"10.0.0.3", 6379) and "10.96." not in slot_maps(operator)
+    operator.ask("CONFIG", "SET", "external-addresses", TOLD)
+    assert addresses(stage.connect(kind=LISTEN_EXTERNAL))[ME] == (b"one.example.com", 30001)
+
+
+def test_an_unlisted_master_keeps_its_own_address_and_an_unlisted_replica_is_hidden() -> None:
+    _, client = advertising(f"{ME}=10.96.0.1")
+    assert client.ask("GET", "foo") == ErrorReply(b"MOVED 12182 10.0.0.2:6379")
+    assert COPY not in slot_maps(client)
+
+
+def test_the_redirect_port_redirects_even_the_slots_of_its_node() -> None:
+    stage, client = advertising(ALL)
+    stale = stage.connect(kind=LISTEN_REDIRECT)
+    moved = ErrorReply(b"MOVED 5061 10.96.0.1:6379")
+    assert stale.pipeline("SET bar 1", "MULTI", "SET bar 1", "EXEC")[:3] == [moved, OK, moved]
+    assert client.ask("EXISTS", "bar") == 0
+    assert addresses(stale) == addresses(client)
+    stage.talk(REDIRECTS_MS)
+    assert stale.ask("GET", "bar") == moved
+    assert stale.session.is_closed, "the client may be going in circles"
+
+
+def test_only_a_new_address_closes_the_clients_of_the_redirect_port() -> None:
+    stage, client = advertising(ALL)
+    stale = stage.connect(kind=LISTEN_REDIRECT)
+    client.ask("CONFIG", "SET", "stable-addresses", MASTERS)
+    assert not stale.session.is_closed
+    client.ask("CONFIG", "SET", "stable-addresses", ALL)
+    assert stale.session.is_closed and not client.session.is_closed
+
+
+@pytest.mark.parametrize("wrong", ["host", "abc=host", f"{ME}=", f"{ME}=a,", f"{ME}=a,b,c", f"{ME}=a:6379"])
+def test_a_malformed_entry_is_refused(wrong: str) -> None:
+    _, client = advertising(ALL)
+    refusal = client.ask("CONFIG", "SET", "stable-addresses", wrong)
+    assert isinstance(refusal, ErrorReply) and b"expected NODE-ID=HOST[,TLS-HOST]" in refusal.text
+    assert client.ask("CONFIG", "GET", "stable-addresses") == [b"stable-addresses", ALL.encode()]
