@@ -116,13 +116,15 @@ def running_queue(
         member_host(pod, deployment.name, deployment.namespace) if deployment.ca_file else ip
         for pod, ip in ips.items()
     ]
+    services = deployment.platform.read(f"/api/v1/namespaces/{deployment.namespace}/services")["items"]
+    ips |= {one["metadata"]["name"]: one["spec"]["clusterIP"] for one in services}
     command = [program("node"), str(SCRIPT), PREFIX, *(f"{host}:{PORT_CLIENT}" for host in hosts)]
     environment = os.environ | {
         "NODE_PATH": node_path_with(*PACKAGES),
         "REDIS_USERNAME": username,
         "REDIS_PASSWORD": password,
         "REDIS_CA_FILE": str(deployment.ca_file or ""),
-        "POD_IPS": json.dumps(ips),
+        "HOST_IPS": json.dumps(ips),
     }
     pipe = subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, env=environment) as client:

@@ -30,6 +30,7 @@ CONTROL_PLANES: Final = ("cluster", "bare", "platform")
 LONGEST_GROUPS: Final = (
     "bare", "cluster", "test_failover", "test_scaling", "test_backup", "test_topologies", "test_upgrade",
     "test_create", "test_planned_work", "test_archive", "test_alerts", "test_chaos", "test_security",
+    "test_client_matrix",
 )  # fmt: skip
 # Several control planes share the CPUs. One thread each and fewer garbage collections save CPU time.
 GO_TUNING: Final = {"GOMAXPROCS": "1", "GOGC": "400", "GOMEMLIMIT": "1GiB"}

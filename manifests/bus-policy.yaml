@@ -1,5 +1,5 @@
 # Restricts the cluster bus (16379), which has no authentication, to the Redoubt server Pods of the namespace.
-# The ports for clients (6379), Sentinel clients (26379), external clients (6380) and metrics (9121) stay open.
+# The ports for clients (6379, 6381), Sentinel clients (26379), external clients (6380) and metrics (9121) stay open.
 # Add `from` to the first rule to restrict those ports too.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -18,6 +18,8 @@ spec:
         - port: 26379
           protocol: TCP
         - port: 6380
+          protocol: TCP
+        - port: 6381
           protocol: TCP
         - port: 9121
           protocol: TCP

@@ -1,4 +1,7 @@
-"""One long-lived client, which writes at its own pace during an event and to every shard afterwards."""
+"""One long-lived client, which writes at its own pace during an event and to every shard afterwards.
+
+A client is stranded if it cannot write to every shard within `RECOVERY_TIMEOUT_S` of the end of the event.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The maintenance operations and failures of the matrix. Each returns when the cluster has settled."""
+"""The maintenance operations and failures of the matrix.
+
+Each event acts as an administrator would, and returns when the cluster has settled.
+"""
 
 from __future__ import annotations
 

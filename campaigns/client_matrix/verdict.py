@@ -7,13 +7,15 @@ an error in `LIBRARY_LIMITS`. docs/how-to/connect.md gives the cause and the rem
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from campaigns.client_matrix.application import Cell, Outcome
+from campaigns.client_matrix.drivers import Answer
 from campaigns.client_matrix.events import Event
 
 WAIT_S_MAX: Final = 2.0
+TIMEOUT: Final = re.compile("timeout|timed out|deadline exceeded", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +57,12 @@ def fault(event: Event, outcome: Outcome) -> str:
     if outcome.errors and not any(_explains(one, outcome) for one in LIBRARY_LIMITS):
         return "error"
     return "slow" if outcome.longest_s > WAIT_S_MAX else ""
+
+
+def without_timeouts(outcome: Outcome) -> Outcome:
+    """Drop the durations and the timeouts of an outcome, which mean nothing on an overloaded machine."""
+    answers = (Answer(0.0, "" if TIMEOUT.search(one.error) else one.error) for one in outcome.answers)
+    return replace(outcome, answers=tuple(answers))
 
 
 def _explains(limit: LibraryLimit, outcome: Outcome) -> bool:

@@ -1,6 +1,6 @@
 // A BullMQ producer and worker. REDIS_PASSWORD=... node job_queue.js PREFIX HOST:PORT...
 //
-// REDIS_USERNAME names an ACL user. REDIS_CA_FILE enables TLS, and POD_IPS then maps Pod names to IPs in JSON.
+// REDIS_USERNAME names an ACL user. REDIS_CA_FILE enables TLS, and HOST_IPS then maps Pod names to IPs in JSON.
 //
 // An empty input line asks for more acknowledged jobs. A number pauses the worker until the next empty line, and adds
 // that many large jobs. The reply is the total number of acknowledged jobs. At the end of the input, the program
@@ -17,11 +17,11 @@ const JOBS_PER_REQUEST = 20;
 const PAYLOAD_BYTES = [500, 4_000, 15_000, 60_000];
 
 const [prefix, ...addresses] = process.argv.slice(2);
-const { REDIS_USERNAME: username, REDIS_PASSWORD: password, REDIS_CA_FILE, POD_IPS } = process.env;
+const { REDIS_USERNAME: username, REDIS_PASSWORD: password, REDIS_CA_FILE, HOST_IPS } = process.env;
 
 // This program runs outside the cluster's DNS. TLS still verifies each member's host name.
 function lookup(host, { all }, done) {
-  const address = JSON.parse(POD_IPS)[host.split(".")[0]];
+  const address = JSON.parse(HOST_IPS)[host.split(".")[0]];
   setImmediate(done, null, all ? [{ address, family: 4 }] : address, 4);
 }
 

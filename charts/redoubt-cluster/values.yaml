@@ -2,6 +2,8 @@
 #
 #   shards: 3
 #   replicasPerShard: 1
+#   network:
+#     stableAddresses: true
 #   durability:
 #     mode: Synchronous
 #   resources:

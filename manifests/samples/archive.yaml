@@ -12,6 +12,8 @@ metadata:
 spec:
   shards: 3
   replicasPerShard: 1
+  network:
+    stableAddresses: true
   resources:
     requests:
       cpu: 100m

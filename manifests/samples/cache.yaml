@@ -8,6 +8,8 @@ metadata:
 spec:
   shards: 2
   replicasPerShard: 0
+  network:
+    stableAddresses: true
   resources:
     requests:
       cpu: 100m

@@ -11,6 +11,8 @@ spec:
   replicasPerShard: 1
   update:
     surge: true  # A rolling update adds a member before it removes one.
+  network:
+    stableAddresses: true  # Clients keep working when Pods are replaced.
   resources:
     requests:
       cpu: 100m

@@ -42,5 +42,6 @@ spec:
       annotations:
         example.com/owner: shop
   network:
+    stableAddresses: true
     appProtocol: tcp
     clusterDomain: cluster.local

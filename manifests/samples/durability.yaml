@@ -8,6 +8,8 @@ metadata:
 spec:
   shards: 3
   replicasPerShard: 2  # One more than durability.replicas, so that writes continue when a member fails.
+  network:
+    stableAddresses: true
   resources:
     requests:
       cpu: 100m

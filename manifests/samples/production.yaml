@@ -16,6 +16,8 @@ spec:
   replicasPerShard: 2  # A shard keeps two copies while one Pod is replaced.
   durability:
     mode: Asynchronous  # With Synchronous, a failover loses no acknowledged write: docs/how-to/durability.md
+  network:
+    stableAddresses: true  # Clients keep working when Pods are replaced.
   resources:
     requests:
       cpu: "1"
@@ -34,8 +36,6 @@ spec:
       zones: Preferred
   tls:
     mode: Required
-  config:
-    cluster-preferred-endpoint-type: hostname  # Lets clients verify host names.
   auth:
     defaultUser: Disabled
   users:

@@ -9,6 +9,8 @@ metadata:
 spec:
   shards: 3
   replicasPerShard: 1
+  network:
+    stableAddresses: true  # Also lets clients verify host names.
   resources:
     requests:
       cpu: 100m
@@ -17,5 +19,3 @@ spec:
       memory: 256Mi
   tls:
     mode: Required  # Allowed also accepts plaintext clients.
-  config:
-    cluster-preferred-endpoint-type: hostname  # Lets clients verify host names.

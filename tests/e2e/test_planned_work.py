@@ -102,10 +102,6 @@ def test_another_number_of_shards_is_taken_back_while_it_is_carried_out(serving:
     assert serving.resource()["status"].get("moves", []) == []
 
 
-def test_lesson_3_a_roll_loses_no_write_and_no_client_sees_an_error(serving: Deployment) -> None:
-    roll(serving)
-
-
 def test_a_lone_master_keeps_its_data_in_a_rolling_update_and_leaves_a_cordoned_node(
     deployment: Deployment, needs: Callable[..., None]
 ) -> None:

@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from campaigns.client_matrix import drivers
 from devcluster import commits, golang, toolchain
 from testbed import reference_servers, s3, utilities
 from tests.clients import packages
@@ -22,6 +23,7 @@ DOWNLOADS_AT_ONCE: Final = 4
 ROOT: Final = Path(__file__).resolve().parents[2]
 LOCAL_GO_MODULES: Final = (
     "campaigns/checkers/porcupine",
+    "campaigns/client_matrix/programs/goclients",
     "tests/clients/goredis",
     "tests/charts/judge",
 )
@@ -53,6 +55,7 @@ def main() -> int:
         packages.python_of_clients,
         packages.modules_of_clients,
         packages.jars_of_clients,
+        *(partial(drivers.command_of, language) for language in ("python", "node", "java")),
         partial(commits.build, "8f977e9"),
         partial(commits.build, "e5de73c"),
         partial(commits.build, "9e8ae098"),

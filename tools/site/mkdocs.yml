@@ -34,6 +34,7 @@ nav:
       - Connect:
           - how-to/connect.md
           - how-to/semantic-search.md
+          - how-to/stable-addresses.md
           - how-to/external-access.md
           - how-to/migrate-from-redis.md
           - how-to/migrate-from-bitnami.md

@@ -1,4 +1,7 @@
-"""redis-py and valkey-glide with default options. `../drivers.py` describes the requests."""
+"""redis-py and valkey-glide with default options.
+
+`../drivers.py` starts this program and describes the requests.
+"""
 
 import asyncio
 import sys
@@ -15,6 +18,7 @@ clients: dict[str, Any] = {}
 
 
 async def connect(library: str, topology: str, host: str, password: str, ca: str = "") -> Any:
+    """Create a client from only an address, a password and a CA."""
     is_cluster = topology == "Cluster"
     if library == "redis-py":
         tls = {"ssl": True, "ssl_ca_certs": ca} if ca else {}
@@ -32,6 +36,7 @@ async def connect(library: str, topology: str, host: str, password: str, ca: str
 
 
 async def answer(client: str, verb: str, *words: str) -> None:
+    """Perform one request, and print its duration and its error."""
     began, problem = time.monotonic(), ""
     try:
         if verb == "open":
@@ -47,6 +52,7 @@ async def answer(client: str, verb: str, *words: str) -> None:
 
 
 async def main() -> None:
+    """Answer requests until the input ends."""
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(THREADS_MAX))
     async with asyncio.TaskGroup() as requests:
         while line := await asyncio.to_thread(sys.stdin.readline):

@@ -27,6 +27,10 @@ spec:
           protocol: TCP
         - port: 26379
           protocol: TCP
+        {{- if hasKey (.Values.network | default dict) "stableAddresses" }}
+        - port: 6381
+          protocol: TCP
+        {{- end }}
         {{- if .Values.expose }}
         - port: 6380
           protocol: TCP

@@ -358,7 +358,7 @@ def _object_of(action: Action, meta: ClusterMeta) -> str:
     )
 
 
-def _event_of(action: Action) -> tuple[str, str] | None:
+def _event_of(action: Action) -> tuple[Literal["Normal", "Warning"], str] | None:
     """Return the type and reason of an action's Event. Each new Pod changes all servers' stable addresses."""
     is_routine = isinstance(action, SetConfig) and STABLE_ADDRESSES in dict(action.directives)
     return None if is_routine else _EVENTS.get(type(action))

@@ -154,9 +154,10 @@ class Observer:
         )
         secret, record, user_secrets, connection = secrets
         further = _further_services(meta, spec, services)
-        tls, expose = (None, None) if isinstance(spec, InvalidSpec) else (spec.tls, spec.expose)
-        hosts = (*further, *external_dns_names(expose), *_address_names(meta, spec, services))
-        found = await self.certificates.observe(meta, tls, pods, hosts)
+        tls = None if isinstance(spec, InvalidSpec) else spec.tls
+        found = await self.certificates.observe(
+            meta, tls, pods, (*further, *_hostnames(meta, spec, services))
+        )
         passwords = self._passwords.read(key, secret, record, _secret_key(spec))
         keyring = self._passwords.keyring(key)
         site_secrets, others = await observe_site_secrets(self._kube, meta.namespace, spec, keyring)
@@ -385,14 +386,14 @@ def _address_services(manifest: Json, spec: ClusterSpec | InvalidSpec, shards: i
     return tuple(address_service_name(cluster, shard, one) for shard in range(shards) for one in numbers)
 
 
-def _address_names(
+def _hostnames(
     meta: ClusterMeta, spec: ClusterSpec | InvalidSpec, services: Seen[tuple[Json, ...]]
 ) -> tuple[str, ...]:
-    """Return the names of the stable addresses, for a certificate from cert-manager."""
+    """Return the names of the external and the stable addresses, for a certificate from cert-manager."""
     if isinstance(spec, InvalidSpec) or spec.tls.issuer_ref is None:
         return ()
     shards = spec.shards if spec.network.stable_addresses else 0
-    return address_names(
+    return external_dns_names(spec.expose) + address_names(
         meta, shards, spec.members_per_shard, () if isinstance(services, Unknown) else services
     )
 

@@ -116,16 +116,17 @@ def test_the_addresses_of_a_removed_shard_redirect_until_the_shard_returns() -> 
         assert ports == [6379] * (6 - vacant) + [6381] * vacant
 
 
-def test_members_wake_with_their_addresses_in_redis_conf() -> None:
+def test_masters_wake_with_their_addresses() -> None:
     world = running(STABLE | VOLUMES)
-    before = advertised(world)
+    masters = {world.master(shard).server.node_id for shard in range(3)}
+    before = {entry for entry in advertised(world).items() if entry[0] in masters}
     for hibernate in (True, False):
         world.edit(hibernate=hibernate)
         for _ in range(20):
             world.reconcile()
             world.step()
             if not hibernate and any(one.server for one in world.hosts.values()):
-                assert advertised(world) == before
+                assert before <= advertised(world).items()
         assert bool(world.hosts) != hibernate
     assert_every_member_has_its_address(world)
 

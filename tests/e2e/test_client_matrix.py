@@ -1,0 +1,51 @@
+"""A short client matrix: all eight libraries at every pace, without TLS. `bench.client_matrix` runs the rest.
+
+The machine is shared with other tests, so this module does not judge how long a write takes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack
+
+import pytest
+
+from campaigns.client_matrix.drivers import LANGUAGES
+from campaigns.client_matrix.events import EVENTS
+from campaigns.client_matrix.matrix import Matrix, spec_of
+from campaigns.client_matrix.verdict import fault, without_timeouts
+from devcluster.deployment import Platform
+from testbed.clients import clients
+
+pytestmark = pytest.mark.cluster
+
+
+@pytest.fixture(scope="module")
+def matrix(platform: Platform) -> Iterator[Matrix]:
+    """Two shards in memory, whose members return under new names, and a Replicated cluster with volumes."""
+    sharded = spec_of("Cluster") | {"shards": 2}
+    del sharded["storage"]
+    with ExitStack() as resources:
+        made = Matrix(platform, LANGUAGES, resources)
+        for spec in (sharded, spec_of("Replicated")):
+            made.add_cluster(spec)
+        yield made
+
+
+def failures(matrix: Matrix, name: str) -> dict[str, list[str]]:
+    event = EVENTS[name]
+    outcomes = matrix.run(event)
+    assert {one.cell.library for one in outcomes} == set(LANGUAGES)
+    return {str(one.cell): one.errors for one in outcomes if fault(event, without_timeouts(one))}
+
+
+def test_lesson_3_a_rolling_update_loses_no_write_and_no_client_sees_an_error(matrix: Matrix) -> None:
+    sharded, _ = matrix.clusters
+    with clients(sharded, "update") as working:
+        assert failures(matrix, "rolling-update") == {}
+    assert working.failures() == []
+    assert sharded.condition("DataLost") == "False"
+
+
+def test_the_addresses_of_a_removed_shard_strand_no_client(matrix: Matrix) -> None:
+    assert failures(matrix, "scale-in") == {}
