@@ -155,9 +155,7 @@ class Observer:
         secret, record, user_secrets, connection = secrets
         further = _further_services(meta, spec, services)
         tls = None if isinstance(spec, InvalidSpec) else spec.tls
-        found = await self.certificates.observe(
-            meta, tls, pods, (*further, *_hostnames(meta, spec, services))
-        )
+        found = await self.certificates.observe(meta, tls, pods, further + _hostnames(meta, spec, services))
         passwords = self._passwords.read(key, secret, record, _secret_key(spec))
         keyring = self._passwords.keyring(key)
         site_secrets, others = await observe_site_secrets(self._kube, meta.namespace, spec, keyring)

@@ -62,7 +62,7 @@ def primary_site_for(ctx: Session) -> Endpoint | None:
     if not ctx.state.replication.is_standby or ctx.cluster_mode.knows_redoubt:
         return None
     address = ctx.state.sites.redirection()
-    return None if address is None else Endpoint(address[0], address[1])
+    return None if address is None else Endpoint(address[0], address[1], True)
 
 
 def preferred_host(state: ServerState, node: ClusterNode) -> str | None:
