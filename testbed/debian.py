@@ -40,6 +40,12 @@ def unpack_from_suite(suite: str, *packages: str) -> Path:
     return _unpack(f"{packages[0]}-{suite}", ["download", *packages], suite)
 
 
+def unpack_for_architecture(architecture: str, *packages: str) -> Path:
+    """Unpack packages of another architecture with all dependencies, and return the root of their files."""
+    words = ["install", "--download-only", "--no-install-recommends", "--yes", *packages]
+    return _unpack(f"{packages[0]}-{architecture}", words, None, architecture)
+
+
 def write_launcher(path: Path, command: Sequence[str | Path], variables: Mapping[str, str]) -> None:
     """Write a script that runs `command` with the caller's arguments and these environment variables."""
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -50,12 +56,12 @@ def write_launcher(path: Path, command: Sequence[str | Path], variables: Mapping
     draft.rename(path)
 
 
-def _unpack(name: str, words: list[str], suite: str | None) -> Path:
+def _unpack(name: str, words: list[str], suite: str | None, architecture: str = "") -> Path:
     root = cache_directory() / "debian" / name
     with locked(root):
         if root.exists():
             return root
-        apt = _updated_apt(suite)
+        apt = _updated_apt(suite, architecture)
         step = Progress(f"downloading {name}")
         with tempfile.TemporaryDirectory(dir=root.parent) as draft:
             Path(draft, "partial").mkdir()
@@ -67,11 +73,11 @@ def _unpack(name: str, words: list[str], suite: str | None) -> Path:
     return root
 
 
-def _updated_apt(suite: str | None) -> list[str]:
+def _updated_apt(suite: str | None, architecture: str = "") -> list[str]:
     """Return the apt-get command for a private, current package index."""
     if shutil.which("apt-get") is None:
         raise RuntimeError("this machine has no apt-get. Run the tests on Debian, or in a Debian container.")
-    state = cache_directory() / "debian" / f"index-{suite or 'machine'}"
+    state = cache_directory() / "debian" / f"index-{suite or architecture or 'machine'}"
     options: dict[str, str | Path] = {
         "Dir::State::lists": state / "lists",
         "Dir::Cache": state / "cache",
@@ -81,6 +87,9 @@ def _updated_apt(suite: str | None) -> list[str]:
         "Acquire::Retries": "2",
         "APT::Sandbox::User": pwd.getpwuid(os.geteuid()).pw_name,
     }
+    if architecture:
+        options |= dict.fromkeys(("APT::Architecture", "APT::Architectures"), architecture)
+        options["Dir::State::status"] = os.devnull
     if suite:
         options |= {
             "Dir::State::status": os.devnull,

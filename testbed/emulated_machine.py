@@ -78,7 +78,7 @@ class Emulator:
     start: Callable[[Path, Path, Sequence[Path]], subprocess.Popen[bytes]]
 
 
-def run_emulated(command: Sequence[str], shared: Sequence[Path]) -> int:
+def run_emulated(command: Sequence[str], shared: Sequence[Path], needs_huge_pages: bool = False) -> int:
     """Return the exit code of the command. The current directory must be below a shared directory."""
     if platform.machine() != "x86_64":
         raise RuntimeError("the emulated machine runs this machine's programs, so it needs an x86-64 host")
@@ -87,6 +87,8 @@ def run_emulated(command: Sequence[str], shared: Sequence[Path]) -> int:
         Emulator("user-mode-linux", ("ipv6",), "/dev/ubda", "-t hostfs -o ro,{path} none", _start_user_mode),
         Emulator("linux-image-amd64", QEMU_MODULES, "/dev/vda", QEMU_SHARE, _start_qemu),
     ):
+        if needs_huge_pages and emulator.start is _start_user_mode:
+            continue
         report = _run(emulator, command, directories)
         if report.strip().isdigit():
             return int(report)
