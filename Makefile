@@ -94,13 +94,12 @@ bench-server: $(VENV)/.installed $(COMPILED_MARK)
 	@$(BIN)/python -u -m bench.commands --mode standalone --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.unpipelined --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.applications --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.latency --unpipelined
-	@$(BIN)/python -u -m bench.sharing
+	@$(BIN)/python -u -m bench.latency --unpipelined --write docs/reference/benchmarks.md
+	@$(BIN)/python -u -m bench.sharing --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.snapshots --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.memory --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.vectors --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.search --parts text --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.search --parts shards,overload,vectors
+	@$(BIN)/python -u -m bench.search --parts text,shards,overload,vectors --write docs/reference/benchmarks.md
 	@$(BIN)/python -m bench.chart
 
 bench-operator: $(VENV)/.installed $(COMPILED_MARK)

@@ -17,10 +17,12 @@ from bench import (
     applications,
     chart,
     commands,
+    latency,
     memory,
     persistence,
     search,
     server,
+    sharing,
     slot_moves,
     snapshots,
     unpipelined,
@@ -46,8 +48,10 @@ WRITTEN_WHOLE = [
     unpipelined.SECTION,
     vectors.TITLE,
     search.TEXT_TITLE,
+    search.LOAD_TITLE,
+    search.VECTORS_TITLE,
 ]
-TABLES = [FAILOVER, memory.TITLE, snapshots.TITLE]
+TABLES = [FAILOVER, latency.UNPIPELINED_TITLE, memory.TITLE, sharing.SECTION, snapshots.TITLE]
 
 
 @pytest.fixture

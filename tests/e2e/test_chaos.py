@@ -1,4 +1,4 @@
-"""Seeded rounds of faults and changes: one in `make test`, several minutes of them in `make proof`."""
+"""Seeded rounds of faults and changes: one in `make test-e2e`, several minutes of them in `make proof`."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ from devcluster.deployment import TIMEOUT_S, Deployment
 from testbed.clients import clients
 from tests.e2e.conftest import RESOURCES
 
-# In `make test`, test_security.py takes the same steps.
+# In `make test-e2e`, test_security.py takes the same steps.
 pytestmark = [pytest.mark.cluster, pytest.mark.proof]
 
 

@@ -4,7 +4,7 @@
 
 DIRECTORY has the packed charts and the SBOMs; the images are those of `tools/image`, unless IMAGES=0. Each
 image has to say the platform of this machine, its version and commit, and a user that is not root; then it is
-pulled by its digest and its program is run. Called by `make release-check`; `make test` pushes only small
+pulled by its digest and its program is run. Called by `make release-check`; `make test-e2e` pushes only small
 images (`test_publishing.py`), since these take minutes to build.
 """
 

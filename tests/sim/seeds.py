@@ -1,6 +1,6 @@
 """Selects the seeds and parameters of a simulated test.
 
-`make test` runs the first seed. `make proof` runs the count that each test names.
+Continuous integration runs the first seed. `make proof` runs the count that each test names.
 `SIM_SEEDS=N` runs N seeds of every test.
 """
 

@@ -126,6 +126,7 @@ nav:
           - reference/diagnostics.md
           - reference/acl.md
           - reference/isolation.md
+          - reference/platforms.md
           - reference/tls.md
           - reference/cli.md
       - reference/backup-cli.md

@@ -141,7 +141,7 @@ def test_a_document_that_fills_the_server_loads_without_its_whole_text_beside_it
 
 def require_compiled(server):
     if "build=compiled" not in server.log():
-        pytest.skip("only the compiled server has its own heap: `make test` runs this test")
+        pytest.skip("only the compiled server has its own heap: `make test-e2e` runs this test")
 
 
 def peak_anonymous_bytes(server):
