@@ -1,4 +1,7 @@
-"""Reports the progress of a compilation. `pip -v` shows these lines, and tools/build-wheel selects them."""
+"""Reports the progress of a compilation.
+
+`pip -v` shows these lines, and tools/build-wheel selects them by their prefix.
+"""
 
 from __future__ import annotations
 
