@@ -77,18 +77,8 @@ class Master:
         return self._server.connect()
 
     def cpu_ns(self) -> int:
-        """Return the CPU time of all threads of the master in nanoseconds, including threads that ended.
-
-        The kernel updates the counter of a running thread only at each tick, so this method first waits for
-        the main thread to sleep.
-        """
-        deadline = time.monotonic() + IDLE_WAIT_S_MAX
-        # The state in /proc/PID/stat changes before the thread leaves the CPU. This file changes afterwards.
-        system_call = Path(f"/proc/{self.pid}/syscall")
-        while system_call.read_bytes().startswith(b"running") and time.monotonic() < deadline:
-            time.sleep(IDLE_POLL_S)
-        # clock_getcpuclockid(3) computes the same ID. Python has no binding for that function.
-        return time.clock_gettime_ns(~self.pid << 3 | 2)
+        """Return the CPU time of the master."""
+        return process_cpu_ns(self.pid)
 
     def check_replica(self, full_syncs: int = 1) -> None:
         """Exit unless the replica is online and INFO counts this many full syncs."""
@@ -99,6 +89,21 @@ class Master:
             is_online = connection.ask("WAIT", 1, WAIT_MS_MAX) == 1
             if not is_online or b"sync_full:%d\r\n" % full_syncs not in connection.ask("INFO", "stats"):
                 raise SystemExit(f"{self.name} lost its replica during the measurement. Run again.")
+
+
+def process_cpu_ns(pid: int) -> int:
+    """Return the CPU time of all threads of a server in nanoseconds, including threads that ended.
+
+    The kernel updates the counter of a running thread only at each tick, so this function first waits for
+    the main thread to sleep.
+    """
+    deadline = time.monotonic() + IDLE_WAIT_S_MAX
+    # The state in /proc/PID/stat changes before the thread leaves the CPU. This file changes afterwards.
+    system_call = Path(f"/proc/{pid}/syscall")
+    while system_call.read_bytes().startswith(b"running") and time.monotonic() < deadline:
+        time.sleep(IDLE_POLL_S)
+    # clock_getcpuclockid(3) computes the same ID. Python has no binding for that function.
+    return time.clock_gettime_ns(~pid << 3 | 2)
 
 
 def programs(build: str) -> dict[str, list[str]]:

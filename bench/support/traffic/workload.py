@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import ssl
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
@@ -45,11 +46,15 @@ def bulk(text: str) -> bytes:
 class Client:
     """One connection to a server on loopback."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, password: str = "", tls: ssl.SSLContext | None = None) -> None:
         self.socket = socket.socket()
         self.socket.settimeout(TIMEOUT_S)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.socket.connect(("127.0.0.1", port))
+        if tls is not None:
+            self.socket = tls.wrap_socket(self.socket, server_hostname="localhost")
+        if password:
+            self.call(f"AUTH {password}")
 
     def send(self, line: str) -> None:
         self.socket.sendall(request(line))
@@ -95,13 +100,15 @@ class Client:
 class Clients:
     """The connections and settings of one workload on one server, which end with the workload."""
 
-    def __init__(self, port: int, stack: ExitStack) -> None:
+    def __init__(self, port: int, stack: ExitStack, password: str, tls: ssl.SSLContext | None) -> None:
         self.port = port
+        self.password = password
+        self.tls = tls
         self.stack = stack
         self.main = self.connect()
 
     def connect(self) -> Client:
-        return self.stack.enter_context(closing(Client(self.port)))
+        return self.stack.enter_context(closing(Client(self.port, self.password, self.tls)))
 
     def configure(self, directive: str, value: str) -> None:
         """Set a directive whose default is empty."""
@@ -119,10 +126,12 @@ class Clients:
 
 
 @contextmanager
-def bursts_of(workload: Workload, port: int) -> Iterator[Callable[[int], None]]:
+def bursts_of(
+    workload: Workload, port: int, password: str = "", tls: ssl.SSLContext | None = None
+) -> Iterator[Callable[[int], None]]:
     """Prepare a workload on a flushed server. Yield a function that runs bursts 0, 1, 2 and so on."""
     with ExitStack() as stack:
-        clients = Clients(port, stack)
+        clients = Clients(port, stack, password, tls)
         clients.main.call("FLUSHALL SYNC")
         step = workload.prepare(clients)
 
