@@ -1,13 +1,18 @@
-"""A TLS session between two memory buffers.
+"""A TLS session that takes and returns bytes.
 
-OpenSSL never sees a socket, so the owner reads and writes the connection as if it were plaintext. Source:
-SSL_read(3).
+OpenSSL never sees a socket, so the owner reads and writes the connection as if it were plaintext. The
+handshake uses two memory buffers. `redoubt.runtime.tls.records` takes over afterwards, if it can.
+Source: SSL_read(3).
 """
 
 from __future__ import annotations
 
 import ssl
+from collections.abc import Callable
 from typing import Final
+
+from redoubt.resp.bulks import take_joined
+from redoubt.runtime.tls.records import Records, take_over
 
 # The record type of a handshake (RFC 8446, 5.1). No command, bus message or HTTP request starts with it.
 HANDSHAKE_BYTE: Final = b"\x16"
@@ -19,6 +24,9 @@ READ_BYTES_MAX: Final = 16 * 1024
 NEW_SESSION_BYTES: Final = 10 * 1024
 HANDSHAKE_SESSION_BYTES: Final = 48 * 1024
 IDLE_SESSION_BYTES: Final = 16 * 1024
+# Bound once, because compiled code would otherwise look up these methods on every call.
+_decrypt: Final = Records.decrypt
+_encrypt: Final = Records.encrypt
 
 
 class TlsBuffers:
@@ -32,6 +40,7 @@ class TlsBuffers:
     def __init__(self) -> None:
         self.incoming = ssl.MemoryBIO()
         self.outgoing = ssl.MemoryBIO()
+        self.take_over: Callable[[ssl.SSLObject, list[bytes]], Records | None] = take_over
 
 
 class TlsSession:
@@ -46,10 +55,24 @@ class TlsSession:
         self.is_established = False  # the handshake has completed
         self.is_peer_closed = False  # the peer has sent close_notify
         # Handshake messages, session tickets and alerts that the owner has yet to send.
-        self._records = b""
+        self._records: list[bytes] = []
+        self._take_over = buffers.take_over
+        self._direct: Records | None = None
 
     def receive(self, ciphertext: bytes) -> bytes:
         """Advance the handshake and return the plaintext, or raise SSLError. Call `take_records` next."""
+        direct = self._direct
+        if direct is not None:
+            plaintext = _decrypt(direct, ciphertext)
+            self.is_peer_closed = direct.is_peer_closed
+            return plaintext
+        was_established = self.is_established
+        plaintext = self._receive_buffered(ciphertext)
+        if self.is_established != was_established and not self.is_peer_closed:
+            self._direct = self._take_over(self.tls, self._records)
+        return plaintext
+
+    def _receive_buffered(self, ciphertext: bytes) -> bytes:
         try:
             self._incoming.write(ciphertext)
             if not self.is_established:
@@ -63,6 +86,8 @@ class TlsSession:
 
     def encrypt(self, plaintext: bytes) -> bytes:
         """Return the records for this plaintext, or raise SSLError."""
+        if self._direct is not None:
+            return _encrypt(self._direct, plaintext)
         try:
             self.tls.write(plaintext)
             return self._outgoing.read()
@@ -72,6 +97,9 @@ class TlsSession:
 
     def shut_down(self) -> None:
         """Queue close_notify for `take_records`, without waiting for the peer's response."""
+        if self._direct is not None:
+            self._direct.shut_down()
+            return
         try:
             self.tls.unwrap()
         except ssl.SSLError:
@@ -81,14 +109,13 @@ class TlsSession:
 
     def take_records(self) -> bytes:
         """Return the output of the TLS protocol itself, which must be sent before any later record."""
-        records, self._records = self._records, b""
-        return records
+        return take_joined(self._records) if self._records else b""
 
     def _empty_buffers(self) -> None:
         while self._incoming.pending:  # input after close_notify or after an error
             self._incoming.read(READ_BYTES_MAX)
         while self._outgoing.pending:
-            self._records += self._outgoing.read(READ_BYTES_MAX)
+            self._records.append(self._outgoing.read(READ_BYTES_MAX))
 
     def _decrypt(self) -> bytes:
         """Decrypt all available input, or raise SSLError.
