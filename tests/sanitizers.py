@@ -25,6 +25,7 @@ SERVER_TESTS: Final = (
     "data", "resp", "core", "scripting", "persist", "value_types", "commands", "test_fuzz_targets.py",
     "runtime/test_monotonic.py", "runtime/test_network.py", "runtime/test_poller.py",
     "runtime/test_readiness.py", "runtime/test_receiving.py", "runtime/test_sending.py",
+    "runtime/test_records.py", "runtime/test_tls_session.py", "runtime/test_tls_clients.py",
 )  # fmt: skip
 TESTS: Final = (
     *(f"tests/redoubt/{name}" for name in SERVER_TESTS),

@@ -262,6 +262,20 @@ def test_a_fast_snapshot_pushes_nothing_into_a_slow_snapshot():
     assert slow.extra_bytes == 0
 
 
+def entries_with_hints(snapshot):
+    hints, entries = [], []
+
+    class Sink(RdbSink):
+        def access_hint(self, idle_s, frequency):
+            hints.append((idle_s, frequency))
+
+        def entry(self, database, key, value, expires_ms):
+            entries.append((key, value, expires_ms))
+
+    RdbReader("snapshot", Sink()).take(b"".join(drained(snapshot)))
+    return sorted(zip(entries, hints, strict=True))
+
+
 @pytest.mark.parametrize("policy", ["allkeys-lru", "allkeys-lfu"])
 def test_a_key_is_saved_at_its_first_change_with_its_expiry_and_access_hints(policy):
     keyspace = Keyspace(0, Random(1), False)
@@ -271,11 +285,11 @@ def test_a_key_is_saved_at_its_first_change_with_its_expiry_and_access_hints(pol
         keyspace.lookup(b"key:0", 0)
     keyspace.set_expire(b"key:0", 1234)
     keyspace.tracking.set_clock(7000)
-    undisturbed = b"".join(drained(begin([keyspace])))
+    undisturbed = entries_with_hints(begin([keyspace]))
     snapshot = begin([keyspace])
     for key in keyspace.all_keys():
         keyspace.delete(key)
-    assert b"".join(drained(snapshot)) == undisturbed
+    assert entries_with_hints(snapshot) == undisturbed and len(undisturbed) == 50
     assert snapshot.held_bytes == 0
 
 

@@ -83,6 +83,10 @@ class KeyBatches:
         self.keys_written += len(items)
         self._collect(self.queue.write(cursor.database, cursor.keyspace, bucket, items, is_early))
 
+    def write_bucket(self, cursor: SlotCursor, bucket: Bucket) -> None:
+        self.keys_written += len(bucket.values)
+        self._collect(self.queue.write_bucket(cursor.database, cursor.keyspace, bucket))
+
     def write_queued(self) -> None:
         """Write one step of the queued entries."""
         self._collect(self.queue.step())
@@ -124,6 +128,9 @@ class SlotCursor(SnapshotCursor):
 
     def take(self, bucket: Bucket, items: list[Item], is_early: bool) -> None:
         self._keys.write(self, bucket, items, is_early)
+
+    def take_bucket(self, bucket: Bucket) -> None:
+        self._keys.write_bucket(self, bucket)
 
     def write_inputs(self, keys: list[bytes]) -> None:
         """Write the keys that a change has only read, because the target needs them to repeat the change."""

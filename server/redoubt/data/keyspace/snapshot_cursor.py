@@ -58,6 +58,10 @@ class SnapshotCursor(ChangeReceiver):
         """Receive keys of a bucket that the walk has reached, or with `is_early` that are about to change."""
         raise AssertionError(f"{type(self).__name__} takes nothing")
 
+    def take_bucket(self, bucket: Bucket) -> None:
+        """Receive all keys of a bucket that the walk has reached. A subclass can avoid the items."""
+        self.take(bucket, bucket_items(bucket), False)
+
     def on_skipped(self) -> None:
         """React to the growth of `skipped`."""
 
@@ -132,12 +136,15 @@ class SnapshotCursor(ChangeReceiver):
         """Save the keys of a bucket, except for the keys to skip."""
         self._is_passed[index] = 1
         bucket = table.buckets[index]
-        items = bucket_items(bucket)
         skipped, slot = self.skipped, self._slot
-        if skipped.has_any(slot):
-            items = [item for item in items if not skipped.remove(slot, item[0])]
-        if items:
-            self.take(bucket, items, is_early)
+        omitted = [key for key in bucket.values if skipped.remove(slot, key)] if skipped.has_any(slot) else []
+        if len(omitted) == len(bucket.values):
+            return
+        if omitted or is_early:
+            names = set(omitted)
+            self.take(bucket, [item for item in bucket_items(bucket) if item[0] not in names], is_early)
+        else:
+            self.take_bucket(bucket)
 
 
 def bucket_items(bucket: Bucket) -> list[Item]:

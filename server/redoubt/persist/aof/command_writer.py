@@ -12,6 +12,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from redoubt.data.keyspace.database import Keyspace
+from redoubt.data.keyspace.snapshot_cursor import Item, bucket_items
+from redoubt.data.storage.hash_table import Bucket
 from redoubt.data.types.value import SnapshotView, Structure, TextView, Value, snapshot_view_of, text_bytes
 from redoubt.persist.codec.constants import VERSION_WRITTEN
 from redoubt.persist.codec.steps import COPIED_PER_WORK, ELEMENT_WORK, STEP_WORK, Slicer, Steps, slicer_of
@@ -51,6 +53,10 @@ class CommandWriter(RdbWriter):
         if database != self._database:
             self._database = database
             self._write(b"SELECT", b"%d" % database)
+
+    def small_keys(self, keyspace: Keyspace, bucket: Bucket) -> list[Item]:
+        """Return all keys, because the kernel writes only RDB."""
+        return bucket_items(bucket)
 
     def entry(self, key: bytes, value: Value, expires_ms: int, idle_s: int = -1, frequency: int = -1) -> None:
         """Write the commands that recreate one key."""

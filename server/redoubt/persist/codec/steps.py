@@ -20,6 +20,7 @@ import lzf
 from redoubt.data.storage.compression import looks_random
 from redoubt.persist.codec.constants import REDIS_VERSION_MAX
 from redoubt.persist.codec.encoding import write_compressed_head, write_length, write_text
+from redoubt.persist.codec.rdb_batches import encoded_texts
 
 STEP_WORK: Final = 32 * 1024
 # The fixed cost of an element, and the number of bytes that can be copied in the time to compress one byte.
@@ -60,6 +61,18 @@ class Steps:
             return True
         write_text(text, self.is_compressed, self.out)
         return self.add_work(ELEMENT_WORK + (length if self.is_compressed else length // COPIED_PER_WORK))
+
+    def texts(self, texts: list[bytes]) -> Iterator[None]:
+        """Append strings, in one batch if they are short."""
+        batch = encoded_texts(texts, self.is_compressed)
+        if batch is None:
+            for text in texts:
+                if self.text(text):
+                    yield from self.pause()
+        else:
+            self.out.append(batch)
+            if self.add_work(ELEMENT_WORK * len(texts) + len(batch)):
+                yield from self.pause()
 
     def add_work(self, work: int) -> bool:
         """Count other work. Return whether the caller must run `pause`."""

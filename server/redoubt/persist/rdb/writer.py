@@ -14,7 +14,9 @@ from collections.abc import Iterator
 from typing import Final
 
 from redoubt.data.keyspace.database import Keyspace
+from redoubt.data.keyspace.snapshot_cursor import Item
 from redoubt.data.storage.compression import CompressedText, looks_random
+from redoubt.data.storage.hash_table import Bucket
 from redoubt.data.types.stream import Stream
 from redoubt.data.types.string import text_length
 from redoubt.data.types.value import SnapshotView, Structure, Value, snapshot_view_of
@@ -38,6 +40,7 @@ from redoubt.persist.codec.constants import (
 )
 from redoubt.persist.codec.encoding import write_length, write_text
 from redoubt.persist.codec.formats import NEWEST, TYPE_VERSIONS, RdbFormat
+from redoubt.persist.codec.rdb_batches import encoded_texts, write_small_keys
 from redoubt.persist.codec.steps import COPIED_PER_WORK, ELEMENT_WORK, Steps
 from redoubt.persist.value_types.module_type import aux_record
 from redoubt.persist.value_types.registry import module_types, type_of
@@ -144,6 +147,10 @@ class RdbWriter:
             self._out.append(bytes([OP_SELECT]))
             write_length(database, self._out)
 
+    def small_keys(self, keyspace: Keyspace, bucket: Bucket) -> list[Item]:
+        """Write the keys of a bucket that take little time, and return the other keys."""
+        return write_small_keys(bucket.values, keyspace.tracking.policy, self.is_compressed, self._out)
+
     def entry(self, key: bytes, value: Value, expires_ms: int, idle_s: int = -1, frequency: int = -1) -> None:
         """Write a key and its value.
 
@@ -160,8 +167,12 @@ class RdbWriter:
             view.close()
             return
         self._head(key, type_byte, expires_ms, idle_s, frequency)
-        write_text(key, self.is_compressed, self._out)
-        value_type.write(value, self.is_compressed, self._out)
+        encoded = encoded_texts([key, value], self.is_compressed) if isinstance(value, bytes) else None
+        if encoded is None:
+            write_text(key, self.is_compressed, self._out)
+            value_type.write(value, self.is_compressed, self._out)
+        else:
+            self._out.append(encoded)
 
     def entry_in_steps(self, entry: Entry, view: SnapshotView) -> Iterator[None]:
         """Write a key from a snapshot view. The caller may take the output between steps."""

@@ -73,6 +73,11 @@ class EntryQueue:
     def is_empty(self) -> bool:
         return not self._waiting
 
+    def write_bucket(self, database: int, keyspace: Keyspace, bucket: Bucket) -> bytes:
+        """Pass all keys of a bucket that the walk has reached to `write`, or to a kernel."""
+        self.writer.select(database)
+        return self.write(database, keyspace, bucket, self.writer.small_keys(keyspace, bucket), False)
+
     def write(
         self, database: int, keyspace: Keyspace, bucket: Bucket, items: list[Item], is_early: bool
     ) -> bytes:

@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 
 # The chunk size of a synchronous save.
 CHUNK_BYTES: Final = 1024 * 1024
-# The size and time limits of a slice. This many bytes take 0.2 ms for long values and 5 ms for counters.
+# The size and time limits of a slice. This many bytes take 0.2 ms for long values and 1 ms for counters.
 SLICE_BYTES: Final = 128 * 1024
 SLICE_US: Final = 1_000
 # A snapshot that must catch up lets the event loop run after this time, or the other nodes would suspect this
@@ -305,6 +305,10 @@ class Snapshot:
         self.keys_written += len(items)
         self._collect(self._queue.write(cursor.database, cursor.keyspace, bucket, items, is_early))
 
+    def write_bucket(self, cursor: DatabaseCursor, bucket: Bucket) -> None:
+        self.keys_written += len(bucket.values)
+        self._collect(self._queue.write_bucket(cursor.database, cursor.keyspace, bucket))
+
     def check_alarm(self) -> None:
         if self.alarm_bytes and self.extra_bytes > self.alarm_bytes and self.on_alarm is not None:
             self.on_alarm()
@@ -333,6 +337,9 @@ class DatabaseCursor(SnapshotCursor):
 
     def take(self, bucket: Bucket, items: list[Item], is_early: bool) -> None:
         self._snapshot.write(self, bucket, items, is_early)
+
+    def take_bucket(self, bucket: Bucket) -> None:
+        self._snapshot.write_bucket(self, bucket)
 
     def on_skipped(self) -> None:
         self._snapshot.check_alarm()

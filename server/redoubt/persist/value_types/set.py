@@ -48,8 +48,8 @@ class SetType(ValueType):
             return
         members = value.members()
         write_length(len(members), out)
-        for member in members:
-            write_text(member, is_compressed, out)
+        for _ in Steps(is_compressed, out).texts(members):
+            pass
 
     def write_in_steps(self, view: SnapshotView, steps: Steps) -> Iterator[None]:
         if not isinstance(view, TableView):
@@ -57,9 +57,7 @@ class SetType(ValueType):
             return
         write_length(view.count, steps.out)
         while (bucket := view.next()) is not None:
-            for member in list(bucket.values):
-                if steps.text(member):
-                    yield from steps.pause()
+            yield from steps.texts(list(bucket.values))
 
     def rewrite_commands(self, key: bytes, view: SnapshotView) -> Iterator[list[bytes]]:
         if isinstance(view, TableView):

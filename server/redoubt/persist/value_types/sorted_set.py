@@ -32,6 +32,7 @@ from redoubt.persist.codec.constants import (
     TYPE_SORTED_SET_ZIPLIST,
 )
 from redoubt.persist.codec.encoding import write_length, write_text
+from redoubt.persist.codec.rdb_batches import encoded_scores
 from redoubt.persist.codec.source import RdbSource
 from redoubt.persist.codec.steps import ELEMENT_WORK, Steps
 from redoubt.persist.codec.ziplist import read_ziplist
@@ -42,7 +43,6 @@ from redoubt.resp.doubles import double_text
 _NAN: Final = 253
 _INFINITE: Final = 254
 _MINUS_INFINITE: Final = 255
-DOUBLE_BYTES: Final = 8
 
 
 class SortedSetType(ValueType):
@@ -86,13 +86,15 @@ class SortedSetType(ValueType):
             return
         write_length(view.count, steps.out)
         while (pairs := view.next()) is not None:
-            # Pack all scores in one call. A call per score took a third of the total time.
-            doubles = struct.pack(f"<{len(pairs)}d", *[score for _, score in pairs])
-            for index in range(len(pairs) - 1, -1, -1):
-                if steps.text(pairs[index][0]):
-                    yield from steps.pause()
-                steps.out.append(doubles[DOUBLE_BYTES * index : DOUBLE_BYTES * (index + 1)])
-            if steps.add_work(ELEMENT_WORK * RANKS_AT_ONCE):
+            batch = encoded_scores(pairs, steps.is_compressed)
+            if batch is None:
+                for member, score in reversed(pairs):
+                    if steps.text(member):
+                        yield from steps.pause()
+                    steps.out.append(struct.pack("<d", score))
+            else:
+                steps.out.append(batch)
+            if steps.add_work(ELEMENT_WORK * (RANKS_AT_ONCE + len(pairs)) + len(batch or b"")):
                 yield from steps.pause()
 
     def rewrite_commands(self, key: bytes, view: SnapshotView) -> Iterator[list[bytes]]:

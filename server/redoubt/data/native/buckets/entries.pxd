@@ -11,3 +11,5 @@ cdef int prefetch_entry(object values, bytes key) except -1
 cdef PyObject *find_object(object values, bytes key) except? NULL
 cdef object object_at(object values, Py_ssize_t position)
 cdef PyObject *moved_shared_key(list buckets, PyObject *key) except NULL
+cdef int list_entries(object values, const uint8_t **found) except -1
+cdef tuple item_of(const uint8_t *entry)

@@ -62,3 +62,18 @@ cdef int prefetch_entry(object values, bytes key) except -1:
         prefetch_range(entries.entry_at(hit - entries.buffer), entries.used // entries.count)
         hit = <uint8_t *>memchr(hit + 1, tag, entries.buffer + entries.count - hit - 1)
     return 0
+
+
+cdef int list_entries(object values, const uint8_t **found) except -1:
+    # Store the address of each entry. The addresses are valid until the bucket changes.
+    cdef Entries entries = values
+    cdef uint32_t position
+    for position in range(entries.count):
+        found[position] = entries.entry_at(position)
+        __builtin_prefetch(found[position])
+    return 0
+
+
+cdef tuple item_of(const uint8_t *entry):
+    # Return the key, the value, and the expiry time or 0.
+    return decode_key(entry), _decode_value(entry), _due_ms(entry)
