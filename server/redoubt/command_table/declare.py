@@ -284,15 +284,23 @@ ORIGINALS: Final[dict[bytes, Row]] = {}  # like ROWS, but unaffected by `rename-
 TABLE: Final[dict[bytes, Row]] = {}  # commands without subcommands, in upper and lower case
 CONTAINERS: Final[dict[bytes, Container]] = {}  # by lower-case name
 _SPELLED_CONTAINERS: Final[dict[bytes, Container]] = {}  # in upper and lower case
+_RUNNABLE: Final[list[Row]] = []
 
 
 def all_rows() -> list[Row]:
-    """List all runnable commands and subcommands."""
-    containers = {parent.row.name for parent in CONTAINERS.values() if not parent.is_runnable}
-    rows = [row for row in ROWS.values() if row.name not in containers]
-    for parent in CONTAINERS.values():
-        rows.extend(parent.subcommands.values())
-    return rows
+    """List all runnable commands and subcommands. Every scrape needs the list, so callers share it."""
+    if not _RUNNABLE:
+        containers = {parent.row.name for parent in CONTAINERS.values() if not parent.is_runnable}
+        _RUNNABLE.extend([row for row in ROWS.values() if row.name not in containers])
+        for parent in CONTAINERS.values():
+            _RUNNABLE.extend(parent.subcommands.values())
+    return _RUNNABLE
+
+
+def table_changed() -> None:
+    """Drop everything that is derived from the table."""
+    ENCODED_REPLIES.clear()
+    _RUNNABLE.clear()
 
 
 def command(
@@ -372,7 +380,7 @@ def _declare_help(name: str, group: str, categories: tuple[str, ...] | None) -> 
 
 
 def _insert(name: str, row: Row) -> None:
-    ENCODED_REPLIES.clear()
+    table_changed()
     key = name.lower().encode()
     parent, _, subcommand = key.partition(b" ")
     if subcommand:
@@ -493,7 +501,7 @@ def rename(names: dict[str, str]) -> None:
 
     `names` maps each client-facing name to the original name. A command that is missing is disabled.
     """
-    ENCODED_REPLIES.clear()
+    table_changed()
     ROWS.clear()
     TABLE.clear()
     for name, original_name in names.items():

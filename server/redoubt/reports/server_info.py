@@ -325,12 +325,12 @@ def latencystats(state: ServerState) -> Fields:
     fields: Fields = []
     if not state.config.latency_tracking:
         return fields
-    shares = state.config.latency_tracking_info_percentiles
+    shares = [
+        (f"p{format_percentile(share)}=", share) for share in state.config.latency_tracking_info_percentiles
+    ]
     for row in all_rows():
         if row.durations:
-            texts = [
-                f"p{format_percentile(share)}={fixed_point(percentile(row, share), 3)}" for share in shares
-            ]
+            texts = [label + fixed_point(percentile(row, share), 3) for label, share in shares]
             fields.append((f"latency_percentiles_usec_{row.name}", ",".join(texts)))
     return fields
 

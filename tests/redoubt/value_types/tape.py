@@ -22,8 +22,8 @@ from redoubt.command_table.declare import (
     TABLE,
     WRITE,
     command,
+    table_changed,
 )
-from redoubt.command_table.documentation import ENCODED_REPLIES
 from redoubt.command_table.type_catalog import TypeInfo
 from redoubt.commands.lookup import WRONG_TYPE, read
 from redoubt.data.keyspace.database import Keyspace
@@ -214,7 +214,7 @@ def installed() -> Iterator[TapeType]:
         yield tape_type
     finally:
         unregister(tape_type)
-        ENCODED_REPLIES.clear()
+        table_changed()
         for name, *_ in COMMANDS:
             for table in (ROWS, ORIGINALS, TABLE):
                 table.pop(name.encode(), None)

@@ -24,10 +24,10 @@ from redoubt.command_table.declare import (
     container,
 )
 from redoubt.command_table.tips import TO_ALL_NODES
+from redoubt.commands.administration.directive_listing import Listed, matching_directives
 from redoubt.commands.connections.connection import is_permitted
 from redoubt.config.config import DIRECTIVES, ConfigError
 from redoubt.config.rewrite import rewrite_config
-from redoubt.data.algorithms.glob import Glob
 from redoubt.interfaces import FileJob, SaveFile
 from redoubt.resp.replies import NO_REPLY, OK, ErrorReply, MapReply, Reply
 from redoubt.statistics.counters import Statistics
@@ -53,18 +53,19 @@ def config_get(ctx: Session, argv: list[bytes]) -> Reply:
     """Return each matching directive once, in table order."""
     if b"cluster-databases" in argv:
         ctx.cluster_mode.knows_databases = True  # valkey-cli asks before it migrates a slot
-    patterns = [Glob(word, ignores_case=True) for word in argv[2:]]
-    names = [name for name in DIRECTIVES if any(pattern.matches(name.encode()) for pattern in patterns)]
-    return MapReply([(name.encode(), _shown(ctx, name)) for name in names])
+    config, found = ctx.state.config, matching_directives(argv[2:])
+    if is_cluster_hidden(ctx):
+        return MapReply([(one.encoded_name, _standalone_text(ctx, one)) for one in found])
+    return MapReply([(one.encoded_name, one.text(config)) for one in found])
 
 
-def _shown(ctx: Session, name: str) -> bytes:
-    if name == "cluster-enabled" and is_cluster_hidden(ctx):
+def _standalone_text(ctx: Session, directive: Listed) -> bytes:
+    if directive.name == "cluster-enabled":
         return b"no"
-    if name in ("replicaof", "slaveof") and ctx.state.replication.is_replica and is_cluster_hidden(ctx):
+    if ctx.state.replication.is_replica and directive.name in ("replicaof", "slaveof"):
         host, port = ctx.state.replication.master_address()
         return _encoded(f"{host} {port}")
-    return _encoded(ctx.state.config.show(name))
+    return directive.text(ctx.state.config)
 
 
 @command(
