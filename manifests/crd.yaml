@@ -1297,7 +1297,8 @@ spec:
                     minimum: 5
                     maximum: 3600
                     description: Seconds allowed after SIGTERM, in which a member switches over and saves
-                      its final snapshot. Defaults to `30` for members and `10` for job Pods.
+                      its final snapshot. Defaults to `30` or more for members, by their size, and `10`
+                      for job Pods.
                   resources:
                     type: object
                     properties:
@@ -1633,7 +1634,8 @@ spec:
                     minimum: 5
                     maximum: 3600
                     description: Seconds allowed after SIGTERM, in which a member switches over and saves
-                      its final snapshot. Defaults to `30` for members and `10` for job Pods.
+                      its final snapshot. Defaults to `30` or more for members, by their size, and `10`
+                      for job Pods.
                   resources:
                     type: object
                     properties:
@@ -4617,7 +4619,8 @@ spec:
                     minimum: 5
                     maximum: 3600
                     description: Seconds allowed after SIGTERM, in which a member switches over and saves
-                      its final snapshot. Defaults to `30` for members and `10` for job Pods.
+                      its final snapshot. Defaults to `30` or more for members, by their size, and `10`
+                      for job Pods.
                   resources:
                     type: object
                     properties:
@@ -4953,7 +4956,8 @@ spec:
                     minimum: 5
                     maximum: 3600
                     description: Seconds allowed after SIGTERM, in which a member switches over and saves
-                      its final snapshot. Defaults to `30` for members and `10` for job Pods.
+                      its final snapshot. Defaults to `30` or more for members, by their size, and `10`
+                      for job Pods.
                   resources:
                     type: object
                     properties:

@@ -238,7 +238,7 @@ class PodTemplate(PodExtensions):
         default=None,
         metadata=about(
             "Seconds allowed after SIGTERM, in which a member switches over and saves its final snapshot. "
-            "Defaults to `30` for members and `10` for job Pods.",
+            "Defaults to `30` or more for members, by their size, and `10` for job Pods.",
             minimum=5,
             maximum=3600,
         ),

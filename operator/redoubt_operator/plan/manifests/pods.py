@@ -25,8 +25,9 @@ from redoubt_operator.plan.manifests.objects import (
 )
 from redoubt_operator.plan.manifests.pod_templates import merge_template
 from redoubt_operator.resource import directives, quantity
+from redoubt_operator.resource.maxmemory import maxmemory_bytes
 from redoubt_operator.resource.placement import AntiAffinity, Placement, Spread, SpreadRule
-from redoubt_operator.resource.spec import DEFAULT_IMAGE, ClusterSpec
+from redoubt_operator.resource.spec import DEFAULT_IMAGE, ClusterSpec, PersistenceMode
 
 TEMPLATE: Final = 3
 """Version of the Pod template. Increment the version with every change that running Pods lack.
@@ -40,6 +41,9 @@ USERS_MOUNTED: Final = 3
 USER_ID: Final = 10001  # The image's user. Any non-root user works.
 USER_FIELDS: Final = ("runAsUser", "runAsGroup", "fsGroup")
 GRACE_PERIOD_S: Final = 30  # Half for the switchover, and the rest for the final snapshot.
+GRACE_PERIOD_S_MAX: Final = 3600
+# The speed of a final snapshot on a slow volume, or with a fraction of a CPU.
+SAVED_BYTES_PER_S: Final = 25 << 20
 # Otherwise Cluster Autoscaler keeps every node with an emptyDir Pod. The PodDisruptionBudget protects the
 # shard.
 SAFE_TO_EVICT: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict"
@@ -114,6 +118,13 @@ def revision(spec: ClusterSpec) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:12]
 
 
+def grace_period_s(spec: ClusterSpec) -> int:
+    """Return the time between SIGTERM and SIGKILL. A kill during the final snapshot loses recent writes."""
+    saved_bytes = 0 if spec.persistence_mode is PersistenceMode.NONE else maxmemory_bytes(spec) or 0
+    needed_s = min(GRACE_PERIOD_S // 2 + saved_bytes // SAVED_BYTES_PER_S, GRACE_PERIOD_S_MAX)
+    return spec.pod_template.termination_grace_period_seconds or max(needed_s, GRACE_PERIOD_S)
+
+
 def image_of(spec: ClusterSpec, meta: ClusterMeta) -> str:
     """Return the image of new Pods."""
     return spec.image or meta.server_image or DEFAULT_IMAGE
@@ -157,7 +168,7 @@ def _pod_spec(spec: ClusterSpec, meta: ClusterMeta, shard: int, name: str, claim
         "restartPolicy": "Always",
         "enableServiceLinks": False,
         "automountServiceAccountToken": False,
-        "terminationGracePeriodSeconds": template.termination_grace_period_seconds or GRACE_PERIOD_S,
+        "terminationGracePeriodSeconds": grace_period_s(spec),
         "securityContext": {
             "runAsNonRoot": True,
             **({} if template.user == "Platform" else dict.fromkeys(USER_FIELDS, USER_ID)),

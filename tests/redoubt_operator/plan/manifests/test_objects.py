@@ -364,3 +364,14 @@ def test_new_pods_get_the_operators_image_unless_the_spec_names_one() -> None:
     assert image() == "registry.example.com/redoubt-server:0.2.0"
     assert image(image="mine:1") == "mine:1"
     assert pods.revision(spec()) == pods.revision(spec(image="redoubt-server:0.1.0")), "nothing rolls for it"
+
+
+def test_the_grace_period_grows_with_the_final_snapshot():
+    def grace_s(limit, **fields):
+        return pod(resources={"limits": {"memory": limit}}, **fields)["spec"]["terminationGracePeriodSeconds"]
+
+    stored = {"storage": {"size": "1Ti"}}
+    assert grace_s("512Mi", **stored) == grace_s("8Gi") == 30
+    assert 240 < grace_s("8Gi", **stored) < 330
+    assert grace_s("256Gi", **stored) == 3600
+    assert grace_s("8Gi", **stored, podTemplate={"terminationGracePeriodSeconds": 20}) == 20
