@@ -1,11 +1,12 @@
 """Compare the server CPU time of real applications with Redis 8.8 and Valkey 9.1.
 
     python -m bench.applications [--applications bullmq,celery,django,stream] [--count N] [--rounds N]
-                                 [--build compiled] [--mode pod-replicated] [--commands]
+                                 [--build compiled] [--mode standalone] [--commands]
                                  [--write docs/reference/benchmarks.md]
 
 Each round starts three masters and one instance of the application for each server. The instances
 work in alternating bursts, so that noise affects all servers. Each result is the median over the rounds.
+By default, a master has an AOF, TLS and a replica, whose CPU time also counts.
 A lost or repeated job, a wrong result or an error reply ends the run.
 """
 
@@ -25,7 +26,7 @@ from pathlib import Path
 from typing import Final
 
 from bench.support.application_runner import APPLICATIONS, Application, install, running_application
-from bench.support.masters import POD_REPLICATED, STANDALONE, Master, programs, running_masters
+from bench.support.masters import POD_REPLICATED, POD_TLS, STANDALONE, Master, programs, running_masters
 from bench.support.report import (
     MEASURED_WITH,
     WRITE_HELP,
@@ -41,7 +42,7 @@ from testbed.processes import Connection
 
 SECTION: Final = "Applications"
 # The target: at most this multiple of the best reference server's CPU time.
-CPU_RATIO_MAX: Final = 1.1
+CPU_RATIO_MAX: Final = 1.0
 # The warm-up opens connections, loads scripts and fills caches. Its size is this fraction of the count.
 WARM_UP_SHARE: Final = 0.1
 # The benchmark and the replica send these commands.
@@ -104,8 +105,8 @@ def parse_options() -> argparse.Namespace:
     )
     parser.add_argument(
         "--mode",
-        choices=(STANDALONE, POD_REPLICATED),
-        default=STANDALONE,
+        choices=(STANDALONE, POD_REPLICATED, POD_TLS),
+        default=POD_TLS,
         help="Configuration of the servers. Default: %(default)s.",
     )
     parser.add_argument(
@@ -134,7 +135,9 @@ def measure_round(
         stack.enter_context(pinned_to(*cpus[1:] or cpus))
         instances = {
             master: stack.enter_context(
-                running_application(application, display_name(master.name), master.port, master.password)
+                running_application(
+                    application, display_name(master.name), master.port, master.password, master.ca_file
+                )
             )
             for master in masters
         }
@@ -176,11 +179,11 @@ def burst_sizes(count: int, burst: int) -> list[int]:
 @contextmanager
 def measuring(master: Master, measurement: Measurement, units: int) -> Iterator[None]:
     """Add the server's CPU time and the duration of the block to a measurement."""
-    before_ns = master.cpu_ns()
+    before_ns = master.shard_cpu_ns()
     began_s = time.perf_counter()
     yield
     measurement.elapsed_s += time.perf_counter() - began_s
-    measurement.cpu_ns += master.cpu_ns() - before_ns
+    measurement.cpu_ns += master.shard_cpu_ns() - before_ns
     measurement.units += units
 
 

@@ -5,7 +5,8 @@
 The workload is the rows of the command benchmark that are not held out, standalone and as a cluster master
 with a replication stream. A server process then gets the same rows without pipelining, as applications send
 them, and the workloads of `bench.unpipelined` that are not held out. Both train the event loop. Another
-process loads an RDB file. The build runs `bench.hot_path` as well, for redis-benchmark's commands.
+process loads an RDB file, and shards with a replica run the rows of `bench.pod`. The build runs
+`bench.hot_path` as well, for redis-benchmark's commands.
 
 This module runs from a source distribution, so import only the server and the files that MANIFEST.in lists.
 """
@@ -15,6 +16,7 @@ from __future__ import annotations
 import argparse
 import time
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Final
 
 from bench import hot_path
@@ -22,6 +24,9 @@ from bench.support.command_rows.catalog import FAMILIES, MODULE_ROWS
 from bench.support.command_rows.row import Row
 from bench.support.command_rows.runner import InProcess, Requests, ask, prepared
 from bench.support.command_rows.server_process import server_process
+from bench.support.pod_rows.row import Pod, Traffic
+from bench.support.pod_rows.training_shard import training_master, training_replica
+from bench.support.pod_rows.tuned import DATASETS, TRAFFIC
 from bench.support.traffic.tuned import BUSY
 from bench.support.traffic.workload import bursts_of
 from bench.support.workloads import batches, fill
@@ -38,6 +43,7 @@ LOADED_DATA: Final = (
     "ZADD scores:# 1 first # second", "HSET hash field:# #", "SADD set member:#", "ZADD scores #.5 member:#",
 )  # fmt: skip
 LOADED_KEYS: Final = 10_000
+SYNCED_PERCENT: Final = 20
 NOW_MS: Final = hot_path.START_MS + 10_000
 
 
@@ -46,6 +52,8 @@ def main() -> None:
         train(start(is_cluster), training_rows(is_cluster))
     train_event_loop(row for row in training_rows(is_cluster=False) if not row.evicts)
     train_loading(LOADED_KEYS)
+    for pod in dict.fromkeys(row.pod for row in TRAFFIC):
+        train_pod([row for row in TRAFFIC if row.pod == pod], TRAFFIC_BURSTS, SYNCED_PERCENT * (pod == Pod()))
 
 
 def training_rows(is_cluster: bool) -> list[Row]:
@@ -97,6 +105,18 @@ def train_loading(count: int) -> None:
     with server_process() as clients:
         fill(clients.port, batches(line.encode().split() for line in lines))
         ask(clients, "DEBUG RELOAD")
+
+
+def train_pod(rows: list[Traffic], bursts: int, synced_percent: float) -> None:
+    """Copy a part of each dataset to a new replica, and then run rows that have the same Pod."""
+    parts = [replace(one, keys=int(one.keys * synced_percent / 100)) for one in DATASETS]
+    with training_master(rows[0].pod) as port:
+        fill(port, batches(words for part in parts for words in part.all_commands()))
+        with training_replica(rows[0].pod, port):
+            for row in rows:
+                with bursts_of(row.workload, port) as burst:
+                    for number in range(bursts):
+                        burst(number)
 
 
 if __name__ == "__main__":

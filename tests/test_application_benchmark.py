@@ -14,7 +14,7 @@ from bench import applications
 from bench.applications import Measurement
 from bench.support import application_runner
 from bench.support.application_runner import APPLICATIONS, running_application
-from bench.support.masters import POD_REPLICATED, STANDALONE, running_master
+from bench.support.masters import POD_TLS, STANDALONE, running_master
 from testbed.processes import server_command
 
 STREAM = APPLICATIONS["stream"]
@@ -27,9 +27,7 @@ def project_python(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.process
 def test_a_round_counts_neither_the_warm_up_nor_the_final_check() -> None:
-    [measured] = applications.measure_round(
-        STREAM, {"interpreted": server_command()}, 210, POD_REPLICATED
-    ).values()
+    [measured] = applications.measure_round(STREAM, {"interpreted": server_command()}, 210, POD_TLS).values()
     assert measured.units == measured.calls["xadd"] == measured.calls["xack"] == 210
     assert set(measured.calls) == {"xadd", "xreadgroup", "xack"}
 

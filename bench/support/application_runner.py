@@ -91,10 +91,12 @@ def install(application: Application) -> tuple[list[str], dict[str, str]]:
 
 @contextmanager
 def running_application(
-    application: Application, server: str, port: int, password: str
+    application: Application, server: str, port: int, password: str, ca_file: str = ""
 ) -> Iterator[RunningApplication]:
     """Run an application against a port of 127.0.0.1. Kill the application and its workers on exit."""
     command, variables = install(application)
+    if ca_file:
+        variables["SSL_CERT_FILE"] = ca_file
     with tempfile.TemporaryDirectory(prefix="redoubt-bench-") as directory:
         log = Path(directory, "log")
         with log.open("wb") as errors:

@@ -35,7 +35,8 @@ OPERATOR: Final = "operator"
 MODES: Final = (STANDALONE, OPERATOR)
 POD_CLUSTER: Final = "pod-cluster"
 POD_REPLICATED: Final = "pod-replicated"
-POD_SAMPLES: Final = {POD_CLUSTER: "cluster", POD_REPLICATED: "replicated"}
+POD_TLS: Final = "pod-tls"
+POD_SAMPLES: Final = {POD_CLUSTER: "cluster", POD_REPLICATED: "replicated", POD_TLS: "replicated"}
 # The reference servers. A ratio compares Redoubt with the faster one.
 REFERENCES: Final = (NEWEST_REDIS, "valkey-9")
 
@@ -67,6 +68,7 @@ class Master:
     def __init__(self, name: str, server: ServerProcess, replica: ServerProcess | None) -> None:
         self.name = name
         self.password = server.profile.password if isinstance(server, Member) else ""
+        self.ca_file = server.directives.get("tls-ca-cert-file", "") if isinstance(server, Member) else ""
         self.port = server.port
         self.pid = server.process.pid
         self.replica = replica
@@ -79,6 +81,10 @@ class Master:
     def cpu_ns(self) -> int:
         """Return the CPU time of the master."""
         return process_cpu_ns(self.pid)
+
+    def shard_cpu_ns(self) -> int:
+        """Return the CPU time of the master and its replica."""
+        return self.cpu_ns() + (0 if self.replica is None else process_cpu_ns(self.replica.process.pid))
 
     def check_replica(self, full_syncs: int = 1) -> None:
         """Exit unless the replica is online and INFO counts this many full syncs."""
@@ -137,7 +143,7 @@ def running_master(
             yield Master(name, start(False, {}), None)
             return
         if mode in POD_SAMPLES:
-            spec, overrides = _spec(POD_SAMPLES[mode]), {**NO_SNAPSHOTS, **(settings or {})}
+            spec, overrides = _spec(POD_SAMPLES[mode], mode == POD_TLS), {**NO_SNAPSHOTS, **(settings or {})}
             shard = stack.enter_context(
                 running_shard(PodProfile(tuple(command), spec, find_cgroup_parent(), overrides))
             )
@@ -184,5 +190,7 @@ def attach(replica: Server, master: Server) -> None:
     master.wait_for("state=online", "INFO", "replication")
 
 
-def _spec(sample: str) -> ClusterSpec:
-    return sample_spec(sample, LIMIT_BYTES, persistence={"mode": "aof"})
+def _spec(sample: str, has_tls: bool = False) -> ClusterSpec:
+    return sample_spec(
+        sample, LIMIT_BYTES, persistence={"mode": "aof"}, tls={"mode": "Required"} if has_tls else {}
+    )

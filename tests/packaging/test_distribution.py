@@ -113,6 +113,7 @@ def test_source_archive_has_manifests_charts_docs_and_the_commit(archive: Path) 
         "bench/training.py",
         "bench/support/command_rows/catalog.py",
         "bench/support/traffic/tuned.py",
+        "bench/support/pod_rows/tuned.py",
     } <= members
     assert not [name for name in members if name.startswith("tests")]
 

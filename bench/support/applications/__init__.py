@@ -5,5 +5,5 @@ and verifies that many units of work, and prints "done". At the end of its input
 state of the server and exits. Any failure gives a nonzero exit code.
 
 The payloads and the library versions define the benchmark. Do not change them to improve a result.
-REDIS_PASSWORD holds the password of the server, or is empty.
+REDIS_PASSWORD holds the password of the server, or is empty. If SSL_CERT_FILE names a CA, the port uses TLS.
 """

@@ -9,6 +9,9 @@ const { Queue, Worker } = require("bullmq");
 // Only a lost job or a hung server reaches this timeout.
 const TIMEOUT_MS = 120_000;
 const connection = { host: "127.0.0.1", port: Number(process.argv[2]), password: process.env.REDIS_PASSWORD };
+if (process.env.SSL_CERT_FILE) {
+  connection.tls = { servername: "localhost", ca: require("node:fs").readFileSync(process.env.SSL_CERT_FILE) };
+}
 
 // Returns the same order as `bursts.py`.
 function order(number) {

@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Callable
 from typing import Any, Final
 
 # Only a lost job or a hung server reaches this timeout.
 TIMEOUT_S: Final = 120
+
+
+def server_url() -> str:
+    address = f":{os.environ['REDIS_PASSWORD']}@localhost:{sys.argv[1]}/0"
+    if "SSL_CERT_FILE" in os.environ:
+        return f"rediss://{address}?ssl_cert_reqs=required"
+    return f"redis://{address.replace('@localhost', '@127.0.0.1')}"
 
 
 def run_bursts(burst: Callable[[range], None]) -> int:

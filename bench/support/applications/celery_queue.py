@@ -6,7 +6,6 @@ in a file in the working directory, so that counting executions costs the server
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
 from pathlib import Path
@@ -14,10 +13,10 @@ from typing import Any, Final
 
 from celery import Celery  # type: ignore[import-not-found]
 
-from bench.support.applications.bursts import TIMEOUT_S, expect, order, run_bursts
+from bench.support.applications.bursts import TIMEOUT_S, expect, order, run_bursts, server_url
 
 EXECUTIONS: Final = Path("executions")
-URL: Final = f"redis://:{os.environ['REDIS_PASSWORD']}@127.0.0.1:{sys.argv[1]}/0"
+URL: Final = server_url()
 
 
 def invoice(placed: dict[str, Any]) -> dict[str, int]:

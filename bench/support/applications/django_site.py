@@ -7,8 +7,6 @@ view of the cart. Django's test client sends the requests through the middleware
 from __future__ import annotations
 
 import hashlib
-import os
-import sys
 from functools import partial
 from typing import Any, Final
 
@@ -20,7 +18,7 @@ from django.test import Client  # type: ignore[import-not-found]
 from django.urls import path  # type: ignore[import-not-found]
 from django.views.decorators.cache import cache_page  # type: ignore[import-not-found]
 
-from bench.support.applications.bursts import expect, order, run_bursts
+from bench.support.applications.bursts import expect, order, run_bursts, server_url
 
 PAGES: Final = 10
 PAGE_ROWS: Final = 200  # About 20 KB of HTML.
@@ -108,7 +106,7 @@ def burst(numbers: range) -> None:
 
 
 def main() -> None:
-    location = f"redis://:{os.environ['REDIS_PASSWORD']}@127.0.0.1:{sys.argv[1]}"
+    location = server_url()
     settings.configure(
         SECRET_KEY="benchmark",
         ALLOWED_HOSTS=["testserver"],

@@ -7,15 +7,13 @@ blocks in XREADGROUP.
 from __future__ import annotations
 
 import json
-import os
 import queue
-import sys
 import threading
 from typing import Any, Final
 
 from redis import Redis
 
-from bench.support.applications.bursts import TIMEOUT_S, expect, order, run_bursts
+from bench.support.applications.bursts import TIMEOUT_S, expect, order, run_bursts, server_url
 
 STREAM: Final = "orders"
 GROUP: Final = "billing"
@@ -30,7 +28,7 @@ acknowledged: queue.SimpleQueue[int | Exception] = queue.SimpleQueue()
 
 
 def connect() -> Any:
-    return Redis(host="127.0.0.1", port=int(sys.argv[1]), password=os.environ["REDIS_PASSWORD"])
+    return Redis.from_url(server_url())
 
 
 def event(number: int) -> dict[bytes, bytes]:

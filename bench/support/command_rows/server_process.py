@@ -10,7 +10,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
@@ -40,15 +40,19 @@ class UnpipelinedClients:
         return replies.removesuffix(END_REPLY)
 
 
-@contextmanager
-def server_process() -> Iterator[UnpipelinedClients]:
-    """Start a server and connect to it. The server exits normally, which writes its profile."""
+def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
+        return int(probe.getsockname()[1])
+
+
+@contextmanager
+def server_process(directives: Sequence[str] = ()) -> Iterator[UnpipelinedClients]:
+    """Start a server and connect to it. The server exits normally, which writes its profile."""
+    port = free_port()
     with tempfile.TemporaryDirectory() as directory:
         options = ["--port", str(port), "--bind", "127.0.0.1", "--dir", directory, "--save", ""]
         options += ["--memory-limit", "16gb"]  # As in a container, the server then uses its own heap.
-        options += ["--enable-debug-command", "local"]
+        options += ["--enable-debug-command", "local", *directives]
         with subprocess.Popen([sys.executable, "-B", "-m", "redoubt.main", *options]) as server:
             try:
                 with _connect(server, port) as main, _connect(server, port) as subscriber:

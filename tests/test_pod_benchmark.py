@@ -1,0 +1,40 @@
+"""The rows of the Pod benchmark run in a Pod and in the training, and ratios follow from the cells."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from bench import pod, training
+from bench.support.pod_rows import held_out, tuned
+from bench.support.pod_rows.row import Pod
+from testbed.processes import server_command
+
+
+def short_rows(rows, wanted):
+    return [replace(row, workload=replace(row.workload, steps=1)) for row in rows if row.pod == wanted]
+
+
+@pytest.mark.process
+def test_the_rows_with_aof_and_tls_get_their_expected_replies():
+    rows = short_rows(tuned.TRAFFIC + held_out.TRAFFIC, tuned.DURABLE)
+    samples = list(pod.measure_traffic(rows, {pod.OURS: server_command()}))
+    assert {title for title, _, _ in samples} == set(map(pod.traffic_title, rows))
+
+
+@pytest.mark.process
+def test_the_training_shard_syncs_and_replicates(capfd):
+    training.train_pod(short_rows(tuned.TRAFFIC, Pod()), bursts=1, synced_percent=0.1)
+    assert "Full resync from master" in capfd.readouterr().out
+
+
+def test_a_third_of_the_rows_is_held_out():
+    seen, unseen = (len(rows.TRAFFIC) + 2 * len(rows.DATASETS) for rows in (tuned, held_out))
+    assert 2 * unseen >= seen
+
+
+def test_the_ratio_is_that_of_the_medians_to_the_better_reference_server():
+    times_us = {pod.OURS: (1, 4, 9), "redis-8.8": (3, 3, 3), "valkey-9": (2, 2, 8)}
+    samples = [(("SET", "TLS"), name, time_us) for name, times in times_us.items() for time_us in times]
+    assert pod.table(samples).splitlines()[2] == "| SET | TLS | 4.00 | 3.00 | 2.00 | 0.50 |"
