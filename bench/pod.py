@@ -137,7 +137,8 @@ def measure_traffic(rows: list[Traffic], programs: Programs) -> Iterator[Sample]
         for name, shard in shards.items():
             shard.wait_for_replica()
             if shard.master.counter("sync_full") != 1:
-                raise Violation(f"{name} lost its replica during the measurement")
+                logs = "\n".join(member.log() for member in shard.members)
+                raise Violation(f"{name} lost its replica during the measurement:\n{logs}")
 
 
 def measure_bursts(row: Traffic, shards: Mapping[str, Shard]) -> Iterator[Sample]:
