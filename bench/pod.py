@@ -132,11 +132,13 @@ def measure_traffic(rows: list[Traffic], programs: Programs) -> Iterator[Sample]
             for name, command in programs.items()
         }
         stack.enter_context(pinned([Master(name, *shard.members) for name, shard in shards.items()]))
+        # A new replica repeats its first sync if the master has yet to answer on the cluster bus.
+        syncs = {name: shard.master.counter("sync_full") for name, shard in shards.items()}
         for row in rows:
             yield from measure_bursts(row, shards)
         for name, shard in shards.items():
             shard.wait_for_replica()
-            if shard.master.counter("sync_full") != 1:
+            if shard.master.counter("sync_full") != syncs[name]:
                 logs = "\n".join(member.log() for member in shard.members)
                 raise Violation(f"{name} lost its replica during the measurement:\n{logs}")
 
