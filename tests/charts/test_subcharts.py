@@ -26,7 +26,10 @@ def parent_chart(directory: Path, chart: Path = CLUSTER_CHART) -> Path:
 
 def test_values_of_the_parent_chart_stay_out_of_the_spec(render: Render, tmp_path: Path) -> None:
     [cluster] = render(parent_chart(tmp_path), "shop", **{"global": {"team": "shop"}})
-    assert (cluster["metadata"]["name"], cluster["spec"]) == ("shop-redis", {"topology": "Replicated"})
+    assert (cluster["metadata"]["name"], cluster["spec"]) == (
+        "shop-redis",
+        {"topology": "Replicated", "standalone": True},
+    )
 
 
 def test_the_operator_is_the_same_as_a_subchart(render: Render, tmp_path: Path) -> None:

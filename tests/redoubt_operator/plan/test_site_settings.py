@@ -40,11 +40,12 @@ def test_a_mistake_is_named(sites, rest, message):
     assert message in found
 
 
-def planned(secrets, *, is_supported=True, is_ca_refused=False, **spec):
+def planned(secrets, *, is_supported=True, is_ca_refused=False, lacks="", **spec):
     """Return the site directives of each member, and the blockers."""
     world = running({"shards": 1})
     seen = world.observe()
     known = dict.fromkeys(DIRECTIVES if is_supported else (), "")
+    known.pop(lacks, None)
     members = tuple(replace(one, config={**one.config, **known}) for one in seen.members)
     refusals = tuple(
         ConfigRefusal(one.pod_uid, (("site-ca-cert", "PEM"),), "ERR site-ca-cert contains no PEM certificate")
@@ -129,3 +130,10 @@ def test_a_mistake_in_another_field_does_not_hold_back_the_primary_site():
     spec, origin = spec_in_effect({"spec": edited, "status": {"lastValidSpec": origin.text}})
     assert "timeZone" in origin.faults[0]
     assert (spec.sites.primary, spec.shards) == ("us", 1)
+
+
+@pytest.mark.parametrize("is_wanted", [False, True])
+def test_a_server_without_redirection_still_joins_its_site(is_wanted):
+    joins, blockers = planned(SECRETS, lacks="site-redirect", sites=SITES | {"redirectClients": is_wanted})
+    assert ["site-redirect" in dict(one.directives) for one in joins] == [False, False]
+    assert ("RedirectUnsupported" in blockers) is is_wanted

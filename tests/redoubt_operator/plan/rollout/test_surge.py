@@ -144,3 +144,15 @@ def test_the_members_still_cover_both_zones_afterwards():
     world.update()
     assert {world.nodes[one.pod.node].zone for one in world.hosts.values()} == {"a", "b"}
     assert world.copies_min == 2
+
+
+def test_no_member_leaves_before_the_additional_member_has_a_load_balancer():
+    world = Surging(expose={"type": "LoadBalancer"})
+    before = {one.pod.uid for one in world.hosts.values()}
+    world.services.has_balancers = False
+    world.edit(image="redoubt-server:next")
+    world.advance(20)
+    assert before < {one.pod.uid for one in world.hosts.values()}
+    world.services.has_balancers = True
+    world.objects = {key: world.services.completed(one, world.now_s) for key, one in world.objects.items()}
+    world.update()
