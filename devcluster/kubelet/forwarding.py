@@ -136,7 +136,11 @@ class _Back(asyncio.Protocol):
         return True
 
     def connection_lost(self, failure: Exception | None) -> None:
-        if failure:
+        # A broken pipe means that the Pod ended the connection in order before a write reached it.
+        if isinstance(failure, BrokenPipeError):
+            self._front.transport.write_eof()
+            self._front.transport.close()
+        elif failure:
             self._front.reset()
         else:
             self._front.transport.close()

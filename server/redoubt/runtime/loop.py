@@ -130,8 +130,20 @@ class Runtime(Reactor):
         """Serve until the node exits, and return the exit code."""
         if self.exit_code < 0:
             self.loop.run_forever()
+        if (
+            self.config.await_role
+        ):  # Elsewhere, scripts take the end of a connection for the end of the process.
+            self.end_applications()
         self.clean_up()
         return self.exit_code
+
+    def end_applications(self) -> None:
+        """End the applications' connections in order. The exit would reset each one that sends a command."""
+        for ctx in self.node.state.sessions.values():
+            handle = ctx.handle
+            is_peer = ctx.is_replica or ctx.is_master_link or ctx.cluster_mode.knows_redoubt
+            if isinstance(handle, Stream) and not is_peer:
+                handle.transport.write_eof()
 
     def clean_up(self) -> None:
         """Notify the supervisor, kill the children, and remove the pid file and the Unix socket."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from redoubt.cluster.commands.inspection import FORMING_MS_MAX
 from redoubt.cluster.redirect_port import REDIRECTS_MS
 from redoubt.interfaces import LISTEN_EXTERNAL, LISTEN_REDIRECT
 from redoubt.resp.replies import OK, ErrorReply
@@ -54,6 +55,14 @@ def test_an_unlisted_master_keeps_its_own_address_and_an_unlisted_replica_is_hid
     _, client = advertising(f"{ME}=10.96.0.1")
     assert client.ask("GET", "foo") == ErrorReply(b"MOVED 12182 10.0.0.2:6379")
     assert COPY not in slot_maps(client)
+
+
+def test_a_new_node_gives_applications_no_incomplete_slot_map() -> None:
+    stage, client = advertising(ALL)
+    assert client.ask("CLUSTER", "DELSLOTS", 0) == OK
+    assert slot_maps(client).count("CLUSTERDOWN") == 2
+    stage.node.state.start_ms -= FORMING_MS_MAX
+    assert set(addresses(client)) == {ME, OTHER, COPY}
 
 
 def test_the_redirect_port_redirects_even_the_slots_of_its_node() -> None:

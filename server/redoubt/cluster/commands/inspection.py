@@ -39,6 +39,8 @@ if TYPE_CHECKING:
 
 DISABLED: Final = b"ERR This instance has cluster support disabled"
 ONE_SHARD: Final = b"ERR this command needs hash slots, which are disabled by cluster-protocol no"
+# After this time, a slot without an owner is a lasting state, and clients may use the other slots.
+FORMING_MS_MAX: Final = 60_000
 
 container("CLUSTER", group=CLUSTER, since="3.0.0", summary="Inspect and manage the cluster.")
 
@@ -139,7 +141,7 @@ def nodes(ctx: Session, argv: list[bytes]) -> Reply:
     tips=NONDETERMINISTIC,
 )
 def slots(ctx: Session, argv: list[bytes]) -> Reply:
-    return replies.slots_reply(cluster_of(ctx), ctx)
+    return replies.slots_reply(_with_slot_map(ctx), ctx)
 
 
 @command(
@@ -152,7 +154,22 @@ def slots(ctx: Session, argv: list[bytes]) -> Reply:
     tips=NONDETERMINISTIC,
 )
 def shards(ctx: Session, argv: list[bytes]) -> Reply:
-    return replies.shards_reply(cluster_of(ctx), ctx)
+    return replies.shards_reply(_with_slot_map(ctx), ctx)
+
+
+def _with_slot_map(ctx: Session) -> Cluster:
+    """Return the `Cluster`, unless an application would receive the incomplete slot map of a new node.
+
+    A stable address reaches a node before the node is ready. go-redis keeps an empty map for a minute, but
+    asks again after an error.
+    """
+    cluster, state = cluster_of(ctx), ctx.state
+    if not state.config.stable_addresses or ctx.cluster_mode.knows_redoubt:
+        return cluster
+    is_new = not cluster.role.is_assigned or state.now_ms - state.start_ms < FORMING_MS_MAX
+    if is_new and cluster.topology.unowned():
+        raise CommandError(b"CLUSTERDOWN This node has not learned the owner of every slot yet")
+    return cluster
 
 
 @command(

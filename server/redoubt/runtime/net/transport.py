@@ -7,6 +7,7 @@ explains why the server does not use those.
 from __future__ import annotations
 
 import os
+import socket
 from collections.abc import Callable
 from typing import Final
 
@@ -64,6 +65,7 @@ class Transport(Watched):
         self.is_reading = True
         self.closes_when_sent = False
         self.is_ended = False
+        self.has_peer_ended = False
         self.error: OSError | None = None
         self.unsent: OutputQueue | None = None  # An empty queue would take 700 bytes.
 
@@ -122,6 +124,8 @@ class Transport(Watched):
         """Close after the kernel has accepted all output. Discard input, because the peer may send first."""
         self.closes_when_sent = True
         if self.unsent is None:
+            if not self.is_ended:
+                self.write_eof()
             self.abort()
         else:
             self.is_reading = True
@@ -134,6 +138,22 @@ class Transport(Watched):
             self.unsent = None
             self.poller.ended.append(self)
             self.pause_reading()
+
+    def write_eof(self) -> None:
+        """End the output now, ahead of the close, unless output is buffered.
+
+        Closing a socket with unread input sends only a reset. Lettuce fails its commands after a reset, but
+        sends them again after an orderly end.
+        """
+        if self.unsent is not None or self.has_peer_ended or self.is_local or self.descriptor < 0:
+            return
+        tcp = socket.socket(socket.AF_INET, socket.SOCK_STREAM, 0, self.descriptor)
+        try:
+            tcp.shutdown(socket.SHUT_WR)
+        except OSError:
+            pass  # The peer has already reset the connection.
+        finally:
+            tcp.detach()
 
     # Called by the poller.
 
@@ -174,6 +194,7 @@ class Transport(Watched):
             if data is None:
                 return
             if len(data) == 0:
+                self.has_peer_ended = True
                 self.pause_reading()
                 if not self.closes_when_sent and not self.receiver.eof_received():
                     self.close()
