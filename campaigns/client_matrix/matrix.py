@@ -68,6 +68,8 @@ class Matrix:
             deployment.ca_file.write_bytes(deployment.read_secret(f"{deployment.name}-tls")["ca.crt"])
             settings += (str(deployment.ca_file),)
         settle(deployment)
+        if blockers := deployment.blockers("NoStableAddress"):
+            raise RuntimeError(f"{deployment.name} has no stable addresses: {blockers}")
         self.clusters[deployment] = [
             Application(Cell(library, topology, has_tls, pace), self._drivers[LANGUAGES[library]], settings)
             for pace in PAUSES_S

@@ -38,13 +38,14 @@ LIBRARY_LIMITS: Final = (
     # A connection ends with its master's Pod, and these clients never repeat a write.
     LibraryLimit("Jedis", "Replicated", "Unexpected end of stream|Connection reset|Broken pipe", 1),
     LibraryLimit("node-redis", "Replicated", "SocketClosedUnexpectedlyError|ECONNRESET", 1),
-    LibraryLimit("valkey-glide", "Replicated", "ConnectionError|TimeoutError", 1),
+    LibraryLimit("valkey-glide", "Replicated", "ConnectionError", 1),
     # rueidis has up to four connections to a standalone server, and one to each node of a cluster.
     LibraryLimit("rueidis", "Replicated", "EOF|connection reset|broken pipe", 4),
     # go-redis cannot see that an idle TLS connection is closed, and spends its four attempts on finding out.
     LibraryLimit("go-redis", "Cluster", "^MOVED|EOF", 3, needs_tls=True),
-    # The default timeout of 250 ms includes reconnecting and refreshing the slot map.
+    # The default timeout of 250 ms includes the pause of a switchover, and reconnecting.
     LibraryLimit("valkey-glide", "Cluster", "TimeoutError", 3),
+    LibraryLimit("valkey-glide", "Replicated", "TimeoutError", 3),
 )
 
 
@@ -54,7 +55,7 @@ def fault(event: Event, outcome: Outcome) -> str:
         return "stranded"
     if event.is_outage:
         return ""
-    if outcome.errors and not any(_explains(one, outcome) for one in LIBRARY_LIMITS):
+    if len(outcome.errors) > sum(_explained(one, outcome) for one in LIBRARY_LIMITS):
         return "error"
     return "slow" if outcome.longest_s > WAIT_S_MAX else ""
 
@@ -65,7 +66,7 @@ def without_timeouts(outcome: Outcome) -> Outcome:
     return replace(outcome, answers=tuple(answers))
 
 
-def _explains(limit: LibraryLimit, outcome: Outcome) -> bool:
-    errors = outcome.errors
-    is_known = all(re.search(limit.pattern, one) for one in errors)
-    return limit.applies_to(outcome.cell) and is_known and len(errors) <= limit.count_max
+def _explained(limit: LibraryLimit, outcome: Outcome) -> int:
+    """Count the errors that a limit accounts for."""
+    matching = [one for one in outcome.errors if re.search(limit.pattern, one)]
+    return min(len(matching), limit.count_max) if limit.applies_to(outcome.cell) else 0
