@@ -164,8 +164,7 @@ class Observer:
                 key, user_secrets, {**others, **found.versions, secret_name: version_of(secret)}
             )
         shards = _shards(spec, manifest, pods, claims)
-        per_member = (*_external_services(meta, spec, shards), *_address_services(manifest, spec, shards))
-        wanted = names_wanted(meta.name, shards, (*further, *per_member))
+        wanted = names_wanted(meta.name, shards, further + _member_services(meta, manifest, spec, shards))
         listed = ((SERVICES, services), (CONFIG_MAPS, config_maps), (BUDGETS, budgets))
         nodes, asked, warned, endpoints, conflicts, own = await asyncio.gather(
             self._nodes.observe(key, pods, _zone_label(spec)),
@@ -375,13 +374,18 @@ def _further_services(
     return optional_services(meta.name, spec.topology, spec.shards, own)
 
 
-def _address_services(manifest: Json, spec: ClusterSpec | InvalidSpec, shards: int) -> tuple[str, ...]:
-    """Return the names of the stable addresses that may be needed now. Each missing name costs a request."""
+def _member_services(
+    meta: ClusterMeta, manifest: Json, spec: ClusterSpec | InvalidSpec, shards: int
+) -> tuple[str, ...]:
+    """Return the names of the Services for external access and for stable addresses."""
+    external = _external_services(meta, spec, shards)
     if isinstance(spec, InvalidSpec) or not spec.network.stable_addresses:
-        return ()
+        return external
+    # Each missing name costs a request, so an idle cluster does not check the name for an additional member.
     numbers = range(spec.members_per_shard + projection.is_condition_true(manifest, "Reconciling"))
-    cluster = manifest["metadata"]["name"]
-    return tuple(address_service_name(cluster, shard, one) for shard in range(shards) for one in numbers)
+    return external + tuple(
+        address_service_name(meta.name, shard, one) for shard in range(shards) for one in numbers
+    )
 
 
 def _hostnames(
