@@ -7,6 +7,7 @@ the first half, and in the other server for the second half. Pipelines make its 
 from __future__ import annotations
 
 import itertools
+import os
 import sys
 import time
 from collections.abc import Iterator
@@ -68,6 +69,11 @@ def _row(workload: Workload, program: str, before: str, rounds: int) -> str:
         for one in filter(None, (program, program, before)):
             profile = cache_profile(one, workload.policy, workload.layout == "shard", POD_BYTES)
             clients.append(stack.enter_context(running_cache(profile, lambda _: (0, 0))))
+        # On one CPU, the cost of a wake-up and the state of the caches are the same for all servers.
+        cpus = os.sched_getaffinity(0)
+        stack.callback(os.sched_setaffinity, 0, cpus)
+        for pid in (0, *(client.member.process.pid for client in clients)):
+            os.sched_setaffinity(pid, [min(cpus)])
         _round(clients, writes, workload.keys, len(b"+OK\r\n"), random)
         for on, off in ((0, 1), (1, 0)):
             clients[on].configure("hit-ratio-window", 300)

@@ -114,8 +114,6 @@ cdef class VictimPool:
             score = self.score(entry) << 8 | values.buffer[position]
             if self.count < self.count_max or score < self.victims[self.first + self.count - 1].score:
                 self.insert(score, decode_key(entry), database)
-                # An eviction reads the header of the value, which has not been used for a long time.
-                __builtin_prefetch(_object_at(values, position))
         return candidates
 
     cdef inline int64_t score(self, const uint8_t *entry) noexcept:
