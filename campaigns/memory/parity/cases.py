@@ -107,6 +107,7 @@ FIXED_CASES: Final = {
     "many-locations": _fixed("GEOADD $first $entries", Source(Kind.GEO, 300_000, 36), 1),
     "long-members": _fixed("ZRANGESTORE $result $first 0 -1", Source(Kind.SORTED_SET, 140_000, 200), 1),
     "large-set": _fixed("SET $result $text", Source(Kind.STRING, 1000, 20_000), 1),
+    "replace-string": _fixed("SET $first x GET", Source(Kind.STRING, 2400, 20_000), 0.8, Form.SCRIPT),
     "lua-table": _fixed("EVAL $records 0 100000", _NOTHING, 1),
     "save-string": Case(
         Workload(Kind.STRING, "SAVE"), Source(Kind.STRING, 120, 1 << 20), Form.ALONE, 0.86, restarts=True

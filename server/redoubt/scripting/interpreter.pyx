@@ -304,6 +304,7 @@ cdef class Interpreter:
         """Run the command on the stack."""
         cdef int count = lua_gettop(L), at
         cdef list argv, pieces
+        self.answer_text = None  # Lua has its copy, and this reference may keep a deleted value alive.
         if not count:
             return self.text_answer(AN_ERROR, values.NO_ARGUMENTS, False)
         for at in range(count):
@@ -387,6 +388,7 @@ cdef class Interpreter:
         """Convert the result or the error at the top of the stack."""
         cdef lua_State *L = self.state
         cdef Names *names = &self.sandbox.names
+        self.answer_text = None  # See `execute`.
         if self.sandbox.is_halted:
             if isinstance(self.halt_cause, BaseException):
                 raise self.halt_cause
