@@ -29,6 +29,7 @@ from testbed.processes import (
 )
 from tests.redoubt.authority import Authority, EncryptedConnection
 from tests.redoubt.scripting.test_busy import BUSY_SCRIPT, ask_until_busy
+from tests.redoubt.twins import needs_system_allocator
 
 pytestmark = pytest.mark.process
 LONG = b"x" * 3_000_000
@@ -55,6 +56,7 @@ def test_commands_of_any_size_go_both_ways(server: ServerProcess, ca: Authority,
         assert client.ask("ECHO", LONG[:size]) == LONG[:size]
 
 
+@needs_system_allocator
 def test_idle_connections_do_not_keep_the_memory_of_their_largest_exchange(
     server: ServerProcess, ca: Authority, tls_port: int
 ) -> None:
@@ -67,6 +69,7 @@ def test_idle_connections_do_not_keep_the_memory_of_their_largest_exchange(
         client.close()
 
 
+@needs_system_allocator
 def test_a_pool_keeps_no_buffers_and_its_tls_state_is_reported(ca: Authority) -> None:
     port = free_port()
     with server_process("--tls-port", str(port), "--memory-limit", "1gb", *ca.directives()) as limited:

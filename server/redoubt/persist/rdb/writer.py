@@ -18,7 +18,7 @@ from redoubt.data.keyspace.snapshot_cursor import Item
 from redoubt.data.storage.compression import CompressedText, looks_random
 from redoubt.data.storage.hash_table import Bucket
 from redoubt.data.types.stream import Stream
-from redoubt.data.types.string import text_length
+from redoubt.data.types.string import string_bytes, text_length
 from redoubt.data.types.value import SnapshotView, Structure, Value, snapshot_view_of
 from redoubt.persist.codec.checksum import crc64
 from redoubt.persist.codec.constants import (
@@ -41,7 +41,7 @@ from redoubt.persist.codec.constants import (
 from redoubt.persist.codec.encoding import write_length, write_text
 from redoubt.persist.codec.formats import NEWEST, TYPE_VERSIONS, RdbFormat
 from redoubt.persist.codec.rdb_batches import encoded_texts, write_small_keys
-from redoubt.persist.codec.steps import COPIED_PER_WORK, ELEMENT_WORK, Steps
+from redoubt.persist.codec.steps import COPIED_PER_WORK, ELEMENT_WORK, STEP_WORK, Steps
 from redoubt.persist.value_types.module_type import aux_record
 from redoubt.persist.value_types.registry import module_types, type_of
 
@@ -167,7 +167,9 @@ class RdbWriter:
             view.close()
             return
         self._head(key, type_byte, expires_ms, idle_s, frequency)
-        encoded = encoded_texts([key, value], self.is_compressed) if isinstance(value, bytes) else None
+        # All forms of a string use the same compressor, so that value-compression does not change a file.
+        is_short = not isinstance(value, (int, Structure)) and text_length(value) <= STEP_WORK
+        encoded = encoded_texts([key, string_bytes(value)], self.is_compressed) if is_short else None
         if encoded is None:
             write_text(key, self.is_compressed, self._out)
             value_type.write(value, self.is_compressed, self._out)

@@ -92,8 +92,8 @@ class HashType(ValueType):
             return
         write_length(value.count(), out)
         if value.table is None:
-            for _ in Steps(is_compressed, out).texts(value.words()):
-                pass
+            for word in value.words():
+                write_text(word, is_compressed, out)
             return
         # Avoid `pairs`, so that only one compressed value is decompressed at a time.
         for bucket in value.table.buckets:
