@@ -67,6 +67,7 @@ class SnapshotStream:
 
     def __init__(self, node: Node, shard: Shard, role: str) -> None:
         self.address = node.address
+        self.node_id = node.id  # Empty for a standalone server.
         self.shard = shard
         self.role = role
         self.replid = ""
@@ -78,12 +79,12 @@ class SnapshotStream:
     def begin(self) -> None:
         """Request a snapshot and wait for +FULLRESYNC. Raises TransferError."""
         try:
-            self.client.connect()
+            self._connect()
             for name, value in ((b"capa", b"eof"), (b"capa", CAPABILITY), (b"rdb-only", b"1")):
                 self.client.exchange([b"REPLCONF", name, value])
             self.client.send([b"PSYNC", b"?", b"-1"])
             line = sync.read_line(self.client)
-        except LinkError as error:
+        except (ClusterError, LinkError) as error:
             raise transfer_error(error, Reason.SOURCE_UNAVAILABLE) from None
         words = line.split()
         if len(words) < 3 or words[0] != "+FULLRESYNC":
@@ -98,6 +99,29 @@ class SnapshotStream:
     def close(self) -> None:
         """Close the link, which makes the server abort the snapshot."""
         self.client.close()
+
+    def _connect(self) -> None:
+        """Connect to the chosen node. Raises ClusterError or LinkError.
+
+        The user's address may be a load balancer, which leads each connection to another node. That node
+        would send the snapshot of another shard, so the link moves to the chosen node's own address.
+        """
+        self.client.connect()
+        if not self.node_id or self._is_at_chosen_node():
+            return
+        addresses = {words[0]: words[1] for words in Node(self.client).cluster_nodes()}
+        self.close()
+        if self.node_id in addresses:
+            own = node_at(self.client.options, addresses[self.node_id], Reason.SOURCE_UNAVAILABLE).client
+            self.client = TransferClient(own.options, own.host, own.port)
+            if self._is_at_chosen_node():
+                return
+        raise ClusterError(f"{self.address} no longer leads to node {self.node_id}. Use one node's address")
+
+    def _is_at_chosen_node(self) -> bool:
+        # A backup user needs no permission for CLUSTER MYID.
+        lines = Node(self.client).text("CLUSTER", "NODES").splitlines()
+        return any(line.startswith(self.node_id) and " myself" in line for line in lines)
 
 
 def start_snapshots(options: ConnectionOptions, address: str) -> list[SnapshotStream]:
