@@ -140,7 +140,9 @@ def _reconciling(
     if ready.status != "True":
         return Reconciling.REPAIRING(ready.message)
     if outdated:
-        message = f"A rolling update has {len(outdated)} of {len(view.servers)} Pods left to replace."
+        # The number of Pods would rise and fall with additional and terminating members.
+        total = max(len(outdated), len(view.shards) * spec.members_per_shard)
+        message = f"A rolling update has {len(outdated)} of {total} Pods left to replace."
         return Reconciling.ROLLING(message)
     if view.pods_resizable:
         message = f"Resizing {len(view.pods_resizable)} of {len(view.servers)} Pods in place."

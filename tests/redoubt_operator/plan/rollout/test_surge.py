@@ -70,6 +70,16 @@ def test_no_shard_has_fewer_copies_during_the_update(storage, replicas):
     assert (world.copies_min, world.members_max, world.skips()) == (replicas + 1, replicas + 2, [])
 
 
+def test_the_progress_does_not_count_additional_members():
+    world = Surging()
+    world.edit(image="redoubt-server:next")
+    messages = set()
+    for _ in range(30):
+        world.advance(1)
+        messages |= {one["message"] for one in world.status["conditions"] if "to replace" in one["message"]}
+    assert messages == {f"A rolling update has {left} of 2 Pods left to replace." for left in (1, 2)}
+
+
 def test_without_the_field_the_update_adds_no_member():
     world = Surging(update={})
     world.update()
