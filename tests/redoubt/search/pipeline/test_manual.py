@@ -19,7 +19,8 @@ def leaves(reply: Any) -> list[str]:
 @pytest.mark.parametrize(("name", "count"), [("search-commands", 7), ("search-queries", 7)])
 def test_the_examples_give_the_shown_replies(client: SearchClient, name: str, count: int) -> None:
     page = (ROOT / f"docs/reference/{name}.md").read_text(encoding="utf-8")
-    examples = re.findall(r"(?m)^> (.*\n)((?:[ \d].*\n)*)", page)
+    code = "".join(page.split("```")[1::2])  # The lines of a note also begin with "> ".
+    examples = re.findall(r"(?m)^> (.*\n)((?:[ \d].*\n)*)", code)
     assert len(examples) == count
     for command, output in examples:
         shown = [line.rpartition(") ")[2].strip('"') for line in output.splitlines()]
