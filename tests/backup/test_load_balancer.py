@@ -9,13 +9,14 @@ from pathlib import Path
 import pytest
 
 from redoubt.backup.create.create import BackupRequest, create
+from redoubt.backup.create.snapshots import SnapshotStream
 from redoubt.backup.stores.buckets import StoreOptions
 from redoubt.backup.stores.store import Store
 from redoubt.toolkit.options import ConnectionOptions
 from redoubt.toolkit.transfer.connections import TransferClient
 from redoubt.toolkit.transfer.errors import TransferError
 from testbed.preloaded import server_process
-from testbed.process_cluster import HOST, cluster, fill, outcome
+from testbed.process_cluster import HOST, backup, cluster, fill, outcome
 from testbed.processes import ServerProcess
 
 pytestmark = pytest.mark.process
@@ -50,3 +51,12 @@ def test_a_node_of_another_cluster_is_refused(tmp_path: Path, monkeypatch: pytes
         balance(monkeypatch, servers[0], other)
         with pytest.raises(TransferError, match="no longer leads to node"):
             back_up(tmp_path)
+
+
+def test_verify_detects_a_released_backup_that_holds_one_shard_twice(tmp_path, monkeypatch):
+    monkeypatch.setattr(SnapshotStream, "_is_at_chosen_node", lambda stream: True)
+    with cluster(3) as servers:
+        balance(monkeypatch, servers[0], servers[1])
+        name = back_up(tmp_path)
+    done = backup("verify", "--store", tmp_path, name)
+    assert done.returncode != 0 and "the keys of one shard are missing" in done.stderr

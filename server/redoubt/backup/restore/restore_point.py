@@ -76,6 +76,22 @@ class BackupPoint:
         for shard in self._manifest.shards:
             unpack(self._store, self.name, shard, self._identity, _Output(lambda data: None))
 
+    def check_sources(self) -> None:
+        """Raise TransferError if one shard has sent the snapshots of two shards.
+
+        Released versions could store such a backup through a load balancer. A restore omits this check, so
+        that the other shards stay recoverable.
+        """
+        indexes: dict[str, int] = {}
+        for shard in self._manifest.shards:
+            first = indexes.setdefault(shard.replid, shard.index)
+            if shard.replid and first != shard.index:
+                raise TransferError(
+                    Reason.BACKUP_DAMAGED,
+                    f"{self.name}: the snapshots of shards {first} and {shard.index} have the same source, "
+                    "so the keys of one shard are missing. Take a new backup",
+                )
+
     def shards(self) -> Iterator[ShardData]:
         """Yield the shards. In a manifest, a shard without slots is a standalone server."""
         for shard in self._manifest.shards:

@@ -12,7 +12,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from redoubt.backup.restore.restore_point import RestorePoint
+from redoubt.backup.restore.restore_point import BackupPoint, RestorePoint
 from redoubt.backup.scratch_server import NEEDS_MEMORY, scratch_server
 from redoubt.data.types.value import Value, size_of
 from redoubt.toolkit.transfer.errors import Reason, TargetFull, TransferError
@@ -35,6 +35,8 @@ class Verification:
 def verify(point: RestorePoint, progress: Progress) -> Verification:
     """Load all data and count the keys. Raises TransferError at the first difference."""
     progress.enter("Verifying")
+    if isinstance(point, BackupPoint):
+        point.check_sources()
     point.check()
     keys = 0
     with scratch_server() as node:
