@@ -38,6 +38,8 @@ spec:
           protocol: TCP
         - port: 6380
           protocol: TCP
+        - port: 6381
+          protocol: TCP
         - port: 9121
           protocol: TCP
     - ports:
