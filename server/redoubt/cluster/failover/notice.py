@@ -20,8 +20,8 @@ from redoubt.cluster.wire import messages
 
 # The EndpointSlice controller and kube-proxy can each delay a change of a Service by a second.
 NOTICE_MS: Final = 2_500
-# The candidate expects the master's order within this time after a notice has run out.
-ORDER_DELAY_MS: Final = 1_000
+# The candidate expects the switchover to begin within this time after a notice has run out.
+START_DELAY_MS: Final = 1_000
 
 
 class Notice:
@@ -51,7 +51,7 @@ class Notice:
         """Return whether this replica expects its promotion."""
         if (
             self._sender is not self.topology.myself.master
-            or now_ms - self.received_ms >= NOTICE_MS + ORDER_DELAY_MS
+            or now_ms - self.received_ms >= NOTICE_MS + START_DELAY_MS
         ):
             self._sender = None
         return self._sender is not None
