@@ -27,6 +27,7 @@ from typing import Final
 
 from bench.support.application_runner import APPLICATIONS, Application, install, running_application
 from bench.support.masters import POD_REPLICATED, POD_TLS, STANDALONE, Master, programs, running_masters
+from bench.support.ratios import cost_cell, ratio_cell, ratio_of
 from bench.support.report import (
     MEASURED_WITH,
     WRITE_HELP,
@@ -41,8 +42,8 @@ from bench.support.servers import BUILDS
 from testbed.processes import Connection
 
 SECTION: Final = "Applications"
-# The target: at most this multiple of the best reference server's CPU time.
-CPU_RATIO_MAX: Final = 1.0
+# The goal: no more CPU time than the best reference server needs.
+RATIO_GOAL: Final = 1.0
 # The warm-up opens connections, loads scripts and fills caches. Its size is this fraction of the count.
 WARM_UP_SHARE: Final = 0.1
 # The benchmark and the replica send these commands.
@@ -85,8 +86,8 @@ def main() -> None:
         for application, result in results.items():
             print(f"\n{command_table(application, result)}")
     publish(f"{summary_table(results)}\n\n{MEASURED_WITH} {source}.", SECTION, options.write)
-    missed = [one.title for one, result in results.items() if best_reference(result)[0] > CPU_RATIO_MAX]
-    print(f"Above the target CPU ratio of {CPU_RATIO_MAX}: {', '.join(missed) or 'none'}.", file=sys.stderr)
+    missed = [one.title for one, result in results.items() if best_reference(result)[0] < RATIO_GOAL]
+    print(f"Below the target ratio of {RATIO_GOAL}: {', '.join(missed) or 'none'}.", file=sys.stderr)
 
 
 def parse_options() -> argparse.Namespace:
@@ -224,26 +225,22 @@ def throughput(rounds: list[Measurement]) -> float:
 
 
 def best_reference(results: Results) -> tuple[float, str]:
-    """Return Redoubt's CPU time relative to the reference server that needs least, and that server's name."""
+    """Return the ratio to the reference server that needs the least CPU time, and that server's name."""
     build, *references = results
-    return max((statistics.median(cpu_ratios(results[build], results[name])), name) for name in references)
-
-
-def cpu_ratios(ours: list[Measurement], reference: list[Measurement]) -> list[float]:
-    return [one.cpu_ns / other.cpu_ns for one, other in zip(ours, reference, strict=True)]
+    best = min(references, key=lambda name: cpu_us(results[name]))
+    return ratio_of(cost_cell(cpu_us(results[build])), cost_cell(cpu_us(results[best]))), best
 
 
 def summary_table(results: Mapping[Application, Results]) -> str:
-    """Return one row per application: CPU time per unit, the CPU ratio with its range, and throughput."""
+    """Return one row per application: CPU time per unit, its ratio, and throughput."""
     build, *references = next(iter(results.values()))
     head = ["Application", "Unit", *(f"{display_name(name)} CPU µs" for name in (build, *references))]
-    head += ["CPU ratio (range)", "Best reference", "Units/s (reference)"]
+    head += ["Ratio", "Best reference", "Units/s (reference)"]
     rows = []
     for application, result in results.items():
         ratio, best = best_reference(result)
-        ratios = cpu_ratios(result[build], result[best])
-        cells = [application.title, application.unit, *(f"{cpu_us(one):,.1f}" for one in result.values())]
-        cells += [f"**{ratio:.2f}x** ({min(ratios):.2f} to {max(ratios):.2f})", display_name(best)]
+        cells = [application.title, application.unit, *(cost_cell(cpu_us(one)) for one in result.values())]
+        cells += [ratio_cell(ratio), display_name(best)]
         rows.append(row_of([*cells, f"{throughput(result[build]):,.0f} ({throughput(result[best]):,.0f})"]))
     return "\n".join(table_of(row_of(head), rows))
 

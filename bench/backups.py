@@ -49,8 +49,8 @@ class Peak:
         self.most_bytes = max(self.most_bytes, occupied_bytes(self.pid))
 
     def __str__(self) -> str:
-        ratio = self.most_bytes / self.before_bytes
-        return f"{self.before_bytes / 1e6:.0f} MB, {self.most_bytes / 1e6:.0f} MB, **{ratio:.2f}x**"
+        growth = self.most_bytes / self.before_bytes - 1
+        return f"{self.before_bytes / 1e6:.0f} MB, {self.most_bytes / 1e6:.0f} MB, {growth:+.0%}"
 
 
 def fill(port: int, keys: int, value_bytes: int) -> None:
@@ -109,11 +109,11 @@ def measure(command: list[str], options: argparse.Namespace, report: Report, col
     ratio = percentile(during_ms, 0.99) / percentile(quiet_ms, 0.99)
     size = f"{options.size / (1 << 30):g} GB"
     report.figure(f"Backup of {size} under writes", f"{took_s:.0f} s", column=column)
-    report.figure("Master memory: before, peak", str(peaks[0]), column=column)
-    report.figure("Source replica memory: before, peak", str(peaks[1]), column=column)
+    report.figure("Master memory: before, peak, growth", str(peaks[0]), column=column)
+    report.figure("Source replica memory: before, peak, growth", str(peaks[1]), column=column)
     report.figure("`redoubt-backup` memory: peak", f"{most_bytes / 1e6:.0f} MB", column=column)
     report.figure("Latency before: p50 / p99 / max", waits(quiet_ms), column=column)
-    meanwhile = f"{waits(during_ms)}, p99 **{ratio:.2f}x**"
+    meanwhile = f"{waits(during_ms)}, p99 {ratio - 1:+.0%}"
     report.figure("Latency during: p50 / p99 / max", meanwhile, column=column)
     return ratio <= GOAL
 

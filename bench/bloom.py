@@ -1,4 +1,4 @@
-"""Compare the server CPU time of BF.ADD and BF.EXISTS with that of SADD. The goal is a ratio of at most 1.3.
+"""Compare the server CPU time of BF.ADD and BF.EXISTS with that of SADD. The goal is at most 30% more.
 
     python -m bench.bloom [--rounds N] [--build compiled]
 
@@ -45,9 +45,8 @@ def table(options: argparse.Namespace) -> str:
             for row in bloom.ROWS_BY_BASELINE.get(baseline.name, ()):
                 times = [(cpu_us(row, server), cpu_us(baseline, server)) for _ in range(options.rounds)]
                 row_us, sadd_us = map(median, zip(*times, strict=True))
-                ratio = median(ours / sadd for ours, sadd in times)
-                rows.append(f"| {row.name} | {row_us:.2f} | {sadd_us:.2f} | {ratio:.2f} |")
-    return "\n".join([*table_of("| Command | CPU µs | SADD CPU µs | Ratio |", rows), "", source])
+                rows.append(f"| {row.name} | {row_us:.2f} | {sadd_us:.2f} | {row_us / sadd_us - 1:+.0%} |")
+    return "\n".join([*table_of("| Command | CPU µs | SADD CPU µs | Difference |", rows), "", source])
 
 
 def cpu_us(row: Row, server: SocketClients) -> float:

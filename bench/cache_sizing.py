@@ -92,7 +92,7 @@ def accuracy_table(options: argparse.Namespace) -> tuple[list[str], bool]:
     ), all(verdicts)
 
 
-def update_row(policy: str, name: str, program: str) -> str:
+def update_row(policy: str, suffix: str, program: str) -> str:
     """Compare a shard whose replica is replaced and promoted with a server that keeps running."""
     profile, layout = cache_profile(program, policy, True, 128 * MIB), layout_of("shard", UPDATED_KEYS)
     trace = synthetic_trace("zipf", UPDATED_KEYS, 14 * UPDATED_KEYS)
@@ -112,16 +112,16 @@ def update_row(policy: str, name: str, program: str) -> str:
         replay(8, 12)
         shard.switch_over()
         updated, steady = (misses / (2 * UPDATED_KEYS) for misses in replay(12, 14))
-    return f"| `{policy}` | {name} | {steady:.1%} | {updated:.1%} | {updated / steady - 1:+.1%} |"
+    return f"| `{policy}`{suffix} | {steady:.1%} | {updated:.1%} | {updated / steady - 1:+.1%} |"
 
 
 def update_table(options: argparse.Namespace) -> list[str]:
-    programs = {"Current": options.server, **({"Earlier": options.before} if options.before else {})}
+    programs = {"": options.server, **({", earlier build": options.before} if options.before else {})}
     with ThreadPoolExecutor() as pool:
         jobs = [
             pool.submit(update_row, policy, *program) for policy in ERRORS_MAX for program in programs.items()
         ]
-    head = "| Policy | Build | Misses without the update | After the update | Difference |"
+    head = "| Policy | Misses without the update | After the update | Difference |"
     return table_of(head, [job.result() for job in jobs])
 
 

@@ -68,7 +68,6 @@ class Panel(NamedTuple):
     title: str
     note: str
     bars: list[Bar]
-    is_higher_better: bool = True
 
 
 def table_in(section: str) -> dict[str, dict[str, str]]:
@@ -93,10 +92,9 @@ def panels(page: str) -> list[Panel]:
         for command in COMMANDS
     ]
     groups = table_in(split_page(page, "CPU time per command")[1])
-    families = [Bar(label, float(groups[name]["Geometric mean"])) for name, label in FAMILIES.items()]
+    families = [bar_of(label, groups[name]["Ratio"]) for name, label in FAMILIES.items()]
     applications = [
-        bar_of(name, cells["CPU ratio (range)"])
-        for name, cells in table_in(split_page(page, "Applications")[1]).items()
+        bar_of(name, cells["Ratio"]) for name, cells in table_in(split_page(page, "Applications")[1]).items()
     ]
     newest = "Relative to the faster of Redis 8.8 and Valkey 9.1"
     memory = table_in(split_page(page, "Memory per key")[1])
@@ -106,16 +104,16 @@ def panels(page: str) -> list[Panel]:
     return [
         Panel("Throughput (higher is better)", f"Relative to the fastest of {references} ({mode})", commands),
         Panel("Commands per CPU second (higher is better)", f"{newest} (standalone, pipelined)", families),
-        Panel("Server CPU time of applications (lower is better)", newest, applications, False),
-        Panel("Memory (lower is better)", f"Relative to the smallest of {smallest}", sizes, False),
+        Panel("Application work per CPU second (higher is better)", newest, applications),
+        Panel("Data per byte of memory (higher is better)", f"Relative to the smallest of {smallest}", sizes),
     ]
 
 
-def verdict(bar: Bar, is_higher_better: bool) -> str:
+def verdict(bar: Bar) -> str:
     """Return the CSS class that colors a bar."""
     if 1 - TIE <= bar.ratio <= 1 + TIE:
         return "similar"
-    return "better" if (bar.ratio > 1) == is_higher_better else "worse"
+    return "better" if bar.ratio > 1 else "worse"
 
 
 def text(x: float, y: int, words: str, attributes: str = "") -> str:
@@ -135,7 +133,7 @@ def draw_panel(panel: Panel, top: int, scale: float) -> list[str]:
         value = f"{bar.ratio:.2f}×"  # noqa: RUF001
         parts += [
             text(BARS_X - 10, y + 13, bar.label, 'text-anchor="end"'),
-            f'<rect class="{verdict(bar, panel.is_higher_better)}" {box} height="16" rx="2"/>',
+            f'<rect class="{verdict(bar)}" {box} height="16" rx="2"/>',
             text(WIDTH - MARGIN, y + 13, value, 'text-anchor="end"'),
         ]
         y += ROW_HEIGHT

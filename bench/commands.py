@@ -38,6 +38,7 @@ from bench.support.masters import (
     programs,
     running_masters,
 )
+from bench.support.ratios import cost_cell, ratio_cell, ratio_of
 from bench.support.report import (
     MEASURED_WITH,
     WRITE_HELP,
@@ -83,12 +84,14 @@ class Result:
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """The ratios of several rows."""
+    """The ratios of several rows, and the geometric means of their CPU times."""
 
     rows: int
     geometric_mean: float
     share_at_goal: float
     minimum: float
+    cpu_us: float
+    reference_cpu_us: float
 
 
 def main() -> None:
@@ -256,32 +259,24 @@ class ReplyChecker:
 
 
 def result_of(family: str, row: Row, rounds: list[Round]) -> Result:
-    """Compare Redoubt with the faster reference server. Each ratio pairs bursts that ran back to back."""
+    """Compare Redoubt with the faster reference server."""
     [build] = [name for name in rounds[0] if name not in REFERENCES]
-
-    def ratio_to(reference: str) -> float:
-        return paired_ratio(rounds, reference, build)
 
     def cpu_us(name: str) -> float:
         return median(median(times[name]) for times in rounds)
 
-    faster = min(references_of(row), key=ratio_to)
-    return Result(family, row.name, row.is_held_out, cpu_us(build), faster, cpu_us(faster), ratio_to(faster))
-
-
-def paired_ratio(rounds: list[Round], reference: str, build: str) -> float:
-    """Return the median ratio of a reference server's bursts to the bursts of a build."""
-    return median(
-        median(theirs / ours for theirs, ours in zip(times[reference], times[build], strict=True))
-        for times in rounds
-    )
+    faster = min(references_of(row), key=cpu_us)
+    ratio = ratio_of(cost_cell(cpu_us(build)), cost_cell(cpu_us(faster)))
+    return Result(family, row.name, row.is_held_out, cpu_us(build), faster, cpu_us(faster), ratio)
 
 
 def summary_of(results: list[Result]) -> Summary:
     """Summarize the ratios of at least one row."""
     ratios = [result.ratio for result in results]
     share = sum(ratio >= RATIO_GOAL for ratio in ratios) / len(ratios)
-    return Summary(len(ratios), geometric_mean(ratios), share, min(ratios))
+    cpu_us = geometric_mean(result.cpu_us for result in results)
+    reference_cpu_us = geometric_mean(result.reference_cpu_us for result in results)
+    return Summary(len(ratios), geometric_mean(ratios), share, min(ratios), cpu_us, reference_cpu_us)
 
 
 def summaries_of(results: list[Result]) -> dict[str, Summary]:
@@ -301,10 +296,10 @@ def row_table(results: list[Result]) -> str:
     rows = [
         [
             result.name,
-            f"{result.cpu_us:.2f}",
-            f"{result.reference_cpu_us:.2f}",
+            cost_cell(result.cpu_us),
+            cost_cell(result.reference_cpu_us),
             display_name(result.reference),
-            f"{result.ratio:.2f}",
+            ratio_cell(result.ratio),
             "yes" if result.is_held_out else "",
         ]
         for result in results
@@ -315,11 +310,12 @@ def row_table(results: list[Result]) -> str:
 
 def summary_table(results: list[Result]) -> str:
     """Return a Markdown table with one line for each group of rows."""
-    summaries = [
-        [name, str(one.rows), f"{one.geometric_mean:.2f}", f"{one.share_at_goal:.1%}", f"{one.minimum:.2f}"]
-        for name, one in summaries_of(results).items()
-    ]
-    head = f"| Group | Rows | Geometric mean | At {RATIO_GOAL} or more | Minimum |"
+    summaries = []
+    for name, one in summaries_of(results).items():
+        times = cost_cell(one.cpu_us), cost_cell(one.reference_cpu_us)
+        ratio = ratio_cell(ratio_of(*times))
+        summaries.append([name, str(one.rows), *times, ratio, f"{one.share_at_goal:.1%}"])
+    head = f"| Group | Rows | Redoubt CPU µs | Reference CPU µs | Ratio | At {RATIO_GOAL}x or more |"
     return "\n".join(table_of(head, [row_of(cells) for cells in summaries]))
 
 

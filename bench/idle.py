@@ -43,7 +43,7 @@ def main() -> None:
         ours, theirs = [
             (cpu_us(one) - began) / options.seconds for one, began in zip(shards, before, strict=True)
         ]
-    print(f"CPU time per second: Redoubt {ours:.0f} µs, Redis {theirs:.0f} µs ({ours / theirs:.2f} times)")
+    print(f"CPU time per second: Redoubt {ours:.0f} µs, Redis {theirs:.0f} µs ({ours / theirs - 1:+.0%})")
 
 
 def cpu_us(shard: Shard) -> float:

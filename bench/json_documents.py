@@ -2,7 +2,7 @@
 
     python -m bench.json_documents [--all-commands] [--write docs/reference/benchmarks.md]
 
-CPU time is the server's, in pipelines of 50. The two sides of a ratio alternate, and the median counts.
+CPU time is the server's, in pipelines of 50. The two sides of a row alternate, and the median counts.
 Memory is the growth of the resident set of a new server. `--baseline` names the `redoubt-server` of an older
 commit, with which the idle memory is compared.
 """
@@ -53,15 +53,17 @@ def table(options: argparse.Namespace) -> str:
             bytes_per_key(program, command, order(size_bytes), options.megabytes)
             for command in ("JSON.SET $key $ @text", "SET $key @text")
         )
-        rows.append(ratio_row(f"Bytes per key, {label}, against a string", document, string, 1.2))
+        rows.append(difference_row(f"Bytes per key, {label}, against a string", document, string, 1.2))
     with connected(program) as clients, pinned([clients.master]):
         for row, reference, goal in [*root_comparisons(), *update_comparisons()]:
             rounds = [(cpu_ns(clients, row), cpu_ns(clients, reference)) for _ in range(options.rounds)]
             cost, reference_cost = map(median, zip(*rounds, strict=True))
-            rows.append(ratio_row(f"{row.name}, against {reference.name} (ns)", cost, reference_cost, goal))
+            rows.append(
+                difference_row(f"{row.name}, against {reference.name} (ns)", cost, reference_cost, goal)
+            )
         for row in ROWS if options.all_commands else []:
             rows.append(row_of([f"{row.name} (ns)", f"{cpu_ns(clients, row):,.0f}", "", "", ""]))
-    head = "| Measurement | Result | Reference | Comparison | Goal: at most |"
+    head = "| Measurement | Result | Reference | Difference | Goal: at most |"
     return "\n".join(
         [*table_of(head, rows), "", f"{MEASURED_WITH} {describe_run(options.build, machine())}."]
     )
@@ -134,8 +136,9 @@ def idle_row(program: str, baseline: str | None) -> str:
     return row_of(["Idle memory, against the baseline (MB)", f"{sizes[0]:.1f}", *comparison, "+2"])
 
 
-def ratio_row(name: str, result: float, reference: float, goal: float) -> str:
-    return row_of([name, f"{result:,.0f}", f"{reference:,.0f}", f"{result / reference:.2f}x", f"{goal:g}x"])
+def difference_row(name: str, result: float, reference: float, goal: float) -> str:
+    difference = f"{result / reference - 1:+.0%}"
+    return row_of([name, f"{result:,.0f}", f"{reference:,.0f}", difference, f"{goal - 1:+.0%}"])
 
 
 def resident_bytes(clients: SocketClients) -> int:

@@ -25,9 +25,10 @@ from pathlib import Path
 from statistics import median
 from typing import Final
 
-from bench.server import compared, measure
+from bench.server import measure
 from bench.support import fixed_rate
 from bench.support.masters import REFERENCES
+from bench.support.ratios import ratio_cell, ratio_of
 from bench.support.report import BUILDS_HELP, WRITE_HELP, Report
 from bench.support.servers import BUILDS, INSTALLED, Server, commands, peers
 from bench.support.workloads import KEYS, KEYS_FORM, encoded
@@ -98,8 +99,8 @@ def report_results(name: str, rounds: list[Figures], reference: list[Figures], r
 
     text = medians_ms([one.latencies_s for one in rounds], SHARES)
     if rounds is not reference:
-        tails = [[percentile(one.latencies_s, 0.999) for one in each] for each in (rounds, reference)]
-        text += f", p99.9 **{compared(*tails):.2f}x**"
+        tails = [medians_ms([one.latencies_s for one in each], (0.999,)) for each in (rounds, reference)]
+        text += f", p99.9 {ratio_cell(ratio_of(*tails))}"
     report.figure("Latency: p50 / p99 / p99.9 / max", text, column=name)
     late = medians_ms([one.late_s for one in rounds], SHARES[2:])
     report.figure("Send delay of the client: p99.9 / max", late, column=name)

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from bench.compression import value
+from bench.support.ratios import ratio_cell, ratio_of
 from bench.support.report import BUILDS_HELP, WRITE_HELP, Report, add_renamed
 from bench.support.servers import Server, commands, peers
 from bench.support.workloads import Batch, Words, batches, chunks, fill
@@ -29,7 +30,7 @@ class Shape:
     def __init__(self, name: str, count: int, goal: float, is_cluster: bool = False) -> None:
         self.name = name
         self.count = count
-        # The target ratio to the smallest reference server.
+        # The lowest acceptable ratio to the smallest reference server.
         self.goal = goal
         self.is_cluster = is_cluster
 
@@ -65,18 +66,18 @@ SMALL: Final = {
 }
 COMPRESSED: Final = "JSON strings of 1 KiB, zstd in Redoubt"
 SHAPES: Final = [
-    Shape("short strings", 1_000_000, 0.65),
-    Shape("strings with a TTL", 1_000_000, 0.65),
-    Shape("hashes of 5 fields", 200_000, 0.9),
-    Shape("sets of 5 members", 200_000, 0.9),
-    Shape("sorted sets of 5 members", 200_000, 0.9),
-    Shape("lists of 5 items", 200_000, 0.9),
-    Shape("members of one set", 1_000_000, 0.9),
+    Shape("short strings", 1_000_000, 1.54),
+    Shape("strings with a TTL", 1_000_000, 1.54),
+    Shape("hashes of 5 fields", 200_000, 1.11),
+    Shape("sets of 5 members", 200_000, 1.11),
+    Shape("sorted sets of 5 members", 200_000, 1.11),
+    Shape("lists of 5 items", 200_000, 1.11),
+    Shape("members of one set", 1_000_000, 1.11),
     Shape("members of one sorted set", 1_000_000, 1.0),
     Shape("items of one list", 1_000_000, 1.0),
-    Shape(COMPRESSED, 50_000, 0.5),
+    Shape(COMPRESSED, 50_000, 2.0),
     *(
-        Shape(f"short strings in cluster mode, {keys} per slot", keys << 14, 0.65, True)
+        Shape(f"short strings in cluster mode, {keys} per slot", keys << 14, 1.54, True)
         for keys in (5, 15, 60)
     ),
 ]
@@ -145,18 +146,21 @@ def main() -> None:
     for shape in (one for one in SHAPES if options.shape in (None, one.name)):
         count = int(shape.count * options.share)
         filling = batches(shape.commands(count))
-        lightest = 0
+        references: list[str] = []
         ours = options.only.split(",")
         for name, command in sorted((peers() | commands(ours)).items(), key=lambda item: item[0] in ours):
             directives = ["--value-compression", "zstd"] if shape.name == COMPRESSED and name in ours else []
             real, reported, cpu_us = growth(Server(name, [*command, *directives], shape.is_cluster), filling)
             report.say(
                 f"{count:,} {shape.name}, {name}: {real / 1e6:.1f} MB, used_memory {reported / 1e6:.1f} MB, "
-                f"{cpu_us / count:.2f} us per write, target {shape.goal}x"
+                f"{cpu_us / count:.2f} us per write, target at least {shape.goal}x"
             )
-            beside = f", **{real / lightest:.2f}x**" if name in ours else ""
-            lightest = min(lightest or real, real)
-            report.figure(f"{count:,} {shape.name}", f"{real / count:.0f} bytes{beside}", column=name)
+            cell = f"{real / count:.0f} bytes"
+            if name in ours:
+                cell += f", {ratio_cell(ratio_of(cell, *references))}"
+            else:
+                references.append(cell)
+            report.figure(f"{count:,} {shape.name}", cell, column=name)
     report.close()
 
 

@@ -25,6 +25,7 @@ from typing import Final
 from bench.support.masters import NO_SNAPSHOTS, REFERENCES, Master, pinned, process_cpu_ns
 from bench.support.pod_rows import held_out, tuned
 from bench.support.pod_rows.row import Dataset, Pod, Traffic
+from bench.support.ratios import cost_cell, ratio_cell, ratio_of
 from bench.support.report import (
     MEASURED_WITH,
     WRITE_HELP,
@@ -209,16 +210,14 @@ def table(samples: list[Sample]) -> str:
     names = list(dict.fromkeys([OURS, *REFERENCES, *(name for _, name, _ in samples)]))
     rows, ratios = [], {}
     for title, times in times_us.items():
-        medians = {name: median(times[name]) for name in names}
-        ratios[title] = min(medians[name] for name in REFERENCES) / medians[OURS]
-        cells = [f"{time_us:,.{2 if time_us < 10 else 1}f}" for time_us in medians.values()]
-        rows.append(
-            row_of([title[0] + " (held out)" * (title in unseen), title[1], *cells, f"{ratios[title]:.2f}"])
-        )
+        cells = {name: cost_cell(median(times[name])) for name in names}
+        ratios[title] = ratio_of(cells[OURS], *(cells[name] for name in REFERENCES))
+        work = title[0] + " (held out)" * (title in unseen)
+        rows.append(row_of([work, title[1], *cells.values(), ratio_cell(ratios[title])]))
     for label, titles in (("the held-out rows", ratios.keys() & unseen), ("all rows", set(ratios))):
         if titles:
             mean = geometric_mean(ratios[title] for title in titles)
-            rows.append(row_of([f"Geometric mean of {label}", *[""] * (1 + len(names)), f"**{mean:.2f}**"]))
+            rows.append(row_of([f"Geometric mean of {label}", *[""] * (1 + len(names)), ratio_cell(mean)]))
     head = ["Work", "Pod", *(f"{display_name(name)} µs" for name in names), "Ratio"]
     return "\n".join(table_of(row_of(head), rows))
 

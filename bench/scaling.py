@@ -26,7 +26,7 @@ from typing import Final
 
 from bench.hot_path import take
 from bench.large_cluster import CALMING_MS, QUIET_MS, MeasuredWorld
-from bench.server import compared, measure
+from bench.server import measure
 from bench.support.report import WRITE_HELP, Report
 from bench.support.servers import Server, commands
 from bench.support.workloads import KEYS, RANDOM, VALUE, Workload, encoded
@@ -81,7 +81,7 @@ def measure_real(rounds: int, report: Report) -> None:
         turns = [[rate_of(servers, cores) for servers in clusters] for _ in range(rounds)]
     rates = [list(each) for each in zip(*turns, strict=True)]
     for servers, own in zip(clusters, rates, strict=True):
-        text = f"{median(own):,.0f}, **{compared(own, rates[0]):.2f}x**"
+        text = f"{median(own):,.0f} ({median(own) / median(rates[0]) - 1:+.0%})"
         report.figure(str(len(servers)), text, column="Measured SET/s")
 
 
@@ -121,10 +121,10 @@ def measure_simulated(sizes: list[int], report: Report) -> None:
             times_ns[at].append(masters[at].time_ns(batches))
     for shards, master, own in zip(sizes, masters, times_ns, strict=True):
         left = (1 - master.bus_share) / (1 - masters[0].bus_share)
-        together = shards / sizes[0] * left / compared(own, times_ns[0])
+        together = shards / sizes[0] * left * median(times_ns[0]) / median(own)
         report.figure(str(shards), f"{median(own):.0f} ns", column="Simulated CPU per SET")
         report.figure(str(shards), f"{master.bus_share:.2%} of a core", column="Cluster bus load")
-        report.figure(str(shards), f"**{together:.1f}x**", column="Projected throughput")
+        report.figure(str(shards), f"{together:.1f} times the first row", column="Projected throughput")
 
 
 def main() -> None:

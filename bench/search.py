@@ -2,9 +2,10 @@
 
     python -m bench.search [--documents 1000000] [--parts text,shards]
 
-The parts are in `bench.support.search`. The goals are these ratios: 1 for GROUPBY and SORTBY, 1.5 for other
-queries beside RediSearch, 5 beside tantivy, 2 for restarts, 2.3 for the RSS of a vector, 4 for a vector in
-JSON, 3 for three shards, and at least 0.8 for the answers during an overload.
+The parts are in `bench.support.search`. The goals are ratios of at least 1 for GROUPBY and SORTBY, 0.67 for
+other queries beside RediSearch, 0.2 beside tantivy, and 0.5 for restarts. A vector may take 2.3 times its raw
+size in RSS, and 4 times in JSON. Three shards may take 3 times the CPU time of one server. An overloaded
+server should answer at 80% of its sustainable rate.
 """
 
 from __future__ import annotations
@@ -22,11 +23,11 @@ from bench.support.report import (
     describe_run,
     processors,
     publish,
-    table_of,
+    row_of,
 )
 from bench.support.search import overload, selective, text, vectors
 from bench.support.search.node import running
-from bench.support.search.rows import HEAD, Row
+from bench.support.search.rows import Row, table
 from bench.support.servers import commands
 
 PARTS: Final = ("text", "shards", "overload", "vectors", "selective")
@@ -59,12 +60,12 @@ def main() -> None:
 
 def measure(name: str, start: list[str], options: argparse.Namespace) -> None:
     parts, small = options.parts.split(","), options.documents // 10
-    tables: dict[str, list[str]] = {}
+    tables: dict[str, list[Row]] = {}
 
     def record(title: str, prefix: str, rows: Iterable[Row]) -> None:
         for row in rows:
-            tables.setdefault(title, []).append(row.line(prefix))
-            print(tables[title][-1], flush=True)
+            tables.setdefault(title, []).append(row._replace(work=prefix + row.work))
+            print(row_of(tables[title][-1].cells()), flush=True)
 
     if {"text", "shards", "overload"} & {*parts}:
         with running(start) as node:
@@ -83,9 +84,9 @@ def measure(name: str, start: list[str], options: argparse.Namespace) -> None:
             )
     if "vectors" in parts:
         record(VECTORS_TITLE, "", vectors.measure(start, options.vectors))
-    for title, lines in tables.items():
+    for title, rows in tables.items():
         source = f"{MEASURED_WITH} {describe_run(name, processors())}."
-        publish("\n".join([*table_of(HEAD, lines), "", source]), title, options.write)
+        publish("\n".join([*table(rows), "", source]), title, options.write)
     if "selective" in parts:
         report = Report(selective.TITLE, options.write)
         selective.measure(name, start, options.documents, report)

@@ -9,7 +9,7 @@ default, each command runs at depths 1 and 16, and string commands also at 100. 
 measured traffic uses TLS. `--only compiled,released` adds the released commit, built as in CONTRIBUTING.md.
 
 The servers alternate in short slices, so that noise affects all of them. Each result is the median over the
-rounds, and each ratio is the median of paired measurements against the fastest reference server. Only the
+rounds, and each ratio divides Redoubt's throughput by that of the fastest reference server. Only the
 ratios carry over to other machines. On a busy machine, the server's CPU time per command is steadier than its
 throughput.
 """
@@ -29,6 +29,7 @@ from math import sqrt
 from pathlib import Path
 from typing import Final
 
+from bench.support.ratios import ratio_cell, ratio_of
 from bench.support.report import (
     BUILDS_HELP,
     MEASURED_WITH,
@@ -153,19 +154,14 @@ def run(options: argparse.Namespace, programs: dict[str, list[str]]) -> Figures:
     return figures
 
 
-def compared(ours: list[float], reference: list[float]) -> float:
-    """Return the median ratio of paired measurements."""
-    return statistics.median(one / other for one, other in zip(ours, reference, strict=True))
-
-
 def row(test: str, sizes: list[int], name: str, peer_names: list[str], figures: Figures) -> str:
-    """Format one command's row: throughput with its ratio, p99 latency and CPU time."""
+    """Format one command's row: throughput, p99 latency and CPU time, each beside the reference's."""
     cells = []
     named = []
     for batch in sizes:
         if ours := figures.get((test, batch, name)):
             ratio, peer = fastest(test, batch, name, peer_names, figures)
-            cells.append(f"{statistics.median(one.rate for one in ours):,.0f} **{ratio:.2f}x**")
+            cells.append(f"{rate_cell(ours)} ({rate_cell(figures[test, batch, peer])}) {ratio_cell(ratio)}")
             named.append(peer)
         else:
             cells.append("")
@@ -179,15 +175,15 @@ def row(test: str, sizes: list[int], name: str, peer_names: list[str], figures: 
     return f"| {test.upper()} | " + " | ".join(cells) + " |"
 
 
-def rate_ratio(ours: list[Figure], reference: list[Figure]) -> float:
-    """Return the throughput ratio of two servers."""
-    return compared([figure.rate for figure in ours], [figure.rate for figure in reference])
+def rate_cell(rounds: list[Figure]) -> str:
+    """Format the median throughput."""
+    return f"{statistics.median(one.rate for one in rounds):,.0f}"
 
 
 def fastest(test: str, batch: int, name: str, peer_names: list[str], figures: Figures) -> tuple[float, str]:
     """Return a server's ratio to the fastest reference server in one test, and that server's name."""
-    ours = figures[test, batch, name]
-    return min((rate_ratio(ours, figures[test, batch, peer]), peer) for peer in peer_names)
+    rates = {server: rate_cell(figures[test, batch, server]) for server in (name, *peer_names)}
+    return min((ratio_of(rates[name], rates[peer], is_rate=True), peer) for peer in peer_names)
 
 
 def verdict(options: argparse.Namespace, name: str, peer_names: list[str], figures: Figures) -> str:

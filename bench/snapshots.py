@@ -165,10 +165,10 @@ def send(port: int, sets: list[Words]) -> None:
 
 def report_results(column: str, outcome: Outcome, report: Report) -> None:
     before_mb, peak_mb = outcome.before_bytes / 1e6, outcome.peak_bytes / 1e6
-    grown = f"{before_mb:.0f} MB, {peak_mb:.0f} MB, **{peak_mb / before_mb:.2f}x**"
+    grown = f"{before_mb:.0f} MB, {peak_mb:.0f} MB, {round(peak_mb) / round(before_mb) - 1:+.0%}"
     copied = f"{outcome.fork_ms:.1f} ms, {outcome.copied_bytes / 1e6:.0f} MB"
     report.figure("BGSAVE duration", f"{outcome.seconds:.1f} s", column=column)
-    report.figure("Memory: before, peak", grown, column=column)
+    report.figure("Memory: before, peak, growth", grown, column=column)
     report.figure("Fork time, copy-on-write memory", copied, column=column)
     report.figure("Latency before: p50 / p99 / max", waits(outcome.quiet_ms), column=column)
     report.figure("Latency during: p50 / p99 / max", waits(outcome.during_ms), column=column)
@@ -205,7 +205,7 @@ def main() -> None:
             outcome = measure([BUILDS[name], "--snapshot-mode", mode], options)
             report_results(f"{display_name(name)}{column}", outcome, report)
             if mode == "forkless" and outcome.peak_bytes > GOAL_FORKLESS * outcome.before_bytes:
-                report.say(f"The forkless peak exceeds the target of {GOAL_FORKLESS}x")
+                report.say(f"The forkless memory growth exceeds the target of {GOAL_FORKLESS - 1:+.0%}")
     report.close()
 
 

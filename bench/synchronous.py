@@ -16,6 +16,7 @@ from contextlib import ExitStack
 from typing import Final
 
 from bench.support import report
+from bench.support.ratios import ratio_cell, ratio_of
 from bench.support.servers import BUILDS, NEWEST_REDIS, Server, peers
 from redoubt.resp.replies import encode_command
 
@@ -25,7 +26,7 @@ REPLY_S_MAX: Final = 30
 WAIT: Final = encode_command([b"WAIT", b"1", b"0"])
 HEAD: Final = (
     "| Pipeline depth | Asynchronous, SET/s | Synchronous, SET/s | Redis 8.8 with WAIT, SET/s "
-    "| Synchronous / asynchronous | Synchronous / Redis |\n|---|---|---|---|---|---|"
+    "| Ratio |\n|---|---|---|---|---|"
 )
 
 
@@ -54,8 +55,8 @@ def measure(options: argparse.Namespace) -> str:
                 for _ in range(options.rounds)
             ]
             rates = [f"{statistics.median(column):,.0f}" for column in zip(*rounds, strict=True)]
-            ratios = [f"{statistics.median(one[1] / one[other] for one in rounds):.2f}" for other in (0, 2)]
-            lines.append(report.row_of([str(depth), *rates, *ratios]))
+            ratio = ratio_of(rates[1], rates[2], is_rate=True)
+            lines.append(report.row_of([str(depth), *rates, ratio_cell(ratio)]))
     source = f"{report.MEASURED_WITH} {report.describe_run(options.build, report.machine())}."
     return "\n".join([*lines, "", source])
 

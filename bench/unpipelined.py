@@ -21,10 +21,11 @@ from pathlib import Path
 from statistics import median
 from typing import Final
 
-from bench.commands import Round, paired_ratio
+from bench.commands import Round
 from bench.persistence import KINDS, file_of
 from bench.support.command_rows.replies import RowFailure
 from bench.support.masters import REFERENCES, STANDALONE, Master, pinned, running_master, running_masters
+from bench.support.ratios import cost_cell, ratio_cell, ratio_of
 from bench.support.report import (
     MEASURED_WITH,
     WRITE_HELP,
@@ -171,9 +172,9 @@ def table(measured: Mapping[str, list[Round]], servers: list[str]) -> str:
     rows = []
     for name, rounds in measured.items():
         cells = [f"{name} (held out)" if name in held_out else name]
-        for server in servers:
-            cells.append(f"{median(median(costs[server]) for costs in rounds):,.1f} {UNITS.get(name, 'µs')}")
-        cells += [f"{min(paired_ratio(rounds, peer, ours) for peer in REFERENCES):.2f}" for ours in ratios]
+        costs = {server: cost_cell(median(median(one[server]) for one in rounds)) for server in servers}
+        cells += [f"{cost} {UNITS.get(name, 'µs')}" for cost in costs.values()]
+        cells += [ratio_cell(ratio_of(costs[ours], *(costs[peer] for peer in REFERENCES))) for ours in ratios]
         rows.append(row_of(cells))
     return "\n".join(table_of(row_of(["Work", *map(display_name, servers), *ratios.values()]), rows))
 

@@ -2,8 +2,9 @@
 
     python -m bench.vectors [--count N] [--build compiled]
 
-The goals are ratios of at most 0.9 for VSIM, and 1.3 for VADD, memory and FT.SEARCH. Each server uses its
-lowest EF that reaches a recall@10 of 0.95. CPU time covers all threads, so VADD includes graph building.
+The goals are ratios to Redis of at least 1.11 for VSIM, and 0.77 for VADD and memory. FT.SEARCH may take 30%
+more CPU time than VSIM. Each server uses its lowest EF that reaches a recall@10 of 0.95. CPU time covers all
+threads, so VADD includes graph building.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ import numpy as np
 
 from bench.support.embeddings import COUNT, embeddings
 from bench.support.masters import STANDALONE, Master, programs, running_master
-from bench.support.report import MEASURED_WITH, describe_run, machine, run, table_of
+from bench.support.ratios import ratio_cell, ratio_of
+from bench.support.report import MEASURED_WITH, describe_run, machine, row_of, run, table_of
 from bench.support.servers import BUILDS, NEWEST_REDIS
 from redoubt.resp.replies import ErrorReply
 
@@ -33,6 +35,8 @@ ROUNDS: Final = 7
 # The servers insert in turns, so that a change in the machine's speed affects all of them.
 TURN_VECTORS: Final = 2500
 POLL_S: Final = 0.2
+# These rows describe the conditions of the comparison, and have no ratio.
+CONDITIONS: Final = ("EF", "Recall@10")
 SCHEMA: Final = "SCHEMA v VECTOR HNSW 6 TYPE FLOAT32 DIM 384 DISTANCE_METRIC COSINE"
 
 
@@ -69,14 +73,12 @@ def table(options: argparse.Namespace) -> str:
         for subject in subjects * ROUNDS:
             subject.time_queries(list(truth))
         redis, ours, index = (subject.results() for subject in subjects)
-    rows = [
-        f"| {name} | {redis[name]:g} | {ours[name]:g} | {ours[name] / redis[name]:.2f} "
-        f"| {index[name]:g} | {index[name] / ours[name]:.2f} |"
-        for name in redis
-    ]
-    header = (
-        "| Measure | Redis 8.8 vector set | Vector set | Ratio to Redis | FT index | Ratio to vector set |"
-    )
+    rows = []
+    for name in redis:
+        reference, own = f"{redis[name]:g}", f"{ours[name]:g}"
+        ratio = "" if name in CONDITIONS else ratio_cell(ratio_of(own, reference))
+        rows.append(row_of([name, reference, own, ratio, f"{index[name]:g}"]))
+    header = "| Measure | Redis 8.8 vector set | Redoubt vector set | Ratio | Redoubt FT index |"
     return "\n".join([*table_of(header, rows), "", source])
 
 

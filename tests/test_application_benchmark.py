@@ -49,8 +49,8 @@ def test_an_error_reply_or_a_wrong_result_ends_the_run() -> None:
             instance.run_burst(3)
 
 
-def test_the_ratio_is_the_median_of_paired_rounds_against_the_best_reference() -> None:
+def test_the_ratio_is_that_of_the_medians_to_the_best_reference() -> None:
     cpu_us = {"compiled": (20, 90, 40), "redis-8.8": (20, 60, 40), "valkey-9": (10, 30, 40)}
     results = {name: [Measurement(10, one * 1000, 0.5) for one in rounds] for name, rounds in cpu_us.items()}
     row = applications.summary_table({STREAM: results}).splitlines()[-1]
-    assert row.endswith("| 4.0 | 4.0 | 3.0 | **2.00x** (1.00 to 3.00) | Valkey 9.1 | 20 (20) |")
+    assert row.endswith("| 4.00 | 4.00 | 3.00 | **0.75x** | Valkey 9.1 | 20 (20) |")

@@ -178,7 +178,7 @@ def test_a_run_in_another_mode_keeps_the_published_throughput_tables(
     monkeypatch.setattr(sys, "argv", ["bench.server", *arguments])
     server.main()
     before, after = PAGE.read_text(), page.read_text()
-    assert after.startswith(before) and "| GET | 100 **1.00x** |" in after.removeprefix(before)
+    assert after.startswith(before) and "| GET | 100 (100) **1.00x** |" in after.removeprefix(before)
 
 
 def test_the_committed_chart_is_current() -> None:
@@ -187,18 +187,9 @@ def test_the_committed_chart_is_current() -> None:
     assert chart.CHART.read_text() == drawn, "Run python -m bench.chart."
 
 
-@pytest.mark.parametrize(
-    ("ratio", "is_higher_better", "expected"),
-    [
-        (1.2, True, "better"),
-        (1.2, False, "worse"),
-        (0.6, False, "better"),
-        (0.5, True, "worse"),
-        (0.97, True, "similar"),
-    ],
-)
-def test_the_chart_marks_wins_and_losses(ratio: float, is_higher_better: bool, expected: str) -> None:
-    assert chart.verdict(chart.Bar("", ratio), is_higher_better) == expected
+@pytest.mark.parametrize(("ratio", "expected"), [(1.2, "better"), (0.5, "worse"), (0.97, "similar")])
+def test_the_chart_marks_wins_and_losses(ratio: float, expected: str) -> None:
+    assert chart.verdict(chart.Bar("", ratio)) == expected
 
 
 @pytest.mark.process

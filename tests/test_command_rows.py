@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import argparse
-from dataclasses import replace
+from dataclasses import astuple, replace
 
 import pytest
 
@@ -103,8 +103,9 @@ def test_a_ratio_compares_with_the_faster_reference_server() -> None:
     ]
     result = commands.result_of("strings", ROWS[0], rounds)
     assert (result.ratio, result.reference, result.cpu_us, result.reference_cpu_us) == (0.5, "valkey-9", 8, 4)
-    summary = commands.summary_of([result, replace(result, ratio=2.0)])
-    assert summary == commands.Summary(2, pytest.approx(1.0), 0.5, 0.5)
+    results = [result, replace(result, cpu_us=2.0, ratio=2.0)]
+    assert astuple(commands.summary_of(results)) == pytest.approx((2, 1.0, 0.5, 0.5, 4.0, 4.0))
+    assert commands.summary_table(results).endswith("| all | 2 | 4.00 | 4.00 | **1.00x** | 50.0% |")
 
 
 def test_the_build_trains_on_every_row_that_is_not_held_out() -> None:

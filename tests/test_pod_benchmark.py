@@ -37,4 +37,4 @@ def test_a_third_of_the_rows_is_held_out():
 def test_the_ratio_is_that_of_the_medians_to_the_better_reference_server():
     times_us = {pod.OURS: (1, 4, 9), "redis-8.8": (3, 3, 3), "valkey-9": (2, 2, 8)}
     samples = [(("SET", "TLS"), name, time_us) for name, times in times_us.items() for time_us in times]
-    assert pod.table(samples).splitlines()[2] == "| SET | TLS | 4.00 | 3.00 | 2.00 | 0.50 |"
+    assert pod.table(samples).splitlines()[2] == "| SET | TLS | 4.00 | 3.00 | 2.00 | **0.50x** |"

@@ -29,4 +29,4 @@ def test_all_workloads_run_on_one_server_and_a_wrong_reply_fails() -> None:
 def test_the_ratio_is_to_the_better_reference_server() -> None:
     costs = {"Redoubt": [4.0], "redis-8.8": [3.0], "valkey-9": [2.0], "Baseline": [8.0]}
     row = unpipelined.table({"INFO": [costs]}, list(costs)).splitlines()[-1]
-    assert row == "| INFO | 4.0 µs | 3.0 µs | 2.0 µs | 8.0 µs | 0.50 | 0.25 |"
+    assert row == "| INFO | 4.00 µs | 3.00 µs | 2.00 µs | 8.00 µs | **0.50x** | **0.25x** |"

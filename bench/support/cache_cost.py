@@ -50,7 +50,9 @@ WORKLOADS: Final = (
 
 def cost_table(program: str, before: str, rounds: int) -> list[str]:
     """Measure all workloads. `before` is the program of an earlier commit, or empty."""
-    head = "| Command | Policy | Layout | CPU time | Cost of the estimate | Against the earlier build |"
+    head = "| Command | Policy | Layout | CPU time | Cost of the estimate |"
+    if before:
+        head += " Against the earlier build |"
     return table_of(head, [_row(workload, program, before, rounds) for workload in WORKLOADS])
 
 
@@ -88,8 +90,9 @@ def _row(workload: Workload, program: str, before: str, rounds: int) -> str:
         if commands is reads
         else f"`SET` of {workload.value_bytes:,} B, full"
     )
-    change = f"{geometric_mean(changes) - 1:+.0%}" if before else "n/a"
-    cells = [f"{geometric_mean(times):.2f} µs", f"{geometric_mean(costs) - 1:+.1%}", change]
+    cells = [f"{geometric_mean(times):.2f} µs", f"{geometric_mean(costs) - 1:+.1%}"]
+    if before:
+        cells.append(f"{geometric_mean(changes) - 1:+.0%}")
     line = f"| {title} | `{workload.policy}` | {workload.layout} | {' | '.join(cells)} |"
     print(line, file=sys.stderr, flush=True)
     return line

@@ -99,5 +99,5 @@ def measure(name: str, start: list[str], count_max: int, report: Report) -> None
             small_us, large_us = map(statistics.median, zip(*rounds, strict=True))
             what = f"{kind} query, CPU time among {count_max // 10:,} / {count_max:,}"
             report.figure(
-                what, f"{small_us:.0f} / {large_us:.0f} µs ({large_us / small_us:.2f}x)", column=name
+                what, f"{small_us:.0f} / {large_us:.0f} µs ({large_us / small_us - 1:+.0%})", column=name
             )

@@ -62,13 +62,12 @@ def beside_peers(ours: Node, count: int) -> Iterator[Row]:
         for name, queries in work.items():
             matches = median([ours.ask(*query)[0] for query in queries]) if queries[0] != GROUPING else count
             own_ms, peer_ms = alternating_ms([(ours, queries), (peer, queries)])
-            yield Row(f"{name}, {matches:,.0f} matches", own_ms, peer_ms, "ms", REDISEARCH)
+            yield Row(f"{name}, {matches:,.0f} matches", own_ms, peer_ms, "ms", REDISEARCH, has_peer=True)
         yield from _beside_tantivy(ours, count, words)
         query = search(words[0], "WITHSCORES")
         before = ours.ask(*query)
-        yield Row(
-            "Restart until text queries work", ours.restart_s(query), peer.restart_s(query), "s", REDISEARCH
-        )
+        own_s, peer_s = ours.restart_s(query), peer.restart_s(query)
+        yield Row("Restart until text queries work", own_s, peer_s, "s", REDISEARCH, has_peer=True)
         assert ours.ask(*query) == before
 
 
@@ -88,7 +87,14 @@ def _beside_tantivy(ours: Node, count: int, words: list[str]) -> Iterator[Row]:
                 rounds.append((ours.round_ms(queries), peer_ms))
             own_ms, peer_ms = map(median, zip(*rounds, strict=True))
             matches = median([ours.ask(*query)[0] for query in queries])
-            yield Row(f"{name}, {matches:,.0f} matches", own_ms, peer_ms, "ms", f"tantivy {TANTIVY[:-2]}")
+            yield Row(
+                f"{name}, {matches:,.0f} matches",
+                own_ms,
+                peer_ms,
+                "ms",
+                f"tantivy {TANTIVY[:-2]}",
+                has_peer=True,
+            )
 
 
 def on_shards(command: list[str], single: Node, count: int) -> Iterator[Row]:

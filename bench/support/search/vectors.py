@@ -39,7 +39,7 @@ def measure(command: list[str], count: int) -> Iterator[Row]:
         with running(program) as node:
             node.load([b"VADD", b"set", b"FP32", row.tobytes(), b"%d" % n] for n, row in enumerate(vectors))
             times.append(_restart_s(node, similar))
-    yield Row("Restart until `VSIM` is fast", times[1], times[0], "s", REDIS)
+    yield Row("Restart until `VSIM` is fast", times[1], times[0], "s", REDIS, has_peer=True)
     knn = ("FT.SEARCH", "index", "*=>[KNN 10 @v $q]", "NOCONTENT", "DIALECT", 2, "PARAMS", 2, "q")
     with running(command) as node:
         node.ask("FT.CREATE", "index", *f"SCHEMA v VECTOR HNSW 6 {COMMON}".split())
@@ -50,6 +50,7 @@ def measure(command: list[str], count: int) -> Iterator[Row]:
             times[0],
             "s",
             REDIS,
+            has_peer=True,
         )
     yield Row("RSS of a vector in an indexed hash", resident, RAW_BYTES, "B", "raw")
     with running(command) as node:
