@@ -109,7 +109,7 @@ def is_short(count: int, total: int, total_bytes: int) -> bool:
 def require_reply(ctx: Session, size_bytes: int) -> None:
     """Raise CommandError unless a client's command can allocate this much for its reply."""
     if size_bytes > UNCHECKED_BYTES and ctx.is_refusable():
-        ctx.state.memory.require_for_command(size_bytes, "the reply")
+        ctx.state.memory.require_for_reply(size_bytes)
 
 
 def require_delivery(ctx: Session, count: int) -> None:

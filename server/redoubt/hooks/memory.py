@@ -176,6 +176,9 @@ class MemoryBudget:
     def require_for_command(self, size_bytes: int, work: str) -> None:
         """Like `require`, but first block for a compaction if necessary. Not for work in time slices."""
 
+    def require_for_reply(self, size_bytes: int) -> None:
+        """Like `require_for_command`, for memory that is freed as the client reads."""
+
     def fits_growth(self, size_bytes: int, writer_id: int = 0) -> bool:
         """Return whether the dataset can grow by this much, if necessary at the cost of other clients."""
         return True

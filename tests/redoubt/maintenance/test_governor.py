@@ -205,8 +205,28 @@ def test_a_large_value_stays_readable_when_the_dataset_and_its_gaps_fill_the_bud
     assert client.ask("LRANGE", "list", 0, -1) == [VALUE] * 30
     process.fixed -= 2 << 20
     stalled_reader(harness, client, 2 << 20)
-    process.fixed += LEVELS.reads - process.unreclaimable_bytes()
+    process.fixed += LEVELS.replies - process.unreclaimable_bytes()
     assert b"the reply does not fit" in client.ask("LRANGE", "list", 0, -1).text
+
+
+@pytest.mark.parametrize("is_read", [True, False])
+def test_writes_wait_briefly_for_a_reply_above_their_level_and_no_key_is_evicted(is_read):
+    harness, process, client = server("--maxmemory", "10mb", "--maxmemory-policy", "allkeys-lru")
+    client.ask("RPUSH", "list", *[VALUE] * 50)
+    reader, writer = harness.connect(), harness.connect()
+    reader.reads = False
+    harness.advance(200)
+    process.fixed = LEVELS.reads - process.unreclaimable_bytes()
+    reader.pipeline("LRANGE list 0 -1")
+    assert reader.link.unsent_bytes > 50 * len(VALUE)
+    process.fixed += LEVELS.writes + 100_000 - process.unreclaimable_bytes()
+    harness.advance(500)
+    assert writer.pipeline("SET a 1") == [] and not reader.is_closed
+    assert b"the reply does not fit" in client.ask("LRANGE", "list", 0, -1).text
+    if is_read:
+        reader.read_again()
+    harness.advance(1000)
+    assert writer.replies() == [OK] and client.ask("DBSIZE") == 2 and reader.is_closed is not is_read
 
 
 @pytest.mark.parametrize("words", [("LRANGE", "list", 0, -1), ("JSON.GET", "json"), ("GET", "text")], ids=str)
@@ -327,9 +347,9 @@ def test_a_write_of_known_size_is_refused_before_it_changes_anything(words):
         client.ask("RPUSH", "list", element), client.ask("SADD", "set", element)
         client.ask("ZADD", "sorted", 1, element), client.ask("XADD", "stream", "*", "a", element)
     client.ask("XGROUP", "CREATE", "stream", "group", 0)
-    process.fixed = LEVELS.reads - used_memory(harness.node.state.keyspaces)
+    work, level = (b"reply", LEVELS.replies - 500_000) if "POP" in words[0] else (b"command", LEVELS.reads)
+    process.fixed = level - used_memory(harness.node.state.keyspaces)
     changes = harness.node.state.keyspaces[0].changes
-    work = b"reply" if "POP" in words[0] else b"command"
     assert client.ask(*words) == ErrorReply(
         b"OOM the %b does not fit in the memory limit (%d bytes)" % (work, LIMIT)
     )

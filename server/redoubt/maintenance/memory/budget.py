@@ -37,6 +37,9 @@ if TYPE_CHECKING:
 AMPLIFICATION_MAX: Final = 64
 # How long a request that does not fit may block the server while free pages are returned.
 RELEASE_US_MAX: Final = 50_000
+# How long writes may wait while a client reads the part of its reply that lies above `Levels.reads`.
+DELIVERY_MS_MAX: Final = 1000
+NEVER_MS: Final = 1 << 60
 
 
 class Budget(MemoryBudget):
@@ -53,6 +56,8 @@ class Budget(MemoryBudget):
         self.grace_bytes = 0
         # What the running unit may write before the next measurement.
         self._unit_bytes_left = 0
+        # The next tick sets this deadline, because the time stands still while a command builds its reply.
+        self.delivery_until_ms = 0
 
     def measure(self) -> int:
         """Return the real memory, including reservations, and update everything that follows from it."""
@@ -94,6 +99,22 @@ class Budget(MemoryBudget):
             if not self._shrink_to(taken_max, self.unit.has_written, 0):
                 raise self.refusal(work)
         self.unmeasured_bytes_left -= size_bytes
+
+    def require_for_reply(self, size_bytes: int) -> None:
+        # Writers that already wait come first, or a series of large replies could starve them.
+        if not self.limit_bytes or size_bytes <= UNCHECKED_BYTES or self.holds_writes:
+            self.require_for_command(size_bytes, "the reply")
+            return
+        if self.measure() + size_bytes > self.ceiling(self.levels.reads):
+            if not self._shrink_to(self.ceiling(self.levels.replies) - size_bytes, self.unit.has_written, 0):
+                raise self.refusal("the reply")
+            self.delivery_until_ms = NEVER_MS
+            self._guard_at(self.ceiling(self.levels.replies))
+        self.unmeasured_bytes_left -= size_bytes
+
+    def is_delivering(self) -> bool:
+        """Return whether a recent reply may explain the memory above `Levels.reads`."""
+        return self.state.now_ms < self.delivery_until_ms
 
     def fits_growth(self, size_bytes: int, writer_id: int = 0) -> bool:
         if not self.limit_bytes:
@@ -148,7 +169,9 @@ class Budget(MemoryBudget):
         self.update_guard()
 
     def update_guard(self) -> None:
-        self._guard_at(self.levels.reads + self.grace_bytes)
+        self._guard_at(
+            (self.levels.replies if self.is_delivering() else self.levels.reads) + self.grace_bytes
+        )
 
     def prepare_retry(self, attempts: int, must_finish: bool) -> bool:
         if attempts == 1:  # The guard cannot tell gaps from used memory.

@@ -43,7 +43,7 @@ from redoubt.hooks.memory import (
     RECLAIMING,
     UNLIMITED_BYTES,
 )
-from redoubt.maintenance.memory.budget import Budget
+from redoubt.maintenance.memory.budget import DELIVERY_MS_MAX, Budget
 from redoubt.maintenance.memory.dataset_limit import DatasetLimit, data_bytes, lower_limit
 from redoubt.maintenance.memory.levels import Levels
 from redoubt.maintenance.memory.reclaim import Reclaim
@@ -144,6 +144,7 @@ class Governor(Budget):
     def tick(self) -> None:
         """Follow the limit, raise the limits of the dataset, and start a pass if one is due."""
         self.follow_limit()
+        self.delivery_until_ms = min(self.delivery_until_ms, self.state.now_ms + DELIVERY_MS_MAX)
         if self.limit_bytes:
             self.check()
             taken = self.real_bytes + self.reserved_bytes
@@ -323,7 +324,7 @@ class Governor(Budget):
         waiting = [session for session in state.blocking.postponed.values() if is_waiting_to_write(session)]
         taken = self.measure() - sum([session.input_bytes() for session in waiting])
         is_short = self.holds_writes and taken > self.levels.reads
-        if is_short and (not was_deciding or self._keeps_shedding(taken)):
+        if is_short and (not was_deciding or self.is_delivering() or self._keeps_shedding(taken)):
             self._enter(DECIDING)
             return
         self._settled_overhead = taken - data_bytes(state)

@@ -1,7 +1,8 @@
 """The levels of real memory at which the server acts, as distances below the hard limit.
 
 Each action has room to take effect before the next level. Writes have a higher level than reads, which is why
-a read cannot push the server into eviction. All thresholds of the budget and the governor are defined here.
+a read cannot push the server into eviction. Only a reply may pass that level, because sending it frees it.
+All thresholds of the budget and the governor are defined here.
 """
 
 from __future__ import annotations
@@ -31,9 +32,11 @@ class Levels:
         self.units = limit_bytes - margin - self.step
         # Clients with large buffers are disconnected at once, and commands such as EXPIRE are refused too.
         self.overfull = limit_bytes - 3 * margin // 2
+        # A reply that counts its own size fails. Writes wait while its client reads the excess.
+        self.replies = self.overfull - self.step // 2
         # Writes wait for memory to be reclaimed. If none can be, the server evicts keys or refuses writes.
         self.writes = limit_bytes - 2 * margin
-        # Replies, queries and scripts fail. Memory that stays above this level is therefore not a reader's.
+        # Other reads, queries and scripts fail. Memory that stays above this level is not a reader's.
         self.reads = self.writes - self.step
         # Background work waits, and buffers stop growing.
         self.work = limit_bytes - 3 * margin
