@@ -176,6 +176,8 @@ cdef class Entries:
     cdef uint16_t number_counts[2]
     # During a load, the buffer doubles up to this capacity.
     cdef uint16_t doubles_until
+    # The headroom that enlarged entries have earned. See `resize_entry`.
+    cdef uint16_t earned_bytes
 
     def __dealloc__(self):
         cdef uint32_t position
@@ -298,9 +300,11 @@ cdef class Entries:
             memmove(entry + at + delta, entry + at, trailing)
             self.used += delta
             return 0
-        # Move the entry to the end. A quarter of headroom allows several moves before the next compaction.
+        # Move the entry to the end. Headroom makes compactions rare, but each move earns only a little. A
+        # change to one key per bucket would otherwise enlarge the whole dataset by a quarter.
+        self.earned_bytes = min(self.earned_bytes + (length >> 3) + 1, self.live_bytes() >> 2, UINT16_MAX)
         if self.used + length + delta > self.size:
-            self.reallocate(self.count, self.live_bytes() + length + delta + (self.live_bytes() >> 2))
+            self.reallocate(self.count, self.live_bytes() + length + delta + self.earned_bytes)
             entry = self.entry_at(position)
         moved = self.entries() + self.used
         memmove(moved, entry, at)

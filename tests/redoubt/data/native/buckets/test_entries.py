@@ -339,3 +339,18 @@ def test_a_shared_key_is_added_once_and_is_found_like_any_other(keys):
             assert module.add_shared(values, key, number) == (key not in keys[:number])
         assert all(stored is key for stored, key in zip(values, dict.fromkeys(keys), strict=True))
         assert all(values.pop(bytes(bytearray(key)), None) == keys.index(key) for key in set(keys))
+
+
+@pytest.mark.skipif(not entries.IS_PACKED, reason="the twin has no packed buffer")
+def test_a_ttl_on_a_tenth_of_the_keys_takes_less_than_the_30_bytes_per_key_of_valkey():
+    growth_bytes = changed = 0
+    for count in range(40, 120):
+        values, keys = entries.Entries(), [b"key:%011d" % at for at in range(count)]
+        for key in keys:
+            values[key] = b"v" * 20
+        growth_bytes -= sys.getsizeof(values)
+        for key in keys[::10]:
+            entries.set_expiry(values, key, NOW_MS)
+            changed += 1
+        growth_bytes += sys.getsizeof(values)
+    assert growth_bytes / changed < 30
