@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import gc
 import multiprocessing
+import os
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
-from itertools import count
+from contextlib import contextmanager, suppress
 from multiprocessing.connection import Connection
+from select import select
 from typing import Final
 
-from testbed.pods.client import Violation, encode, has_error
+from testbed.pods.client import Violation, has_error
 from testbed.pods.shard import Shard
 
 WRITES_PER_MS: Final = 5
 KEYS: Final = 100_000
+WRITE: Final = b"*3\r\n$3\r\nSET\r\n$12\r\nsteady:%05d\r\n$9\r\n%09d\r\n"
 
 
 @contextmanager
@@ -37,23 +40,28 @@ def steady_writes(shard: Shard) -> Iterator[list[float]]:
 
 
 def _write(shard: Shard, parent: Connection) -> None:
-    """Count from the scheduled time, so that a slow reply also counts against the writes behind it."""
-    members, latencies_ms = list(shard.members), []
+    """Send all writes that are due at once, as independent clients would.
+
+    A latency counts from the scheduled time, so that a slow reply also counts against the writes behind it.
+    """
+    gc.disable()
+    with suppress(PermissionError):  # The client's own wait for a core is not the server's latency.
+        os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
+    members = list(shard.members)
+    latencies_ms: list[float] = []
     client = members[0].connect()
     parent.send("connected")
     began_s = time.monotonic()
-    for tick in count():
-        numbers = range(tick * WRITES_PER_MS, (tick + 1) * WRITES_PER_MS)
-        writes = b"".join(encode("SET", b"steady:%d" % (number % KEYS), number) for number in numbers)
-        due_s = began_s + tick / 1000
-        time.sleep(max(due_s - time.monotonic(), 0))
+    while not select([parent], [], [], max(began_s + len(latencies_ms) / 1000 - time.monotonic(), 0))[0]:
+        ticks = range(len(latencies_ms), int((time.monotonic() - began_s) * 1000) + 1)
+        numbers = range(ticks.start * WRITES_PER_MS, ticks.stop * WRITES_PER_MS)
+        writes = b"".join([WRITE % (number % KEYS, number) for number in numbers])
         while has_error(replies := client.exchange(writes)):
             if b"-MOVED" not in replies:
                 raise Violation(f"a write failed: {replies!r:.200}")
             members.reverse()
             client.close()
             client = members[0].connect()
-        latencies_ms.append((time.monotonic() - due_s) * 1000)
-        if tick % 100 == 0 and parent.poll():
-            break
+        now_ms = (time.monotonic() - began_s) * 1000
+        latencies_ms += [now_ms - tick for tick in ticks]
     parent.send(latencies_ms)
