@@ -12,9 +12,13 @@ from hypothesis import strategies as st
 from redoubt.data.keyspace.access_hints import frequency_of, idle_seconds
 from redoubt.data.keyspace.snapshot_cursor import bucket_items
 from redoubt.data.native.buckets.entries import IS_PACKED
+from redoubt.data.types.sorted_set import SortedSetBuilder
 from redoubt.persist.codec import rdb_batches
+from redoubt.persist.codec.constants import CorruptFile
+from redoubt.persist.codec.encoding import write_length
 from redoubt.persist.codec.source import RdbSource
 from redoubt.persist.rdb.writer import RdbWriter
+from redoubt.persist.value_types.sorted_set import SortedSetReader
 from tests.redoubt.harness import Harness
 from tests.redoubt.twins import twin_of
 
@@ -30,6 +34,39 @@ def test_uncompressed_batches_equal_those_of_the_twin(pairs):
     twin, texts = twin_of(rdb_batches), [member for member, _ in pairs]
     assert rdb_batches.encoded_texts(texts, False) == twin.encoded_texts(texts, False)
     assert rdb_batches.encoded_scores(pairs, False) == twin.encoded_scores(pairs, False)
+
+
+@given(st.lists(st.tuples(st.binary(max_size=70), st.floats())), st.integers(0, 12), st.integers(0, 9))
+def test_read_scores_stops_where_the_twin_does(pairs, cut_bytes, count_max):
+    encoded = b"head" + rdb_batches.encoded_scores(pairs[::-1], False)
+    buffer, found, expected = encoded[: max(len(encoded) - cut_bytes, 0)], [], []
+    past = rdb_batches.read_scores(buffer, 4, count_max, found)
+    assert past == twin_of(rdb_batches).read_scores(buffer, 4, count_max, expected)
+    assert found == expected == pairs[: len(found)]
+
+
+def loaded_sorted_set(pairs):
+    source, head = RdbSource(""), []
+    write_length(len(pairs), head)
+    source.feed(b"".join(head) + rdb_batches.encoded_scores(pairs, True))
+    source.gather()
+    return SortedSetReader().read(source)
+
+
+def test_batches_and_single_members_load_into_one_sorted_set():
+    forms = Random(1).choices([b"member:%d", b"%d", b"%070d"], [50, 1, 1], k=1000)
+    pairs = [(form % at, at / 2) for at, form in enumerate(forms)]
+    loaded, builder = loaded_sorted_set(pairs), SortedSetBuilder(len(pairs))
+    for member, score in reversed(pairs):
+        builder.add(member, score)
+    assert loaded.slice(0, 1000) == pairs == [(member, loaded.table.score(member)) for member, _ in pairs]
+    assert loaded.size_bytes() == builder.finish().size_bytes()
+
+
+@pytest.mark.parametrize("wrong", [(b"member:7", 0.0), (b"other", float("nan"))], ids=["duplicate", "nan"])
+def test_an_invalid_member_in_a_batch_is_reported(wrong):
+    with pytest.raises(CorruptFile, match=wrong[0].decode()):
+        loaded_sorted_set([wrong, *[(b"member:%d" % at, float(at)) for at in range(200)]])
 
 
 @given(st.lists(TEXTS | REPEATED, min_size=1, max_size=6), st.lists(st.integers(0, 5), max_size=12))

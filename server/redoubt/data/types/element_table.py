@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.data.native.buckets.entries import Entries, add_shared, append_keys, discard, put
+from redoubt.data.native.buckets.entries import Entries, add_scores, add_shared, append_keys, discard, put
 from redoubt.data.native.sorted_sets.score_index import COPIED_MAX
 from redoubt.data.storage.hash_table import (
     KEYS_PER_BUCKET,
@@ -130,6 +130,15 @@ class ElementTable(Table):
             if self._store(member, score) is None:
                 self.key_count += 1
                 self.element_bytes += self._name_bytes(member) + score_bytes
+
+    def add_short_scores(self, pairs: list[tuple[bytes, float]]) -> int:
+        """Like `fill_scores` after `expect`, for names that are not shared. Stop at the first duplicate."""
+        added = add_scores(self.buckets, pairs)
+        self.key_count += added
+        self.element_bytes += added * size_of(0.0)
+        for at in range(added):
+            self.element_bytes += size_of_key(pairs[at][0])
+        return added
 
     def remove(self, name: bytes) -> bool:
         """Remove an element and return whether it existed."""

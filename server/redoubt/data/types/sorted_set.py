@@ -21,7 +21,7 @@ from redoubt.data.native.listpacks import listpack_ops
 from redoubt.data.native.sorted_sets import packed_scores
 from redoubt.data.native.sorted_sets.score_index import ScoreIndex, ScoreIndexBuilder
 from redoubt.data.native.sorted_sets.zadd_outcome import ADDED, SAME, UPDATED
-from redoubt.data.storage.hash_table import Table
+from redoubt.data.storage.hash_table import RESERVED_AT_ONCE, Table
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes
 from redoubt.data.types.digest import OBJECT_SORTED_SET, Digest
@@ -361,6 +361,17 @@ class SortedSetBuilder:
         self._table.expect(self._count - self._table.key_count)
         self._entries.add(score, member)
         return self._table.put(member, score)
+
+    def batch_count(self) -> int:
+        """Return how many members may follow before the table must reserve buckets again."""
+        added = self._table.key_count
+        return min(self._count - added, RESERVED_AT_ONCE - added % RESERVED_AT_ONCE)
+
+    def add_short(self, pairs: list[tuple[bytes, float]]) -> int:
+        """Add a batch of members of under 64 bytes. Return their number up to the first duplicate."""
+        self._table.expect(self._count - self._table.key_count)
+        self._entries.extend(pairs)
+        return self._table.add_short_scores(pairs)
 
     def finish(self) -> SortedSet:
         """Return the finished sorted set. Do not call `add` afterwards."""

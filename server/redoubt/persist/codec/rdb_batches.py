@@ -1,4 +1,4 @@
-"""Encodes many RDB strings, or the small keys of a whole bucket, in one call.
+"""Encodes many RDB strings or the small keys of a whole bucket, or decodes many scores, in one call.
 
 The kernel reads packed entries without creating objects. It has its own LZF compressor, which takes half the
 time of liblzf and produces slightly different bytes. `redoubt.persist.codec.encoding` describes the format.
@@ -7,6 +7,7 @@ time of liblzf and produces slightly different bytes. `redoubt.persist.codec.enc
 from __future__ import annotations
 
 import struct
+from math import isnan
 
 from redoubt.data.keyspace.snapshot_cursor import Item
 from redoubt.data.native.buckets.entries import Entries, expiry_of
@@ -37,6 +38,20 @@ def encoded_scores(pairs: list[tuple[bytes, float]], is_compressed: bool) -> byt
         write_text(member, is_compressed, out)
         out.append(struct.pack("<d", score))
     return b"".join(out)
+
+
+def read_scores(buffer: bytes, at: int, count_max: int, pairs: list[tuple[bytes, float]]) -> int:
+    """Append members with binary scores from position `at`, and return the position after the last pair.
+
+    This stops before a pair that is incomplete or invalid, or whose member is long or specially encoded.
+    """
+    while len(pairs) < count_max and at < len(buffer) and buffer[at] < 64:
+        past = at + 1 + buffer[at]
+        if past + 8 > len(buffer) or isnan(score := struct.unpack_from("<d", buffer, past)[0]):
+            break
+        pairs.append((buffer[at + 1 : past], score))
+        at = past + 8
+    return at
 
 
 def write_small_keys(

@@ -85,6 +85,22 @@ def encoded_scores(list pairs not None, bint is_compressed):
     return PyBytes_FromStringAndSize(<char *>scratch.start, at - scratch.start)
 
 
+def read_scores(bytes buffer not None, size_t at, Py_ssize_t count_max, list pairs not None):
+    cdef const uint8_t *data = <const uint8_t *>PyBytes_AS_STRING(buffer)
+    cdef size_t past, size = len(buffer)
+    cdef double score
+    while len(pairs) < count_max and at < size and data[at] < 64:
+        past = at + 1 + data[at]
+        if past + sizeof(score) > size:
+            break
+        memcpy(&score, data + past, sizeof(score))
+        if score != score:
+            break
+        pairs.append((PyBytes_FromStringAndSize(<const char *>data + at + 1, data[at]), score))
+        at = past + sizeof(score)
+    return at
+
+
 def write_small_keys(values not None, Policy policy not None, bint is_compressed, list out not None):
     cdef Scratch index, scratch
     cdef Py_ssize_t position, count = len(values), chosen = 0, strings = 0, embedded = 0

@@ -29,6 +29,7 @@ from redoubt.persist.codec.constants import (
     EmptyValue,
     UnsupportedValue,
 )
+from redoubt.persist.codec.rdb_batches import read_scores
 
 # Keeps the reader from waiting for a terabyte after a corrupt length. Matches Redis's proto-max-bulk-len.
 TEXT_BYTES_MAX: Final = 512 * 1024 * 1024
@@ -239,6 +240,13 @@ class RdbSource:
     def double(self) -> float:
         """Read a little-endian binary double."""
         return _double_at(self._buffer, self._skip(8))
+
+    def short_scores(self, count_max: int) -> list[tuple[bytes, float]]:
+        """Read members of under 64 bytes with their binary scores, up to the first other input."""
+        pairs: list[tuple[bytes, float]] = []
+        if self._at < len(self._buffer) and self._buffer[self._at] < 0x40:
+            self._at = read_scores(self._buffer, self._at, count_max, pairs)
+        return pairs
 
     def length(self) -> int:
         """Read a length. The integer and LZF string encodings raise CorruptFile."""

@@ -145,7 +145,7 @@ class ZiplistSortedSetReader(ValueReader):
 
 
 class SortedSetReader(ValueReader):
-    """Reads members with binary scores, and commits after each member."""
+    """Reads members with binary scores, and commits after each member or batch."""
 
     def __init__(self) -> None:
         # The encoding of a small set is known only after all members have been read.
@@ -168,6 +168,8 @@ class SortedSetReader(ValueReader):
             source.commit()
         builder = self._builder
         while self._left:
+            if builder is not None and self._read_batch(source, builder):
+                continue
             member = source.text()
             score = self._score(source)
             if score != score or not self._add(member, score):
@@ -177,6 +179,18 @@ class SortedSetReader(ValueReader):
         if builder is not None:
             return builder.finish()
         return sorted_set_of(list(self._scores.items()), source.limits)
+
+    def _read_batch(self, source: RdbSource, builder: SortedSetBuilder) -> bool:
+        """Read the short members that come next, and return whether there were any."""
+        pairs = source.short_scores(builder.batch_count())
+        if not pairs:
+            return False
+        added = builder.add_short(pairs)
+        if added < len(pairs):
+            raise source.corrupt("each member once, with a score", f"{pairs[added][0]!r} twice")
+        self._left -= added
+        source.commit()
+        return True
 
     def _add(self, member: bytes, score: float) -> bool:
         """Add a member and return whether it is new."""
@@ -196,6 +210,9 @@ class TextScoreReader(SortedSetReader):
 
     def begin(self) -> ValueReader:
         return TextScoreReader()
+
+    def _read_batch(self, source: RdbSource, builder: SortedSetBuilder) -> bool:
+        return False
 
     def _score(self, source: RdbSource) -> float:
         size = source.byte()

@@ -309,6 +309,16 @@ def put(values: Entries[V], key: bytes, value: V, due_ms: int | None, access: Ac
     return old
 
 
+def add_scores(buckets: list[Any], pairs: list[tuple[bytes, float]]) -> int:
+    """Add members to a table's buckets. Stop at the first existing member, and return the number added."""
+    for added, (member, score) in enumerate(pairs):
+        values = bucket_in(buckets, member).values
+        if member in values:
+            return added
+        values[member] = score
+    return len(pairs)
+
+
 def add_shared(values: Entries[V], key: bytes, value: V) -> bool:
     """Add an entry that refers to the key object instead of embedding it. Return False if the key exists."""
     if key in values:

@@ -73,6 +73,10 @@ cdef int _toggle_expiry(Entries values, uint32_t position, int value_growth) exc
 
 
 def bucket_in(list buckets not None, bytes key not None):
+    return _bucket_in(buckets, key)
+
+
+cdef inline object _bucket_in(list buckets, bytes key):
     cdef size_t count = len(buckets)
     cdef size_t mask, index
     if count == 0:
@@ -128,6 +132,20 @@ def put(Entries values not None, bytes key not None, value, due_ms, Access acces
     if gains_expiry:
         values.move_last(position)
     return old
+
+
+def add_scores(list buckets not None, list pairs not None):
+    cdef EncodedValue encoded
+    cdef Entries values
+    cdef Py_ssize_t added = 0
+    for member, score in pairs:
+        values = <Entries?>_bucket_in(buckets, <bytes?>member).values
+        if values.find(member) >= 0:
+            break
+        owner = _encode_value(score, &encoded)
+        values.add(member, &encoded, 0, -1)
+        added += 1
+    return added
 
 
 def add_shared(Entries values not None, bytes key not None, value):

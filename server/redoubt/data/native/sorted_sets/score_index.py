@@ -328,6 +328,11 @@ class ScoreIndexBuilder:
         scores.append(score)
         self._members[-1].append(member)
 
+    def extend(self, pairs: list[tuple[bytes, float]]) -> None:
+        """Append the next entries."""
+        for member, score in pairs:
+            self.add(score, member)
+
     def finish(self) -> ScoreIndex:
         """Return the finished index. Do not call `add` afterwards."""
         result = ScoreIndex()

@@ -218,7 +218,7 @@ cdef class ScoreIndex:
 
     cdef int insert(self, Row *row, uint32_t position, double score, bytes member) except -1:
         cdef Py_ssize_t length = PyBytes_GET_SIZE(member)
-        cdef bint is_long = length > (LONG_MEMBER - 1 if self.is_sole_owner else _COPIED_MAX)
+        cdef bint is_long = self.is_long(member)
         cdef uint32_t needed = 1 + (POINTER_BYTES if is_long else length)
         cdef uint32_t trailing = row.count - position
         cdef uint32_t live
@@ -300,14 +300,21 @@ cdef class ScoreIndex:
 
     def build(self, list pairs not None):
         assert self.count == 0, "the index is not empty"
-        cdef Row *row = NULL
-        for member, score in pairs:
-            if row == NULL or row.count == ROW_BUILT:
-                if row != NULL:
-                    self.reallocate(row, row.count, row.used)
-                row = self.insert_row(self.row_count)
-            self.insert(row, row.count, score, member)
-            self.count += 1
+        cdef Row *row
+        cdef size_t size
+        while self.count < len(pairs):
+            part, size = pairs[self.count : self.count + ROW_BUILT], 0
+            for member, _ in part:
+                size += 1 + (POINTER_BYTES if self.is_long(<bytes?>member) else PyBytes_GET_SIZE(member))
+            row = self.insert_row(self.row_count)
+            self.reallocate(row, len(part), size)
+            for member, score in part:
+                self.insert(row, row.count, score, member)
+                self.count += 1
+
+    cdef inline bint is_long(self, bytes member) noexcept:
+        # Return whether a row refers to this member instead of copying it.
+        return PyBytes_GET_SIZE(member) > (LONG_MEMBER - 1 if self.is_sole_owner else _COPIED_MAX)
 
     cdef int add_entry(self, double score, bytes member) except -1:
         cdef Py_ssize_t number
@@ -540,14 +547,21 @@ cdef class ScoreIndexBuilder:
         self.is_descending = True
 
     def add(self, double score, bytes member not None):
+        self.append((member, score), member, score)
+
+    def extend(self, list pairs not None):
+        for pair in pairs:
+            member, score = <tuple?>pair
+            self.append(pair, <bytes?>member, score)
+
+    cdef int append(self, tuple pair, bytes member, double score) except -1:
         if self.row or self.rows:
             if score > self.last_score or (score == self.last_score and member > self.last_member):
                 self.is_descending = False
         self.last_score = score
         self.last_member = member
-        self.row.append((member, score))
-        if len(self.row) == ROW_BUILT:
-            self.end_row()
+        self.row.append(pair)
+        return self.end_row() if len(self.row) == ROW_BUILT else 0
 
     cdef int end_row(self) except -1:
         # Pack the current row.
