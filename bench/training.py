@@ -5,8 +5,8 @@
 The workload is the rows of the command benchmark that are not held out, standalone and as a cluster master
 with a replication stream. A server process then gets the same rows without pipelining, as applications send
 them, and the workloads of `bench.unpipelined` that are not held out. Both train the event loop. Another
-process loads an RDB file, and shards with a replica run the rows of `bench.pod`. The build runs
-`bench.hot_path` as well, for redis-benchmark's commands.
+process loads an RDB file, and shards with a replica run the same rows and those of `bench.pod`. The build
+runs `bench.hot_path` as well, for redis-benchmark's commands.
 
 This module runs from a source distribution, so import only the server and the files that MANIFEST.in lists.
 """
@@ -23,7 +23,7 @@ from bench import hot_path
 from bench.support.command_rows.catalog import FAMILIES, MODULE_ROWS
 from bench.support.command_rows.row import Row
 from bench.support.command_rows.runner import InProcess, Requests, ask, prepared
-from bench.support.command_rows.server_process import server_process
+from bench.support.command_rows.server_process import UnpipelinedClients, server_process
 from bench.support.pod_rows.row import Pod, Traffic
 from bench.support.pod_rows.training_shard import training_master, training_replica
 from bench.support.pod_rows.tuned import DATASETS, TRAFFIC
@@ -51,6 +51,7 @@ def main() -> None:
     for is_cluster in (False, True):
         train(start(is_cluster), training_rows(is_cluster))
     train_event_loop(row for row in training_rows(is_cluster=False) if not row.evicts)
+    train_propagation(row for row in training_rows(is_cluster=True) if not row.evicts)
     train_loading(LOADED_KEYS)
     for pod in dict.fromkeys(row.pod for row in TRAFFIC):
         train_pod([row for row in TRAFFIC if row.pod == pod], TRAFFIC_BURSTS, SYNCED_PERCENT * (pod == Pod()))
@@ -89,14 +90,25 @@ def train(clients: InProcess, rows: Iterable[Row]) -> None:
 def train_event_loop(rows: Iterable[Row]) -> None:
     """Send one burst of each row to a server process, one operation at a time. Then run the workloads."""
     with server_process() as clients:
-        for row in rows:
-            with prepared(Requests(row, depth=1), clients) as run:
-                run.reset()
-                run.burst()
+        _send_unpipelined(rows, clients)
         for workload in BUSY:
             with bursts_of(workload, clients.port) as burst:
                 for number in range(TRAFFIC_BURSTS):
                     burst(number)
+
+
+def train_propagation(rows: Iterable[Row]) -> None:
+    """Send the rows to a master with an AOF and a replica, as a job queue would."""
+    pod = Pod(has_aof=True)
+    with training_master(pod) as clients, training_replica(pod, clients.port):
+        _send_unpipelined(rows, clients)
+
+
+def _send_unpipelined(rows: Iterable[Row], clients: UnpipelinedClients) -> None:
+    for row in rows:
+        with prepared(Requests(row, depth=1), clients) as run:
+            run.reset()
+            run.burst()
 
 
 def train_loading(count: int) -> None:
@@ -110,7 +122,8 @@ def train_loading(count: int) -> None:
 def train_pod(rows: list[Traffic], bursts: int, synced_percent: float) -> None:
     """Copy a part of each dataset to a new replica, and then run rows that have the same Pod."""
     parts = [replace(one, keys=int(one.keys * synced_percent / 100)) for one in DATASETS]
-    with training_master(rows[0].pod) as port:
+    with training_master(rows[0].pod) as clients:
+        port = clients.port
         fill(port, batches(words for part in parts for words in part.all_commands()))
         with training_replica(rows[0].pod, port):
             for row in rows:

@@ -56,6 +56,11 @@ COLLECTION_THRESHOLD: Final = 200_000
 TRAINED: Final = (
     *HOT, "clients", "commands", "maintenance", "persist/codec", "persist/dump/file", "persist/rdb/payload",
     "persist/value_types", "replication/discard", "replication/master", "reports", "runtime/ticker",
+    "cluster/cluster", "cluster/failover/manual_failover", "cluster/migration/manager",
+    "cluster/migration/outcome", "cluster/synchronous/shard", "persist/aof/files", "persist/replay",
+    "replication/buffer_budget", "replication/master_link", "replication/peer", "replication/popularity",
+    "replication/replica", "replication/timestamps", "replication/write_throttle", "runtime/files/disk",
+    "runtime/process", "scripting/service", "cluster/slot_sweeper",
 )  # fmt: skip
 HOT_PATH: Final = ("bench.hot_path", "--repetitions", "3", "--tests", "all")
 TRAINING: Final = (HOT_PATH, (*HOT_PATH, "--cluster"), (*HOT_PATH, "--form", "one"), ("bench.training",))

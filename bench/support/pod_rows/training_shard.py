@@ -11,7 +11,13 @@ from contextlib import closing, contextmanager
 from typing import Final
 
 from bench.support.command_rows.replies import RowFailure
-from bench.support.command_rows.server_process import POLL_S, TIMEOUT_S, free_port, server_process
+from bench.support.command_rows.server_process import (
+    POLL_S,
+    TIMEOUT_S,
+    UnpipelinedClients,
+    free_port,
+    server_process,
+)
 from bench.support.pod_rows.row import Pod
 from bench.support.traffic.workload import Client
 
@@ -20,12 +26,12 @@ CACHE_BYTES: Final = 32 << 20
 
 
 @contextmanager
-def training_master(pod: Pod) -> Iterator[int]:
-    """Run a master that serves all slots, and yield its port."""
+def training_master(pod: Pod) -> Iterator[UnpipelinedClients]:
+    """Run a master that serves all slots, and yield its clients."""
     with server_process(_options(pod)) as server, closing(Client(server.port)) as master:
         master.call("CLUSTER ADDSLOTSRANGE 0 16383")
         _wait_for(master, "CLUSTER INFO", b"cluster_state:ok")
-        yield server.port
+        yield server
 
 
 @contextmanager
