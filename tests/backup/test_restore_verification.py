@@ -15,10 +15,16 @@ from typing import Any
 import pytest
 
 from redoubt.backup.format.packing import new_key
+from redoubt.backup.restore.restore import restore
+from redoubt.backup.restore.target_verifier import full_sync_s_max
 from redoubt.data.types.value import Value
 from redoubt.persist.rdb import payload
+from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer import targets
 from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.progress import Progress
 from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY
+from testbed.delay_relay import delay_relay
 from testbed.preloaded import SERVERS, server_process
 from testbed.process_cluster import (
     AT_ONCE,
@@ -26,6 +32,7 @@ from testbed.process_cluster import (
     address,
     ask,
     backup,
+    cluster,
     contents,
     is_formed,
     is_master,
@@ -362,3 +369,18 @@ def test_a_cluster_refuses_other_databases_and_a_restore_resumes_after_a_failove
         assert restore_into(replica, point).verified == 50
         assert contents(servers) == dict.fromkeys(names, b"restored")
         assert ask(master, "DBSIZE") == 50
+
+
+def test_a_restore_uses_a_service_only_to_find_the_masters() -> None:
+    with cluster(3) as servers, ExitStack() as stack:
+        with delay_relay(servers[0].port, 0) as port:
+            found = targets.connect(ConnectionOptions(protocol=2), f"127.0.0.1:{port}")
+        for master in found.masters:
+            stack.callback(master.node.client.close)
+        restore(MemoryPoint(strings(b"a", b"b", b"c")), found, Progress())
+        assert sorted(contents(servers)) == [b"a", b"b", b"c"]
+
+
+def test_a_restore_outlasts_the_full_sync_of_a_large_shard_on_a_slow_node() -> None:
+    size_bytes = 64 << 30
+    assert full_sync_s_max({"used_memory": str(size_bytes)}) > 3 * size_bytes / 50e6

@@ -22,6 +22,8 @@ REPLICA_STALL_S_MAX: Final = 60.0
 """How long the replicas may make no progress."""
 FULL_SYNC_S_MAX: Final = 900.0
 """The same during a full sync, whose progress the master does not report."""
+SYNCED_BYTES_PER_S: Final = 10 << 20
+"""A large dataset extends that time. A slow node saves, sends and loads a snapshot at this overall speed."""
 POLL_MS: Final = 100
 FULL_CACHE_PERCENT: Final = 102
 """The backup of a full cache needs up to this share of the same maxmemory, because tables grow in steps."""
@@ -148,7 +150,9 @@ class TargetVerifier:
             if (acknowledged, sum(offsets)) > best:
                 best, progressed_s = (acknowledged, sum(offsets)), time.monotonic()
             is_syncing = len(offsets) < len(replicas) or 0 in offsets
-            if time.monotonic() - progressed_s > (FULL_SYNC_S_MAX if is_syncing else REPLICA_STALL_S_MAX):
+            if time.monotonic() - progressed_s > (
+                full_sync_s_max(info) if is_syncing else REPLICA_STALL_S_MAX
+            ):
                 raise TransferError(
                     Reason.TARGET_UNAVAILABLE,
                     f"{master.address}: only {acknowledged} of {wanted} replicas acknowledged the writes, so "
@@ -157,6 +161,11 @@ class TargetVerifier:
             # WAIT makes the replicas acknowledge now instead of within a second.
             [reply] = master.query(0, [[b"WAIT", b"%d" % wanted, b"%d" % POLL_MS]])
             time.sleep(POLL_MS / 1000 if isinstance(reply, ErrorReply) else 0.01)
+
+
+def full_sync_s_max(info: dict[str, str]) -> float:
+    """Return how long a full sync may take, given the master's INFO."""
+    return FULL_SYNC_S_MAX + int(info.get("used_memory", 0)) / SYNCED_BYTES_PER_S
 
 
 def _replicas(info: dict[str, str]) -> list[dict[str, str]]:

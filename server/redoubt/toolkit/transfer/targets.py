@@ -236,14 +236,9 @@ def connect(
 
 
 def _cluster(entry: Node, make: Callable[[Node], Master]) -> TransferTarget:
-    nodes = [entry]
-    for words in entry.refresh():
-        flags = set(words[2].split(","))
-        if "myself" not in flags and "master" in flags and not flags & UNREACHABLE_FLAGS:
-            nodes.append(node_at(entry.client.options, words[1], Reason.TARGET_UNAVAILABLE))
     owners: list[Master | None] = [None] * SLOTS
     masters = []
-    for node in nodes:
+    for node in _master_nodes(entry):
         node.refresh()
         if node.is_master and node.slots:
             masters.append(make(node))
@@ -256,6 +251,24 @@ def _cluster(entry: Node, make: Callable[[Node], Master]) -> TransferTarget:
     target = TransferTarget(masters, served)
     target.cluster_databases = min(_cluster_databases(master.node) for master in masters)
     return target
+
+
+def _master_nodes(entry: Node) -> list[Node]:
+    """Return the reachable masters under their own addresses.
+
+    The entry may be a Service, which leads to another node with each connection. A single master keeps the
+    entry's address, because a forwarded port may be the only way to reach that master.
+    """
+    addresses = {}
+    for words in sorted(entry.refresh(), key=lambda words: words[0] != entry.id):
+        flags = set(words[2].split(","))
+        if "master" in flags and not flags & UNREACHABLE_FLAGS:
+            # A node learns its own IP from the first message of a peer.
+            addresses[words[0]] = entry.address if words[1].startswith(":") else words[1]
+    if list(addresses) == [entry.id]:
+        return [entry]
+    entry.client.close()
+    return [node_at(entry.client.options, one, Reason.TARGET_UNAVAILABLE) for one in addresses.values()]
 
 
 def _cluster_databases(node: Node) -> int:
