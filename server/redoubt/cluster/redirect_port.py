@@ -21,8 +21,9 @@ from redoubt.state.server import ServerState
 if TYPE_CHECKING:
     from redoubt.state.server import Session
 
-# Long enough to answer the commands that a client sent before it saw the first MOVED.
-REDIRECTS_MS: Final = 1_000
+# Long enough to answer the commands that a client sends before it has a new slot map. rueidis waits for up
+# to a second after the first MOVED before it requests the map.
+REDIRECTS_MS: Final = 1_500
 
 
 class RedirectPort:

@@ -144,6 +144,7 @@ class ClusterMode:
         self.knows_redoubt = False  # has used a REDOUBT command (see redoubt.clients.cluster_visibility)
         self.knows_databases = False  # has shown that it expects several databases in cluster mode
         self.redirected_ms = 0  # when `redirect-port` first answered with MOVED
+        self.idle_before_exit_ms = 0  # since when, or 0 (see redoubt.clients.keepalives)
         self.has_failed_select = False  # the latest SELECT in cluster mode failed
 
 

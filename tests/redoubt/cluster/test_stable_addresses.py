@@ -92,3 +92,51 @@ def test_a_malformed_entry_is_refused(wrong: str) -> None:
     refusal = client.ask("CONFIG", "SET", "stable-addresses", wrong)
     assert isinstance(refusal, ErrorReply) and b"expected NODE-ID=HOST[,TLS-HOST]" in refusal.text
     assert client.ask("CONFIG", "GET", "stable-addresses") == [b"stable-addresses", ALL.encode()]
+
+
+def lingering(library: str = "rueidis") -> tuple[Stage, Client]:
+    """Return an exiting node without slots, and a client that has just sent a command."""
+    stage, client = advertising(ALL)
+    assert client.ask("CLUSTER", "DELSLOTSRANGE", 0, 8191) == OK
+    assert client.ask("CLIENT", "SETINFO", "LIB-NAME", library) == OK
+    assert stage.node.begin_shutdown(False, False, False, stage.now_ms)
+    return stage, client
+
+
+@pytest.mark.parametrize("idle_ms", [1000, 2000])
+def test_an_exiting_node_closes_rueidis_at_its_keepalive(idle_ms: int) -> None:
+    stage, client = lingering()
+    stage.talk(idle_ms)
+    assert not client.session.is_closed
+    assert client.pipeline("PING") == []
+    assert client.session.is_closed
+
+
+@pytest.mark.parametrize(
+    ("library", "idle_ms", "commands"),
+    [
+        ("node-redis", 1000, ["PING"]),
+        ("rueidis", 500, ["PING"]),
+        ("rueidis", 1000, ["PING hello"]),
+        ("rueidis", 1000, ["PING", "SET foo 1"]),
+        ("rueidis", 1000, ["MULTI", "PING", "EXEC"]),
+        ("rueidis", 1000, ["HELLO 3", "SUBSCRIBE news", "PING"]),
+    ],
+)
+def test_an_exiting_node_answers_the_application(library: str, idle_ms: int, commands: list[str]) -> None:
+    stage, client = lingering(library)
+    stage.talk(idle_ms)
+    assert len(client.pipeline(*commands)) == len(commands)
+    assert not client.session.is_closed
+
+
+def test_an_exiting_node_lingers_while_its_links_reconnect() -> None:
+    stage, _ = lingering()
+    for peer in stage.peers.values():
+        peer.die()
+    cluster, deadline_ms = stage.cluster_of(), stage.now_ms + 10_000
+    assert cluster.leave(stage.now_ms, deadline_ms)
+    for _ in range(10):
+        stage.advance(100)
+        stage.exchange()
+    assert not cluster.leave(stage.now_ms, deadline_ms), "all peers have refused a new connection"

@@ -27,7 +27,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import blocking, holds
+from redoubt.clients import blocking, holds, keepalives
 from redoubt.clients.cluster_visibility import can_find_master
 from redoubt.cluster.bus.peer_query import PeerQuery, QueryListener
 from redoubt.cluster.failover.manual_failover import ManualFailover
@@ -97,6 +97,8 @@ class Switchover(QueryListener):
             self._stop()
             self.free_ms = now_ms
         if self.free_ms:
+            if self.exits:
+                keepalives.watch_keepalives(self.state)
             return now_ms < self._lingers_until_ms(now_ms)
         if now_ms >= self.deadline_ms:
             self._stop()
@@ -144,12 +146,14 @@ class Switchover(QueryListener):
         return min(until_ms, self._succeeded_ms + SUCCESSION_LINGER_MS) if self._succeeded_ms else until_ms
 
     def _has_surviving_peer(self) -> bool:
-        """Return whether a reachable peer stays, so that clients could be redirected there."""
+        """Return whether a reachable peer stays, so that clients could be redirected there.
+
+        A closed link alone proves nothing. Before a shard is removed, CLUSTER FORGET closes all its links.
+        """
         topology = self.topology
         return any(
             node is not topology.myself
-            and node.link is not None
-            and node.link.is_connected
+            and (not node.is_suspected or (node.link is not None and node.link.is_connected))
             and not node.is_failed
             and not node.is_terminating
             for node in topology.nodes.values()

@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.access.users import DEFAULT
-from redoubt.clients import authentication, early_logins, monitors, pubsub, tracking
+from redoubt.clients import authentication, early_logins, keepalives, monitors, pubsub, tracking
 from redoubt.clients.pubsub import update_subscriber_gate
 from redoubt.clients.transaction import end_transaction
 from redoubt.command_table.built_in_modules import modules_reply
@@ -33,7 +33,7 @@ from redoubt.command_table.tips import TO_ALL_SHARDS
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, integer
 from redoubt.commands.lookup import database_of
 from redoubt.persist.replay.markers import catalog_records
-from redoubt.resp.replies import OK, PONG, CommandError, ErrorReply, MapReply, Reply, SimpleString
+from redoubt.resp.replies import NO_REPLY, OK, PONG, CommandError, ErrorReply, MapReply, Reply, SimpleString
 from redoubt.state.server import REPLIES_ON
 
 if TYPE_CHECKING:
@@ -71,6 +71,8 @@ def ping(ctx: Session, argv: list[bytes]) -> Reply:
         return ErrorReply(b"ERR " + problem.encode()) if problem else PONG
     if ctx.gates & GATE_SUBSCRIBER and ctx.resp == 2:
         return [b"pong", argv[1] if len(argv) == 2 else b""]
+    if ctx.cluster_mode.idle_before_exit_ms and len(argv) == 1 and keepalives.close_at_keepalive(ctx):
+        return NO_REPLY
     return argv[1] if len(argv) == 2 else PONG
 
 
