@@ -31,6 +31,8 @@ BORROWED_BYTES: Final = [64 << 20, 8 << 20, 1 << 20, 128 << 10, 32 << 10, 12 << 
 BLOCK_HEADER_BYTES: Final = 16
 # One huge page, which then need not be split.
 DROPPED_BYTES_MAX: Final = 2 << 20
+# Splits a huge page now, instead of in a page fault at the cgroup's limit. See `heap_slabs.pxi`.
+MADV_COLD: Final = 20
 SLABS_RELEASED: Final = 8
 SLICE_US: Final = 200
 # The index of start_brk in /proc/self/stat, counted after the process name.
@@ -107,6 +109,8 @@ class FreePages:
         yield
         while first < past:
             size = min(past - first, DROPPED_BYTES_MAX - first % DROPPED_BYTES_MAX)
+            if size < DROPPED_BYTES_MAX:
+                self._system.madvise(first, mmap.PAGESIZE, MADV_COLD)
             self._system.madvise(first, size, mmap.MADV_DONTNEED)
             first += size
             yield

@@ -17,6 +17,8 @@ cdef enum:
     CLASS_COUNT = 7 * CLASSES_PER_DOUBLING + 1
     # Multiplying by 2 ** 36 / size divides exactly for all offsets within a slab.
     RECIPROCAL_SHIFT = 36
+    # From Linux 5.4. On a part of a huge page, this advice splits that page.
+    ADVICE_COLD = 20
     # Address space becomes accessible in steps of two huge pages.
     OPENED_BYTES = 4 << 20
     GUARD_STEP_BYTES = 256 << 10
@@ -235,11 +237,17 @@ cdef void drop_free_pages(Slab *slab) noexcept nogil:
     cdef size_t index = 0 if slab.used else slab.capacity
     cdef size_t free_from = 0
     cdef size_t free_until
+    cdef bint is_split = False
     slab.is_dirty = False
     while index <= slab.capacity:
         if index == slab.capacity or not slab.free_bits[index >> 6] >> (index & 63) & 1:
             free_until = (slab_bytes if index == slab.capacity else index * slab.block_bytes) & ~(page - 1)
             if free_from < free_until:
+                # Otherwise a huge page stays charged in full until the cgroup reaches its limit. The kernel
+                # then splits hundreds of them within one page fault, which takes over 50 ms.
+                if not is_split:
+                    madvise(slab.start + free_from, page, ADVICE_COLD)
+                    is_split = True
                 madvise(slab.start + free_from, free_until - free_from, MADV_DONTNEED)
             free_from = ((index + 1) * slab.block_bytes + page - 1) & ~(page - 1)
         index += 1
