@@ -36,7 +36,7 @@ from devcluster.workloads.cluster_writer import ClusterWriter
 from devcluster.workloads.dataset import Dataset
 
 RELEASED: Final = "8f977e9"
-RELEASES: Final = (RELEASED, "e5de73c", "9e8ae098")
+RELEASES: Final = (RELEASED, "e5de73c", "9e8ae098", "8f9ceaa5")
 RELEASED_IMAGE: Final = f"redoubt-server:{commits.TAG}{RELEASED}"
 RELEASED_FAULT: Final = "BusyLoadingError: Redoubt is waiting for its role"
 SHARDS: Final = (2, 3)
