@@ -305,6 +305,14 @@ def test_both_forms_scan_the_same_keys(size: int, first: int, count: int, patter
     assert results[0] == results[1]
 
 
+@given(st.lists(st.tuples(st.binary(max_size=2), st.floats(allow_nan=False))), st.integers(1, 5))
+def test_add_scores_fills_the_buckets_up_to_the_first_duplicate(pairs, bucket_count):
+    buckets = [SimpleNamespace(values=entries.Entries()) for _ in range(bucket_count)]
+    added = entries.add_scores(buckets, pairs)
+    assert added == sum(len(bucket.values) for bucket in buckets) == len(dict(pairs[: added + 1]))
+    assert all(entries.bucket_in(buckets, member).values[member] == score for member, score in pairs[:added])
+
+
 def test_a_scan_step_never_ends_between_keys_with_the_same_position() -> None:
     seen: dict[int, bytes] = {}
     for key in map(b"%d".__mod__, itertools.count()):  # About 80,000 keys contain such a pair.

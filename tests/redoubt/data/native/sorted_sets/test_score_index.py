@@ -103,8 +103,9 @@ def test_a_bulk_load_equals_single_inserts(way: str, count: int) -> None:
     if way != "shuffled":
         entries.sort(reverse=way == "falling")
     arriving = ScoreIndexBuilder()
-    for entry in entries:
+    for entry in entries[:100]:
         arriving.add(*entry)
+    arriving.extend([(member, score) for score, member in entries[100:]])
     made, model = arriving.finish(), filled(entries)
     assert made.count == model.count == count
     assert made.pairs(0, count) == model.pairs(0, count)
