@@ -261,7 +261,8 @@ def _add_promote(added: argparse.ArgumentParser) -> None:
 
 def _add_waiting(added: argparse.ArgumentParser, failure: str, default_s: float) -> None:
     waiting = added.add_mutually_exclusive_group()
-    about = f"fail if {failure} after this time (default: {default_s:g})"
+    default = f"{default_s:g}" if default_s < math.inf else "no limit"
+    about = f"fail if {failure} after this time (default: {default})"
     waiting.add_argument("--timeout", type=_seconds, default=default_s, metavar="SECONDS", help=about)
     waiting.add_argument("--no-wait", action="store_true", help="exit as soon as the request is submitted")
 

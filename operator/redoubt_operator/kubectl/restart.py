@@ -5,6 +5,7 @@ revision. It needs `get` and `patch` on RedoubtClusters.
 """
 
 import asyncio
+import math
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -17,7 +18,8 @@ from redoubt_operator.kubectl.operations import Outcome
 from redoubt_operator.model.names import ANNOTATION_PAUSED
 
 RESTARTED_AT: Final = "kubectl.kubernetes.io/restartedAt"
-RESTART_TIMEOUT_S: Final = 1800.0  # Each member may need a full sync.
+# The duration grows with the data and the members. The operator reports an update that has halted.
+RESTART_TIMEOUT_S: Final = math.inf
 POLL_INTERVAL_S: Final = 1.0
 
 

@@ -15,7 +15,7 @@ Until then, last_working_spec.py restores the shard's redundancy.
 from typing import Final
 
 from redoubt_operator.model import names
-from redoubt_operator.model.observation import Role
+from redoubt_operator.model.observation import Role, Unknown
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.failover.candidates import (
@@ -39,13 +39,17 @@ from redoubt_operator.plan.owned.disruption_budgets import (
     is_eviction_pending,
     why_eviction_blocked,
 )
+from redoubt_operator.resource.maxmemory import maxmemory_bytes
 from redoubt_operator.resource.spec import ClusterSpec
 
 # Like minReadySeconds. Without this delay, a server that exits after its first command would reach a second
 # shard.
 MIN_READY_S: Final = 3.0
-# A member that has not caught up after this long halts the update. A large dataset may need the time.
+# A member that has not caught up after this long halts the update.
 NEVER_READY_S: Final = 120.0
+# The shard's data extends that time. A member may load its volume, and then wait while a snapshot is saved,
+# sent and loaded. On a slow node, each of the four steps runs at 50 MB/s.
+SYNCED_BYTES_PER_S: Final = 10 << 20
 # A container start uses one CPU for a second. Masters next to three starting containers replied 0.2 s late. A
 # Pod that takes longer than this no longer counts as starting.
 START_S: Final = 10.0
@@ -58,7 +62,7 @@ def replace_outdated_pods(spec: ClusterSpec, view: ClusterView, draft: Draft, no
     if not outdated or not draft.can_create_pods or (view.fallback and view.fallback.is_paused):
         return
     draft.requeue(WAITING_S)
-    halted = _halted_by(view, now_s)
+    halted = _halted_by(spec, view, now_s)
     if halted is not None:
         server, reason, is_reported = halted
         if is_reported:
@@ -80,7 +84,7 @@ def outdated_shards(view: ClusterView) -> list[Shard]:
 def shards_in_update(spec: ClusterSpec, view: ClusterView, now_s: float) -> list[Shard]:
     """Return the shards in which `replace_outdated_pods` may take a step now."""
     outdated = outdated_shards(view)
-    if not outdated or (view.fallback and view.fallback.is_paused) or _halted_by(view, now_s):
+    if not outdated or (view.fallback and view.fallback.is_paused) or _halted_by(spec, view, now_s):
         return []
     return [one for one in _shards_to_update(spec, view, outdated, now_s) if not view.is_moving(one.index)]
 
@@ -115,7 +119,7 @@ def _update_shard(
         if never_synced is not None:
             _remove(view, never_synced, draft, uses_eviction=False)
         else:
-            draft.block(_roll_waits(shard, wanted, now_s))
+            draft.block(_roll_waits(view, shard, wanted, now_s))
         return
     if shard.index in view.surge.shards and lacks_external_address(spec, view, shard):
         return  # The load balancer of the additional member can take minutes.
@@ -205,10 +209,12 @@ def _never_synced_member(view: ClusterView, shard: Shard, wanted: int) -> Server
     return None
 
 
-def _halted_by(view: ClusterView, now_s: float) -> tuple[Server, str, bool] | None:
+def _halted_by(spec: ClusterSpec, view: ClusterView, now_s: float) -> tuple[Server, str, bool] | None:
     """Return the updated Pod that halts the update, the reason, and whether to report the halt yet."""
     for shard in view.shards:
-        ready = (shard.master, *caught_up_replicas(shard))
+        # A replica that only lags delays its shard. In a long update, any burst of writes can cause that.
+        synced = (shard.master, *shard.healthy_replicas)
+        timeout_s = _sync_timeout_s(spec, shard)
         for one in shard.servers:
             if is_outdated(view, one) or not one.is_staying or one.pod.uid in view.surge.pending_uids:
                 continue
@@ -218,12 +224,22 @@ def _halted_by(view: ClusterView, now_s: float) -> tuple[Server, str, bool] | No
             if reason := crash_reason(view, one, now_s):
                 return one, reason, True
             if one.pod.is_sidecar_unready:  # As a master, this Pod would get no traffic from the Services.
-                return one, "has a sidecar that is not ready", age_s >= NEVER_READY_S
+                return one, "has a sidecar that is not ready", age_s >= timeout_s
             if one.is_building_indexes:  # A large index takes long, and no change of the spec would help.
                 continue
-            if one not in ready and shard.master is not None and age_s >= NEVER_READY_S:
-                return one, f"{why_not_caught_up(shard, one)} after {int(NEVER_READY_S)} s", True
+            if one not in synced and shard.master is not None and age_s >= timeout_s:
+                return one, f"{why_not_caught_up(shard, one)} after {int(timeout_s)} s", True
     return None
+
+
+def _sync_timeout_s(spec: ClusterSpec, shard: Shard) -> float:
+    """Return the time for a new member to sync, in whole minutes so that the blocker's text is stable."""
+    master = shard.master
+    if master is None or master.status is None or not master.status.keys:
+        return NEVER_READY_S
+    sample = master.sample
+    size_bytes = (maxmemory_bytes(spec) or 0) if isinstance(sample, Unknown) else sample.used_memory_bytes
+    return NEVER_READY_S + size_bytes // SYNCED_BYTES_PER_S // 60 * 60
 
 
 def _roll_halted(server: Server, reason: str) -> Blocker:
@@ -237,17 +253,18 @@ def _roll_halted(server: Server, reason: str) -> Blocker:
     )
 
 
-def _roll_waits(shard: Shard, wanted: int, now_s: float) -> Blocker:
-    building_s = [now_s - one.pod.created_at_s for one in shard.servers if one.is_building_indexes]
+def _roll_waits(view: ClusterView, shard: Shard, wanted: int, now_s: float) -> Blocker:
     ready = caught_up_replicas(shard)
-    lacking = (one for one in shard.servers if one is not shard.master and one not in ready)
+    lacking = [one for one in shard.servers if one is not shard.master and one not in ready]
+    slow = [one for one in shard.servers if one.is_building_indexes]
+    slow += [one for one in lacking if one.is_staying and not is_outdated(view, one)]
     why = "".join(f" Pod {one.pod.name} {why_not_caught_up(shard, one)}." for one in lacking)
     return Blocker(
         "RollWaits",
         f"Shard {shard.index} has {len(ready)} of {wanted - 1} replicas in sync.{why}",
         "The rolling update continues when all members are in sync.",
         shard.index,
-        is_transient=max(building_s, default=0) < NEVER_READY_S,
+        is_transient=all(now_s - one.pod.created_at_s < NEVER_READY_S for one in slow),
     )
 
 

@@ -12,11 +12,13 @@ import pytest
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import ApplyObject, CreatePod, DeletePod, Handover, RecordEvent, SetConfig
 from redoubt_operator.model.observation import Container, ContainerState, Phase, Role, Termination
+from redoubt_operator.model.sample import Sample
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.plan.failover.candidates import LAG_BYTES_MAX
 from redoubt_operator.plan.manifests import pods
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.plan.rollout.rolling_update import MIN_READY_S, NEVER_READY_S, START_S
+from redoubt_operator.resource.maxmemory import maxmemory_bytes
 from tests.redoubt_operator.views import blockers, kinds, look, rounds
 from tests.redoubt_operator.world import running
 
@@ -303,6 +305,36 @@ def test_lesson_19_a_pod_that_never_gets_in_sync_halts_the_roll_and_goes_with_th
     assert "has not completed its sync" in blockers(world)["RollHalted"]
     world.edit(image=GOOD)
     assert [one.pod for one in kinds(look(world), DeletePod)] == [new.pod.name]
+
+
+@pytest.mark.parametrize("size_gib", [8, 64])
+@pytest.mark.parametrize("is_scraped", [True, False])
+def test_the_time_for_a_sync_follows_the_size_of_the_shard(size_gib, is_scraped):
+    world = running({"shards": 1, "resources": {"limits": {"memory": f"{size_gib}Gi"}}})
+    new = begin(world)
+    rounds(world, 2)
+    master, size_bytes = world.master(0).server, maxmemory_bytes(world.spec)
+    master.table[0] = 12_000_000 * size_gib
+    master.sample = Sample(world.now_s, size_bytes, size_bytes) if is_scraped else None
+    new.server.synced = False
+    world.plane.follow = lambda: None
+    for reason in ("RollWaits", "RollHalted"):
+        world.now_s += 4 * size_bytes / 50e6  # Load the volume, and then save, send and load a snapshot.
+        world.reconcile()
+        assert [one for one in blockers(world) if one.startswith("Roll")] == [reason]
+
+
+def test_a_replica_that_lags_late_in_an_update_does_not_halt_the_update():
+    world = running({"shards": 1})
+    new = begin(world)
+    rounds(world, 2)
+    assert new.server.synced
+    world.plane.follow = lambda: None
+    world.master(0).server.offset += 2 * LAG_BYTES_MAX
+    world.now_s += NEVER_READY_S
+    world.reconcile()
+    assert "replication lag" in blockers(world)["RollWaits"] and "RollHalted" not in blockers(world)
+    assert kinds(look(world), DeletePod, Handover) == []
 
 
 def test_a_pod_that_only_we_do_not_reach_stays_though_its_revision_is_withdrawn():
