@@ -19,6 +19,8 @@ PAUSES_S: Final = {"busy": 0.1, "occasional": 3.0, "idle": None}
 KEYS: Final = ("k41", "k39", "k42", "k38", "k43", "k161", "k40", "k160")
 RECOVERY_TIMEOUT_S: Final = 30.0
 RETRY_S: Final = 0.25
+# A program that is still loading its library can exceed the connect timeout, before any event has begun.
+START_ATTEMPTS: Final = 3
 _serials: Final = itertools.count()
 
 
@@ -65,8 +67,11 @@ class Application:
 
     def start(self) -> None:
         """Connect to every shard, unless the client is still running."""
-        if self._client:
-            return
+        for _ in range(START_ATTEMPTS):
+            if not self._client:
+                self._connect()
+
+    def _connect(self) -> None:
         self._client = str(next(_serials))
         opened = self._driver.ask(
             self._client, "open", self.cell.library, self.cell.topology, *self._settings

@@ -27,20 +27,31 @@ class LibraryLimit:
     pattern: str
     count_max: int
     needs_tls: bool = False
+    pace: str = ""  # Empty for every pace.
 
     def applies_to(self, cell: Cell) -> bool:
+        if self.pace not in ("", cell.pace):
+            return False
         return (self.library, self.topology) == (cell.library, cell.topology) and (
             cell.has_tls or not self.needs_tls
         )
 
 
+# How each library reports a write that was in flight when its connection ended.
+NODE_REDIS_CLOSED: Final = "SocketClosedUnexpectedlyError|ECONNRESET|EPIPE"
+RUEIDIS_CLOSED: Final = "EOF|connection reset|broken pipe"
 LIBRARY_LIMITS: Final = (
     # A connection ends with its master's Pod, and these clients never repeat a write.
     LibraryLimit("Jedis", "Replicated", "Unexpected end of stream|Connection reset|Broken pipe", 1),
-    LibraryLimit("node-redis", "Replicated", "SocketClosedUnexpectedlyError|ECONNRESET", 1),
+    LibraryLimit("node-redis", "Replicated", NODE_REDIS_CLOSED, 1),
     LibraryLimit("valkey-glide", "Replicated", "ConnectionError", 1),
     # rueidis has up to four connections to a standalone server, and one to each node of a cluster.
-    LibraryLimit("rueidis", "Replicated", "EOF|connection reset|broken pipe", 4),
+    LibraryLimit("rueidis", "Replicated", RUEIDIS_CLOSED, 4),
+    # A write can cross the close on the network, with any server. A busy client has been redirected before
+    # that, and an idle client writes later. The error makes the client reconnect and refresh its slot map.
+    LibraryLimit("rueidis", "Cluster", RUEIDIS_CLOSED, 1, pace="occasional"),
+    LibraryLimit("node-redis", "Cluster", NODE_REDIS_CLOSED, 1, pace="occasional"),
+    LibraryLimit("valkey-glide", "Cluster", "ConnectionError", 1, pace="occasional"),
     # go-redis cannot see that an idle TLS connection is closed, and spends its four attempts on finding out.
     LibraryLimit("go-redis", "Cluster", "^MOVED|EOF", 3, needs_tls=True),
     # The default timeout of 250 ms includes the pause of a switchover, and reconnecting.

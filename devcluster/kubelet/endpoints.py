@@ -2,7 +2,7 @@
 
 The real controller cannot do this, because the API rejects loopback addresses. These slices use FQDN
 addresses that do not resolve, so only their readiness is meaningful. As in Kubernetes, a Service without Pods
-has an empty slice, and publishNotReadyAddresses marks every Pod with an IP as ready.
+has an empty slice, and publishNotReadyAddresses marks every Pod with an IP as ready, even a terminating Pod.
 
 `services.py` forwards connections by the same rule, `pods_behind`.
 """
@@ -29,7 +29,10 @@ def pods_behind(service: Object, pods: Iterable[Object]) -> Iterator[tuple[Objec
     accepts_unready = bool(service["spec"].get("publishNotReadyAddresses"))
     for pod in pods:
         metadata = pod["metadata"]
-        if metadata["namespace"] != service["metadata"]["namespace"] or metadata.get("deletionTimestamp"):
+        if metadata["namespace"] != service["metadata"]["namespace"]:
+            continue
+        has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
+        if metadata.get("deletionTimestamp") and (has_ended or not accepts_unready):
             continue
         labels = metadata.get("labels") or {}
         if not selector or any(labels.get(name) != value for name, value in selector.items()):
@@ -127,7 +130,11 @@ def _endpoint(pod: Object, is_ready: bool) -> Object:
     names = {name: metadata[name] for name in ("namespace", "name", "uid")}
     return {
         "addresses": [f"{metadata['name']}.{metadata['namespace']}.pod"],
-        "conditions": {"ready": is_ready, "serving": is_ready, "terminating": False},
+        "conditions": {
+            "ready": is_ready,
+            "serving": is_ready,
+            "terminating": "deletionTimestamp" in metadata,
+        },
         "nodeName": pod["spec"]["nodeName"],
         "targetRef": {"kind": "Pod", **names},
     }

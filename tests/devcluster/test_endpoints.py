@@ -54,7 +54,9 @@ def test_a_slice_says_which_of_the_selected_pods_are_ready() -> None:
         pod("elsewhere", namespace="default"),
     )
     assert ready(service(), *pods) == {"ready": True, "unready": False}
-    assert ready(service(publishNotReadyAddresses=True), *pods) == {"ready": True, "unready": True}
+    assert ready(service(publishNotReadyAddresses=True), *pods) == dict.fromkeys(
+        ("ready", "unready", "leaving"), True
+    )
     assert ready(service(selector=None), *pods) == {}
 
 

@@ -123,8 +123,9 @@ def test_the_guide_sets_up_rehearses_recovers_and_fails_back(regions: Regions, e
     expected |= {"promoted": b"kept", "back": b"kept"}
     for site in (us, eu):
         site.wait_until(lambda site=site: read_all_inside(site) == expected, TIMEOUT_S, "equal data")
-    assert "diverged-" in json.dumps(us.status("shards"))
-    assert (us.condition("DataLost"), len(us.status("keptCopies"))) == ("True", 1)
+    wait(us, lambda: "diverged-" in json.dumps(us.status("shards")), "the status lists the diverged writes")
+    wait(us, lambda: us.condition("DataLost") == "True" and us.status("keptCopies"), "us reports the loss")
+    assert len(us.status("keptCopies")) == 1
 
     copy = Deployment(us.platform, "copy", us.namespace)
     restore_archive(us, copy, store)
