@@ -10,7 +10,7 @@ from typing import Final
 from mypy_extensions import mypyc_attr
 
 from redoubt.data.native.arrays.sparse_slots import Slots
-from redoubt.data.types.digest import Digest
+from redoubt.data.types.digest import DIGESTED_AT_ONCE, Digest
 from redoubt.data.types.value import STRUCTURE_BYTES, SnapshotView, Structure
 
 INDEX_MAX: Final = 0xFFFF_FFFF_FFFF_FFFE
@@ -115,8 +115,11 @@ class SparseArray(Structure):
     def add_to_digest(self, digest: Digest) -> None:
         """Unlike the digest of Redis, this digest includes the cursor."""
         digest.mix(b"array %d" % self.cursor)
-        for index, value in self.slots.scan(0, INDEX_MAX, self.count()):
-            digest.add(b"%d %b" % (index, value))
+        first = 0
+        while first <= INDEX_MAX and (elements := self.slots.scan(first, INDEX_MAX, DIGESTED_AT_ONCE)):
+            for index, value in elements:
+                digest.add(b"%d %b" % (index, value))
+            first = elements[-1][0] + 1
 
     def snapshot_view(self) -> SnapshotView:
         if self.size_bytes() <= COPIED_BYTES_MAX:

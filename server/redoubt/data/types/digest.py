@@ -11,6 +11,8 @@ from hashlib import sha1
 from typing import Final
 
 DIGEST_BYTES: Final = 20
+# A value is read in portions of this many elements, because a copy of it may not fit in the memory limit.
+DIGESTED_AT_ONCE: Final = 128
 
 # Redis's object types, with which the digest of a value begins.
 OBJECT_STRING: Final = 0

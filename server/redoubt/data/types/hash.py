@@ -108,13 +108,21 @@ class Hash(Structure):
 
     def add_to_digest(self, digest: Digest) -> None:
         digest.mix_type(OBJECT_HASH)
-        for field, text in self.pairs():
-            pair = Digest()
-            pair.mix(field)
-            pair.mix(text)
-            if self.due_ms(field):
-                pair.add(b"!!hexpire!!")
-            digest.add(pair.content())
+        if self.table is None:
+            for field, text in self.pairs():
+                digest.add(self._field_digest(field, text))
+            return
+        for bucket in self.table.buckets:
+            for field, value in bucket.values.items():
+                digest.add(self._field_digest(field, string_bytes(value)))
+
+    def _field_digest(self, field: bytes, text: bytes) -> bytes:
+        pair = Digest()
+        pair.mix(field)
+        pair.mix(text)
+        if self.due_ms(field):
+            pair.add(b"!!hexpire!!")
+        return pair.content()
 
     def snapshot_view(self) -> SnapshotView:
         if self.table is None:

@@ -117,8 +117,9 @@ class TextList(Structure):
 
     def add_to_digest(self, digest: Digest) -> None:
         digest.mix_type(OBJECT_LIST)
-        for text in self.slice(0, self.total):
-            digest.mix(text)
+        for index in range(self.head, len(self.chunks)):
+            for text in _texts_at(plain(self.chunks[index]), 0, self.counts[index]):
+                digest.mix(text)
 
     def snapshot_view(self) -> SnapshotView:
         if len(self.chunks) <= PACKS_AT_ONCE:

@@ -21,7 +21,7 @@ from redoubt.data.storage.hash_table import Table
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes
 from redoubt.data.types.digest import OBJECT_SET, Digest
-from redoubt.data.types.element_table import ELEMENTS_AT_ONCE, PRESENT, ElementTable
+from redoubt.data.types.element_table import ELEMENTS_AT_ONCE, PRESENT, ElementTable, names_in
 from redoubt.data.types.sampling import distinct_indexes
 from redoubt.data.types.snapshot_views import TableView
 from redoubt.data.types.value import (
@@ -96,8 +96,9 @@ class MemberSet(Structure):
 
     def add_to_digest(self, digest: Digest) -> None:
         digest.mix_type(OBJECT_SET)
-        for member in self.members():
-            digest.add(member)
+        for members in [self.members()] if self.table is None else map(names_in, self.table.buckets):
+            for member in members:
+                digest.add(member)
 
     def snapshot_view(self) -> SnapshotView:
         if self.table is None:

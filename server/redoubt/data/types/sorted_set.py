@@ -24,7 +24,7 @@ from redoubt.data.native.sorted_sets.zadd_outcome import ADDED, SAME, UPDATED
 from redoubt.data.storage.hash_table import RESERVED_AT_ONCE, Table
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes
-from redoubt.data.types.digest import OBJECT_SORTED_SET, Digest
+from redoubt.data.types.digest import DIGESTED_AT_ONCE, OBJECT_SORTED_SET, Digest
 from redoubt.data.types.element_table import ELEMENTS_AT_ONCE, ElementTable
 from redoubt.data.types.rank_view import RankView
 from redoubt.data.types.value import INLINE_MAX, INLINE_SORTED_SET, STRUCTURE_BYTES, SnapshotView, Structure
@@ -120,11 +120,12 @@ class SortedSet(Structure):
 
     def add_to_digest(self, digest: Digest) -> None:
         digest.mix_type(OBJECT_SORTED_SET)
-        for member, score in self.slice(0, self.count()):
-            pair = Digest()
-            pair.mix(member)
-            pair.mix(b"%.17g" % score)
-            digest.add(pair.content())
+        for first in range(0, self.count(), DIGESTED_AT_ONCE):
+            for member, score in self.slice(first, min(first + DIGESTED_AT_ONCE, self.count())):
+                pair = Digest()
+                pair.mix(member)
+                pair.mix(b"%.17g" % score)
+                digest.add(pair.content())
 
     def snapshot_view(self) -> SnapshotView:
         if self.score_index is None:

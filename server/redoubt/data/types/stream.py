@@ -27,7 +27,7 @@ from redoubt.data.native.memory.gc_tracking import untracked
 from redoubt.data.native.memory.list_growth import grown
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes
-from redoubt.data.types.digest import OBJECT_STREAM, Digest
+from redoubt.data.types.digest import DIGESTED_AT_ONCE, OBJECT_STREAM, Digest
 from redoubt.data.types.snapshot_views import PACKS_AT_ONCE, ChunkView
 from redoubt.data.types.stream_group import READ_UNKNOWN, Group, GroupSizes, saturated
 from redoubt.data.types.stream_producers import Producers
@@ -111,10 +111,13 @@ class Stream(Structure):
 
     def add_to_digest(self, digest: Digest) -> None:
         digest.mix_type(OBJECT_STREAM)
-        for entry in self.range(0, ID_MAX, 0):
-            digest.mix(b"%d.%d" % (milliseconds_of(entry.entry_id), sequence_of(entry.entry_id)))
-            for word in entry.items:
-                digest.mix(word)
+        first = 0
+        while first <= ID_MAX and (entries := self.range(first, ID_MAX, DIGESTED_AT_ONCE)):
+            for entry in entries:
+                digest.mix(b"%d.%d" % (milliseconds_of(entry.entry_id), sequence_of(entry.entry_id)))
+                for word in entry.items:
+                    digest.mix(word)
+            first = entries[-1].entry_id + 1
 
     def snapshot_view(self) -> SnapshotView:
         self.compact()
