@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.memory import evict, is_listener, is_stalled, may_be_evicted
-from redoubt.command_table.declare import READONLY
+from redoubt.command_table.declare import MAY_REPLICATE, SKIP_MONITOR, WRITE
 from redoubt.state.clients import CHANNEL, PATTERN, SHARD_CHANNEL
 from redoubt.state.wait_reasons import NOT_READING
 
@@ -34,6 +34,7 @@ PATTERN_BYTES: Final = 2048
 RANK_STALLED: Final = 2
 RANK_ACTIVE: Final = 1
 RANK_RECEIVING_RESULT: Final = 0  # The reply to a write, such as a pop, can be the only copy of its data.
+MAY_WRITE: Final = WRITE | MAY_REPLICATE | SKIP_MONITOR  # The last flag marks scripts.
 
 
 def shed_clients(state: ServerState, wanted_bytes: int, spares_waiting: bool, spared_id: int = 0) -> int:
@@ -107,8 +108,7 @@ def is_waiting_to_write(session: Session) -> bool:
 def _rank(session: Session) -> int:
     if is_stalled(session):
         return RANK_STALLED
-    row = session.row
-    may_have_written = row is not None and not row.flags & READONLY
+    may_have_written = session.unanswered_flags & MAY_WRITE != 0
     has_output = session.unsent_bytes > 0 or len(session.out) > 0
     return (
         RANK_RECEIVING_RESULT if has_output and may_have_written and not is_listener(session) else RANK_ACTIVE

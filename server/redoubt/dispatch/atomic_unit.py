@@ -90,6 +90,14 @@ def fits(state: ServerState, size_bytes: int, work: str) -> bool:
     return True
 
 
+def require_reply(state: ServerState, size_bytes: int) -> None:
+    """End the unit unless its reply may grow by this much."""
+    try:
+        state.memory.require_for_reply(size_bytes)
+    except NoRoom as error:
+        stop(state, error.text)
+
+
 def stop(state: ServerState, refusal: bytes) -> ErrorReply:
     """End the unit after a refusal, and return its error."""
     memory = state.memory

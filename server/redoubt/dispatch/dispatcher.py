@@ -148,6 +148,7 @@ class CommandDispatcher(Dispatcher):
     def call(self, ctx: Session, row: Row, argv: list[bytes]) -> Reply:
         """Count and run an admitted command, timing it if a sample is due."""
         ctx.row = row
+        ctx.unanswered_flags |= row.flags
         row.calls += 1
         self.until_sample -= 1
         if row.is_timed or self.until_sample <= 0 or len(argv) > WORDS_TIMED or row.first_calls_left:

@@ -159,6 +159,8 @@ class ClientConnections(SessionOwner):
                 out_bytes_max = account.byte_bucket.allowance(min(out_bytes_max, HEAVY_BYTES))
         out = ctx.out
         is_joined = not out
+        if is_joined and not ctx.unsent_bytes and not ctx.holds:
+            ctx.unanswered_flags = 0
         consumed_before = ctx.parser.consumed_bytes()
         commands_before = ctx.commands_processed
         state.current = ctx

@@ -253,6 +253,7 @@ class Session(Link):
         self.replies = REPLIES_OFF if is_master_link else REPLIES_ON
         self.commands_processed = 0
         self.row: Row | None = None  # the latest command, for CLIENT LIST
+        self.unanswered_flags = 0  # the flags of all commands since the output was last empty
         # Caches the last command lookup. The parser reuses the name object, so identity is enough.
         self.known_name = b""
         self.known_row: Row | None = None

@@ -119,16 +119,38 @@ def test_a_script_waits_with_the_other_writers_before_it_begins():
     assert client.replies() == [OK]
 
 
-def test_the_receiver_of_popped_data_is_not_closed_and_no_key_is_evicted_for_it():
+@pytest.mark.parametrize(
+    "lines",
+    [
+        ["LPOP events 200"],
+        ["LPOP events", "LRANGE events 0 -1"],
+        ["MULTI", "LPOP events", "LRANGE events 0 -1", "EXEC"],
+        ["EVAL return(redis.call(ARGV[1],KEYS[1])) 1 events LPOP", "LRANGE events 0 -1"],
+    ],
+    ids=["alone", "pipeline", "transaction", "script"],
+)
+def test_the_receiver_of_popped_data_is_not_closed_and_no_key_is_evicted_for_it(lines):
     harness, process, client = server("--maxmemory-policy", "allkeys-lru")
     client.ask("RPUSH", "events", *EVENTS), client.ask("SET", "other", 1)
     receiver = harness.connect()
     receiver.reads = False
-    receiver.pipeline("LPOP events 200")
+    receiver.pipeline(*lines)
+    assert client.ask("LLEN", "events") < len(EVENTS)
     receiver.session.sent_ms = harness.now_ms
     leave(process, LEVELS.critical, LEVELS.step)
     harness.advance(500)
-    assert not receiver.is_closed and client.ask("DBSIZE") == 1
+    assert not receiver.is_closed and client.info("stats")["evicted_keys"] == "0"
+
+
+def test_a_write_whose_reply_was_sent_does_not_protect_a_reader():
+    harness, process, client = server()
+    client.ask("RPUSH", "events", *EVENTS)
+    client.reads = False
+    client.pipeline("LRANGE events 0 -1")
+    client.session.sent_ms = harness.now_ms
+    leave(process, LEVELS.critical, LEVELS.step)
+    harness.advance(500)
+    assert client.is_closed
 
 
 def test_a_read_takes_the_memory_of_a_backlog_that_no_replica_needs():

@@ -103,7 +103,7 @@ def execute(ctx: Session, argv: list[bytes]) -> Reply:
     if has_changed:
         return NULL_ARRAY
     dispatcher, unit = ctx.state.dispatcher, ctx.state.memory.unit
-    exec_replies = ExecReplies()
+    exec_replies, own_row = ExecReplies(), ctx.row
     last_call = transaction.calls[-1] if transaction.calls else None
     dispatcher.begin_unit()
     unit.began_full = is_full
@@ -125,6 +125,7 @@ def execute(ctx: Session, argv: list[bytes]) -> Reply:
     if exec_replies.missing:
         holds.block(ctx, exec_replies, wait_reasons.RESULT)
         return NO_REPLY
+    ctx.row = own_row  # An error must not replace this reply, even if the last queued command was a read.
     return exec_replies.replies
 
 
@@ -161,7 +162,7 @@ def _run_queued(ctx: Session, transaction: Transaction, exec_replies: ExecReplie
                 _encode_from(replies, encoded_count, ctx.resp)
             encoded_count, encoded_size = len(replies), size
             if index + 1 < len(transaction.rows) and ctx.is_refusable():
-                atomic_unit.fits(state, 2 * UNCHECKED_BYTES, "the reply")
+                atomic_unit.require_reply(state, 2 * UNCHECKED_BYTES)
 
 
 def _end_writes(exec_replies: ExecReplies) -> None:
