@@ -108,7 +108,11 @@ def is_short(count: int, total: int, total_bytes: int) -> bool:
 
 def require_reply(ctx: Session, size_bytes: int) -> None:
     """Raise CommandError unless a client's command can allocate this much for its reply."""
-    if size_bytes > UNCHECKED_BYTES and ctx.is_refusable():
+    if size_bytes <= UNCHECKED_BYTES or not ctx.is_refusable():
+        return
+    if ctx.is_script_session:  # No client frees this reply, and the script needs room to finish.
+        ctx.state.memory.require_for_command(size_bytes, "the reply")
+    else:
         ctx.state.memory.require_for_reply(size_bytes)
 
 

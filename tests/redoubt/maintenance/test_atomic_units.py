@@ -5,6 +5,7 @@ import pytest
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.data.native.memory import heap
 from redoubt.hooks.memory import SHED_CACHES
+from redoubt.maintenance.memory.levels import Levels
 from redoubt.resp.replies import OK, encode_command
 from tests.redoubt.harness import Harness
 from tests.redoubt.maintenance.test_governor import (
@@ -17,15 +18,18 @@ from tests.redoubt.maintenance.test_governor import (
     write,
 )
 from tests.redoubt.replication.network import pair
-from tests.redoubt.traced_memory import budget_of, names_the_limit
+from tests.redoubt.traced_memory import LIMIT_BYTES, budget_of, names_the_limit
 
 EVENTS = [b"%05d" % number * 2000 for number in range(200)]
+# A client's reply may exceed the budget of reads by this much, but not a reply within a script.
+REPLY_EXCESS_BYTES = Levels(LIMIT_BYTES).replies - Levels(LIMIT_BYTES).reads
+TOO_MANY = {"transaction": EVENTS * 3 + EVENTS[:100], "script": EVENTS}
 STOPPED = b"was stopped after it had written"
 
 
-def with_events():
+def with_events(events):
     client = Harness().connect()
-    client.ask("RPUSH", "events", *EVENTS)
+    client.ask("RPUSH", "events", *events)
     return client
 
 
@@ -45,23 +49,24 @@ both_kinds = pytest.mark.parametrize("kind", ["transaction", "script"])
 
 
 @both_kinds
-@pytest.mark.parametrize("read", ["LRANGE events 0 -1", "LPOP events 200"])
+@pytest.mark.parametrize("read", ["LRANGE events 0 -1", "LPOP events 1000"])
 def test_nothing_is_deleted_after_a_refused_read(kind, read):
-    client = with_events()
-    with budget_of(client, 1 << 20):
+    client = with_events(TOO_MANY[kind])
+    with budget_of(client, 1 << 20, (2 << 20) + REPLY_EXCESS_BYTES * (kind == "transaction")):
         reply = run_unit(client, kind, "LLEN events", read, "DEL events")
     assert reply.text.startswith(b"EXECABORT" if kind == "transaction" else b"OOM")
     assert b"OOM the reply does not fit" in reply.text
-    assert client.ask("LLEN", "events") == 200 and field(client, "memory_limit_stopped_units") == "0"
+    assert client.ask("LLEN", "events") == len(TOO_MANY[kind])
+    assert field(client, "memory_limit_stopped_units") == "0"
 
 
 @both_kinds
-def test_a_unit_that_has_written_gets_more_memory_than_a_single_command(kind):
-    client = with_events()
-    with budget_of(client, 1 << 20, 10 << 20):
-        assert run_unit(client, kind, "INCR n", "LRANGE events 0 -1", "INCR n") == [1, EVENTS, 2]
-    with budget_of(client, 1 << 20):
-        assert names_the_limit(client.ask("LRANGE", "events", 0, -1))
+def test_a_unit_that_has_written_gets_more_memory_than_one_that_only_reads(kind):
+    client = with_events(TOO_MANY[kind])
+    with budget_of(client, 1 << 20, 4 * sum(map(len, TOO_MANY[kind]))):  # The client's copies are traced too.
+        assert run_unit(client, kind, "INCR n", "LRANGE events 0 -1", "INCR n") == [1, TOO_MANY[kind], 2]
+    with budget_of(client, 1 << 20, (2 << 20) + REPLY_EXCESS_BYTES):
+        assert b"OOM the reply does not fit" in run_unit(client, kind, "LRANGE events 0 -1").text
 
 
 @both_kinds
