@@ -90,10 +90,12 @@ chaos: $(VENV)/.installed ## inject random faults for MINUTES=60, and check line
 bench: bench-server bench-operator bench-scale ## run the main benchmarks, and update their results in the manual
 
 bench-server: $(VENV)/.installed $(COMPILED_MARK)
+	@$(BIN)/python -u -m bench.pod --write docs/reference/benchmarks.md
+	@$(BIN)/python -u -m bench.applications --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.server --peers redis-8.8,valkey-9 --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.commands --mode standalone --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.unpipelined --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.applications --write docs/reference/benchmarks.md
+	@$(BIN)/python -u -m bench.applications --mode standalone --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.latency --unpipelined --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.sharing --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.snapshots --write docs/reference/benchmarks.md
@@ -106,11 +108,12 @@ bench-operator: $(VENV)/.installed $(COMPILED_MARK)
 	@$(BIN)/python -u -m bench.operator_times
 	@$(BIN)/python -u -m bench.slot_moves
 
-bench-scale: $(VENV)/.installed $(COMPILED_MARK) ## benchmark 1,000 simulated nodes and 1,000 simulated clusters
+bench-scale: $(VENV)/.installed $(COMPILED_MARK) ## benchmark 1,000 simulated nodes, 1,000 simulated clusters and an 8Gi shard
 	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.large_cluster --shards 100
 	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.large_cluster
 	@$(CURDIR)/$(COMPILED)/bin/python -u -m bench.scaling
 	@$(BIN)/python -u -m bench.fleet
+	@$(BIN)/python -u -m bench.large_shard --write docs/reference/benchmarks.md
 
 release-check: $(VENV)/.installed ## build all release artifacts into dist/ without publishing them
 	@tools/release

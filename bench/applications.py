@@ -41,7 +41,11 @@ from bench.support.report import (
 from bench.support.servers import BUILDS
 from testbed.processes import Connection
 
-SECTION: Final = "Applications"
+TITLES: Final = {
+    POD_TLS: "Applications",
+    POD_REPLICATED: "Applications in a Pod without TLS",
+    STANDALONE: "Standalone applications",
+}
 # The goal: no more CPU time than the best reference server needs.
 RATIO_GOAL: Final = 1.0
 # The warm-up opens connections, loads scripts and fills caches. Its size is this fraction of the count.
@@ -85,7 +89,7 @@ def main() -> None:
     if options.commands:
         for application, result in results.items():
             print(f"\n{command_table(application, result)}")
-    publish(f"{summary_table(results)}\n\n{MEASURED_WITH} {source}.", SECTION, options.write)
+    publish(f"{summary_table(results)}\n\n{MEASURED_WITH} {source}.", TITLES[options.mode], options.write)
     missed = [one.title for one, result in results.items() if best_reference(result)[0] < RATIO_GOAL]
     print(f"Below the target ratio of {RATIO_GOAL}: {', '.join(missed) or 'none'}.", file=sys.stderr)
 
@@ -106,7 +110,7 @@ def parse_options() -> argparse.Namespace:
     )
     parser.add_argument(
         "--mode",
-        choices=(STANDALONE, POD_REPLICATED, POD_TLS),
+        choices=list(TITLES),
         default=POD_TLS,
         help="Configuration of the servers. Default: %(default)s.",
     )

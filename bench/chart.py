@@ -18,6 +18,9 @@ DOCS: Final = Path(__file__).resolve().parent.parent / "docs"
 PAGE: Final = DOCS / "reference" / "benchmarks.md"
 CHART: Final = DOCS / "images" / "comparison.svg"
 
+NEWEST: Final = "Relative to the faster of Redis 8.8 and Valkey 9.1"
+# The Pod panel shows this many rows, at even steps of rank from the best row to the worst row.
+POD_ROWS: Final = 7
 COMMANDS: Final = ("GET", "SET", "SADD")
 PIPELINING: Final = {"No pipelining": "no pipelining", "Pipeline 16": "pipeline of 16"}
 FAMILIES: Final = {
@@ -41,8 +44,10 @@ TIE: Final = 0.05
 
 WIDTH: Final = 760
 MARGIN: Final = 20
-BARS_X: Final = 290
-BARS_WIDTH: Final = 360
+BARS_X: Final = 380
+BARS_WIDTH: Final = 300
+# A longer bar ends in an arrow at this ratio, so that one outlier does not shrink all other bars.
+DRAWN_RATIO_MAX: Final = 2.5
 ROW_HEIGHT: Final = 22
 STYLE: Final = """\
 text { font: 13px system-ui, "Segoe UI", Helvetica, Arial, sans-serif; fill: #1f2328 }
@@ -70,11 +75,19 @@ class Panel(NamedTuple):
     bars: list[Bar]
 
 
-def table_in(section: str) -> dict[str, dict[str, str]]:
-    """Return the cells of a section's first table by row and column."""
+def rows_in(page: str, title: str) -> list[dict[str, str]]:
+    """Return the rows of a section's first table, each with its cells by column."""
+    section = split_page(page, title)[1]
+    if "\n|" not in section:
+        raise SystemExit(f'The section "{title}" has no results. Run its benchmark with --write.')
     lines = section[section.index("\n|") :].split("\n\n")[0].strip().splitlines()
     head, _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in lines)
-    return {row[0]: dict(zip(head[1:], row[1:], strict=True)) for row in rows}
+    return [dict(zip(head, row, strict=True)) for row in rows]
+
+
+def table_in(page: str, title: str) -> dict[str, dict[str, str]]:
+    """Return the rows of a section's first table by their first cell."""
+    return {row.pop(next(iter(row))): row for row in rows_in(page, title)}
 
 
 def bar_of(label: str, cell: str) -> Bar:
@@ -84,28 +97,52 @@ def bar_of(label: str, cell: str) -> Bar:
 
 def panels(page: str) -> list[Panel]:
     """Select the results to draw."""
+    applications = [bar_of(row["Application"], row["Ratio"]) for row in rows_in(page, "Applications")]
+    return [
+        pod_panel(page),
+        Panel(
+            "In a Pod: application work per CPU second",
+            f"{NEWEST}, with a replica, an AOF and TLS",
+            applications,
+        ),
+        *standalone_panels(page),
+    ]
+
+
+def pod_panel(page: str) -> Panel:
+    """Select the geometric means, and rows by their rank alone."""
+    means: list[Bar] = []
+    ranked: list[Bar] = []
+    for row in rows_in(page, "CPU time in a Pod"):
+        work = row["Work"].removesuffix(" (held out)").removesuffix(", per key")
+        label = f"{work} ({row['Pod'].replace('`', '')})" if row["Pod"] else work
+        (means if work.startswith("Geometric mean") else ranked).append(bar_of(label, row["Ratio"]))
+    ranked.sort(key=lambda bar: bar.ratio, reverse=True)
+    ranks = sorted({round(step * (len(ranked) - 1) / (POD_ROWS - 1)) for step in range(POD_ROWS)})
+    note = f"{NEWEST}, with a replica. {len(ranks)} of {len(ranked)} rows, from the best to the worst"
+    return Panel("In a Pod: work per CPU second", note, [*reversed(means), *(ranked[rank] for rank in ranks)])
+
+
+def standalone_panels(page: str) -> list[Panel]:
+    """Select the results of single servers."""
+    rates = table_in(page, "Throughput with random keys")
     throughput = split_page(page, "Throughput with random keys")[1]
-    [(mode, references)] = re.findall(r"` \(([\w ]+), .*\) against (.*)\.$", throughput, re.M)
+    [references] = re.findall(r"\) against (.*)\.$", throughput, re.M)
     commands = [
-        bar_of(f"{command}, {label}", table_in(throughput)[command][column])
+        bar_of(f"{command}, {label}", rates[command][column])
         for column, label in PIPELINING.items()
         for command in COMMANDS
     ]
-    groups = table_in(split_page(page, "CPU time per command")[1])
+    groups = table_in(page, "CPU time per command")
     families = [bar_of(label, groups[name]["Ratio"]) for name, label in FAMILIES.items()]
-    applications = [
-        bar_of(name, cells["Ratio"]) for name, cells in table_in(split_page(page, "Applications")[1]).items()
-    ]
-    newest = "Relative to the faster of Redis 8.8 and Valkey 9.1"
-    memory = table_in(split_page(page, "Memory per key")[1])
+    memory = table_in(page, "Memory per key")
     columns = next(iter(memory.values()))
     smallest = ", ".join(name for name in columns if name != RUN_COLUMN and not name.startswith("Redoubt"))
     sizes = [bar_of(label, memory[row]["Redoubt"]) for row, label in DATASETS.items()]
     return [
-        Panel("Throughput (higher is better)", f"Relative to the fastest of {references} ({mode})", commands),
-        Panel("Commands per CPU second (higher is better)", f"{newest} (standalone, pipelined)", families),
-        Panel("Application work per CPU second (higher is better)", newest, applications),
-        Panel("Data per byte of memory (higher is better)", f"Relative to the smallest of {smallest}", sizes),
+        Panel("Standalone: throughput", f"Relative to the fastest of {references}", commands),
+        Panel("Standalone: pipelined commands per CPU second", NEWEST, families),
+        Panel("Data per byte of memory", f"Relative to the smallest of {smallest}", sizes),
     ]
 
 
@@ -124,18 +161,20 @@ def text(x: float, y: int, words: str, attributes: str = "") -> str:
 def draw_panel(panel: Panel, top: int, scale: float) -> list[str]:
     """Return the SVG elements of a panel. `scale` is the length of a bar whose ratio is 1."""
     parts = [
-        text(MARGIN, top + 16, panel.title, 'class="title"'),
+        text(MARGIN, top + 16, f"{panel.title} (higher is better)", 'class="title"'),
         text(MARGIN, top + 34, panel.note, 'class="note"'),
     ]
     y = top + 46
     for bar in panel.bars:
-        box = f'x="{BARS_X}" y="{y}" width="{bar.ratio * scale:.0f}"'
+        box = f'x="{BARS_X}" y="{y}" width="{min(bar.ratio, DRAWN_RATIO_MAX) * scale:.0f}"'
         value = f"{bar.ratio:.2f}×"  # noqa: RUF001
         parts += [
             text(BARS_X - 10, y + 13, bar.label, 'text-anchor="end"'),
             f'<rect class="{verdict(bar)}" {box} height="16" rx="2"/>',
             text(WIDTH - MARGIN, y + 13, value, 'text-anchor="end"'),
         ]
+        if bar.ratio > DRAWN_RATIO_MAX:
+            parts.append(f'<path class="better" d="M{BARS_X + BARS_WIDTH + 2} {y} l8 8 l-8 8 z"/>')
         y += ROW_HEIGHT
     x = f"{BARS_X + scale:.0f}"
     return [*parts, f'<line x1="{x}" y1="{top + 42}" x2="{x}" y2="{y - 2}"/>']
@@ -144,7 +183,7 @@ def draw_panel(panel: Panel, top: int, scale: float) -> list[str]:
 def draw(page: str) -> str:
     """Return the chart as an SVG document."""
     selected = panels(page)
-    scale = BARS_WIDTH / max(bar.ratio for panel in selected for bar in panel.bars)
+    scale = BARS_WIDTH / min(DRAWN_RATIO_MAX, max(bar.ratio for panel in selected for bar in panel.bars))
     parts = []
     y = MARGIN - 4
     for panel in selected:
@@ -164,7 +203,7 @@ def draw(page: str) -> str:
             f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" '
             f'viewBox="0 0 {WIDTH} {height}" role="img">'
         ),
-        "<title>Throughput and memory of Redoubt relative to Redis and Valkey</title>",
+        "<title>CPU time, throughput and memory of Redoubt relative to Redis and Valkey</title>",
         f"<style>\n{STYLE}\n</style>",
         f'<rect class="card" x="0.5" y="0.5" width="{WIDTH - 1}" height="{height - 1}" rx="8"/>',
     ]

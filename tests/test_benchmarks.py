@@ -17,9 +17,11 @@ from bench import (
     applications,
     chart,
     commands,
+    large_shard,
     latency,
     memory,
     persistence,
+    pod,
     search,
     server,
     sharing,
@@ -28,6 +30,7 @@ from bench import (
     unpipelined,
     vectors,
 )
+from bench.support.masters import POD_TLS
 from bench.support.report import (
     FAILOVER,
     RESULTS,
@@ -41,10 +44,12 @@ from bench.support.report import (
 from testbed.processes import server_command
 
 PAGE = chart.PAGE
+IN_A_POD = [pod.SECTION, applications.TITLES[POD_TLS], large_shard.SECTION]
 WRITTEN_WHOLE = [
+    *IN_A_POD,
     server.TITLES["keys"],
     commands.TITLES["standalone"],
-    applications.SECTION,
+    applications.TITLES["standalone"],
     unpipelined.SECTION,
     vectors.TITLE,
     search.TEXT_TITLE,
@@ -151,6 +156,25 @@ def test_published_results_replace_the_old_results_and_nothing_else(page: Path) 
     assert page.read_text() == before.replace(old, new)
 
 
+def test_the_page_and_the_chart_lead_with_the_pod() -> None:
+    headings = re.findall(r"^##+ (.*)", PAGE.read_text(), re.M)
+    assert headings[:6] == ["Method", "In a Pod", *IN_A_POD, "Standalone servers"]
+    assert all(panel.title.startswith("In a Pod") for panel in chart.panels(PAGE.read_text())[:2])
+
+
+def test_the_pod_panel_has_the_mean_and_rows_from_the_best_to_the_worst(page: Path) -> None:
+    samples = [
+        (("SET", f"feature {time_us}"), name, 10 if name == pod.OURS else time_us)
+        for time_us in range(4, 17)
+        for name in (pod.OURS, "redis-8.8", "valkey-9")
+    ]
+    publish(f"{pod.table(samples)}\n\nMeasured with `x`.", pod.SECTION, page)
+    mean, *rows = chart.pod_panel(page.read_text()).bars
+    assert mean == ("Geometric mean of all rows", 0.92)
+    assert [bar.ratio for bar in rows] == [1.6, 1.4, 1.2, 1.0, 0.8, 0.6, 0.4]
+    assert rows[-1].label == "SET (feature 4)"
+
+
 def test_the_chart_shows_a_new_throughput_run(page: Path) -> None:
     options = argparse.Namespace(tests="", batches="", form="keys", cluster=False, rounds=1)
     rates = {"compiled": 300.0, "redis-8.8": 400.0, "valkey-9": 200.0}
@@ -161,8 +185,8 @@ def test_the_chart_shows_a_new_throughput_run(page: Path) -> None:
     }
     results = server.table(options, ["redis-8.8", "valkey-9"], ["compiled"], figures)
     publish(results, server.TITLES["keys"], page)
-    throughput = chart.panels(page.read_text())[0]
-    assert throughput.note == "Relative to the fastest of Redis 8.8, Valkey 9.1 (standalone)"
+    throughput = chart.standalone_panels(page.read_text())[0]
+    assert throughput.note == "Relative to the fastest of Redis 8.8, Valkey 9.1"
     assert {bar.ratio for bar in throughput.bars} == {0.75}
 
 
