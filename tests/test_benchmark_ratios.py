@@ -10,15 +10,12 @@ from statistics import geometric_mean
 
 import pytest
 
-from bench import commands, server
+from bench import server
 from bench.chart import PAGE
-from bench.support.report import split_page
 from bench.support.search.rows import Row, table
 
 RATIO = re.compile(r"\*\*(\d+\.\d\d)x\*\*")
 TABLE = re.compile(r"(?:^\|.*\n)+", re.M)
-# The first table of these sections lacks the reference's values while its run says "paired ratios".
-PAIRED_SECTIONS = (server.TITLES["keys"], commands.TITLES["standalone"])
 
 
 def number_in(cell: str) -> float:
@@ -56,10 +53,6 @@ def check_ratios(text: str) -> int:
 
 def test_the_published_ratios_follow_from_their_rows() -> None:
     page = PAGE.read_text()
-    for title in PAIRED_SECTIONS:
-        before, section, after = split_page(page, title)
-        if "paired ratios" in section:
-            page = before + TABLE.sub("", section, count=1) + after
     assert check_ratios(page) == len(RATIO.findall(page)) > 0
 
 
