@@ -242,6 +242,7 @@ def test_the_topology_changes_there_and_back_under_a_writer(deployment: Deployme
     with ClusterWriter(application, pause_s=deployment.write_pause_s) as writer:
         deployment.apply(topology="Replicated", **wanted)
         deployment.wait_until(lambda: speak(deployment) == {"standalone"}, TIMEOUT_S, "all are one Redis")
+        deployment.wait_settled()  # As in the manual. The Service may still lead to the terminating master.
         with by_service(deployment, 3) as client:
             client.set("kept", "back")
             deployment.apply(topology="Cluster", shards=1, **wanted)
