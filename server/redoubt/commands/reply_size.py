@@ -21,6 +21,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from redoubt.command_table.declare import DENYOOM
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.hooks.memory import UNCHECKED_BYTES, UNLIMITED_BYTES
 from redoubt.resp.long_reply import PORTION_ITEMS, LongReply
@@ -110,7 +111,9 @@ def require_reply(ctx: Session, size_bytes: int) -> None:
     """Raise CommandError unless a client's command can allocate this much for its reply."""
     if size_bytes <= UNCHECKED_BYTES or not ctx.is_refusable():
         return
-    if ctx.is_script_session:  # No client frees this reply, and the script needs room to finish.
+    # A script needs room to finish. A write that is refused above the level of writes waits and runs again,
+    # which would never end if its own memory were the cause.
+    if ctx.is_script_session or (ctx.row is not None and ctx.row.flags & DENYOOM):
         ctx.state.memory.require_for_command(size_bytes, "the reply")
     else:
         ctx.state.memory.require_for_reply(size_bytes)

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.process
 LIMIT = 96 << 20
 FILL = """
 for i = ARGV[1], ARGV[1] + 19999 do
-  redis.call('SADD', 'set', 'member:' .. i) redis.call('ZADD', 'sorted', i, 'member:' .. i)
+  redis.call('SADD', 'set', 'set-member:' .. i) redis.call('ZADD', 'sorted', i, 'member:' .. i)
   redis.call('RPUSH', 'list', i, 'element', 'element') redis.call('XADD', 'stream', '*', 'a', i)
   redis.call('HSET', 'hash', 'field:' .. i, 'value') redis.call('SET', 'key:' .. i, 1)
   redis.call('ARSET', 'array', i, 'value')
@@ -33,11 +33,11 @@ def full():
 
 @pytest.fixture
 def crowded(full):
-    """Leave a command 3 MiB, which is less than half of any result below."""
+    """Leave a command 1 MiB and a reply less than 5 MiB. Each result below takes more than 6 MiB."""
     server, connection = full
     connection.ask("XRANGE", "stream", "-", "+")  # Before it refuses this, the server returns all gaps.
     connection.ask("MEMORY", "PURGE")
-    missing = Levels(LIMIT).reads - (3 << 20) - anonymous_bytes(server.process.pid)
+    missing = Levels(LIMIT).reads - (1 << 20) - anonymous_bytes(server.process.pid)
     for number in range(missing // 100_000):
         assert connection.ask("HSET", "ballast", number, bytes(100_000)) == 1
     yield full
