@@ -19,6 +19,7 @@ DONE = Outcome(reply=1, error="", peaks_bytes=(84, 60))
 NEAR_LIMIT = replace(DONE, peaks_bytes=(60, 85))
 REFUSED = replace(DONE, error="EXECABORT Transaction discarded because of: OOM the reply does not fit")
 STOPPED = replace(DONE, error="OOM the transaction was stopped after it had written", stopped_units=1)
+TOO_LONG = replace(DONE, error="ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
 OLD = {FIRST: 1, BEFORE: 0, AFTER: 0}
 PARTIAL = {FIRST: 1, BEFORE: 1, AFTER: 0}
 NEW = {FIRST: 2, BEFORE: 1, AFTER: 1}
@@ -43,6 +44,7 @@ def test_every_core_command_whose_memory_grows_with_its_data_has_a_workload():
     ("redis", "redoubt", "data"),
     [
         (DONE, DONE, NEW),
+        (TOO_LONG, TOO_LONG, NEW),
         (REFUSED, DONE, PARTIAL),
         (NEAR_LIMIT, REFUSED, OLD),
         (NEAR_LIMIT, STOPPED, PARTIAL),
@@ -60,6 +62,8 @@ def test_equal_results_and_clean_refusals_near_the_limit_pass(redis, redoubt, da
         (DONE, STOPPED, PARTIAL, PARTIAL, "refused what Redis completes"),
         (NEAR_LIMIT, replace(DONE, reply=2), NEW, NEW, "the reply differs"),
         (DONE, DONE, PARTIAL, PARTIAL, "the data differs"),
+        (TOO_LONG, TOO_LONG, PARTIAL, PARTIAL, "the data differs"),
+        (DONE, TOO_LONG, NEW, NEW, "a refusal changed"),
         (DONE, DONE, NEW, OLD, "the replica differs"),
         (REFUSED, REFUSED, PARTIAL, PARTIAL, "a refusal changed {p}before"),
         (REFUSED, replace(DONE, error=DISCONNECTED), NEW, NEW, "a refusal changed"),

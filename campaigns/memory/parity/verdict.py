@@ -9,7 +9,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from campaigns.memory.parity.sources import AFTER
@@ -19,6 +19,8 @@ LAST_RESORT: Final = "was stopped after it had written"
 DISCONNECTED: Final = "the server closed the connection"
 # Redis reports a failed allocation of LCS without the code OOM.
 MEMORY_ERRORS: Final = ("OOM", "Insufficient memory", DISCONNECTED)
+# This error of LCS depends only on the arguments. Like any ordinary error, it does not end a transaction.
+SIZE_LIMIT: Final = "exceeds proto-max-bulk-len"
 
 Data = dict[bytes, int]  # The fingerprint of each key.
 
@@ -55,6 +57,8 @@ def failure_of(redis: Outcome, redoubt: Outcome, data: Contents, limit_bytes: in
             return f"{name} returned an unexpected error: {outcome.error}"
     if keys := _differences(data.master, data.replica):
         return f"the replica differs from its master in {keys}"
+    if redoubt.error == redis.error and SIZE_LIMIT in redis.error:
+        redis, redoubt = replace(redis, error=""), replace(redoubt, error="")
     if redoubt.error:
         needless = f"refused what Redis completes: {redoubt.error}" if redis.is_required(limit_bytes) else ""
         return _damage_of_refusal(redoubt, data) or needless
