@@ -93,7 +93,7 @@ def _platform(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Platform]:
     if directory := os.environ.get("REDOUBT_REALNODE"):
         node = Realnode(directory)
         node.restrict()
-        node.offer_volumes(24)
+        node.offer_volumes(64)  # A released volume is not reused.
         Deployment(node).install_operator()
         yield node
         return
