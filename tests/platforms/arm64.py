@@ -63,6 +63,7 @@ def emulated_python(work: Path) -> Path:
     words = [sys.executable, "-m", "pip", "install", "--quiet", "--no-compile", "--only-binary=:all:"]
     words += [f"--platform={name}_aarch64" for name in WHEEL_PLATFORMS]
     words += [f"--target={work}/packages", f"--constraint={ROOT}/constraints.txt"]
+    words.append("async-timeout")  # pip evaluates markers for this Python, but the target may be older.
     subprocess.run([*words, *requirements.splitlines(), "pytest", "pytest-timeout", "hypothesis"], check=True)
     qemu = debian.unpack_with_dependencies("qemu-user-static") / "usr/bin/qemu-aarch64-static"
     root, launcher = target_root(), work / "python"
