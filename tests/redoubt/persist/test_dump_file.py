@@ -302,3 +302,23 @@ def test_both_snapshot_modes_report_success_and_failure(mode):
     client.ask("BGSAVE")
     node.advance(1000)
     assert client.ask("SET", "k", "v") == OK
+
+
+@pytest.mark.parametrize("mode", ["fork", "forkless"])
+def test_a_snapshot_excludes_writes_that_are_pipelined_after_bgsave(mode):
+    node = filled("--snapshot-mode", mode)
+    before = dataset(node)
+    replies = node.connect().pipeline("BGSAVE", "DEL expiring", "SET later 1")
+    assert replies == [SimpleString(b"Background saving started"), 1, OK]
+    node.advance(1000)
+    assert dataset(Harness(files=dict(node.files))) == before
+
+
+def test_bgsave_replies_if_the_child_cannot_start():
+    node = filled("--snapshot-mode", "fork")
+    node.disk_error = "Permission denied"
+    assert node.connect().pipeline("BGSAVE", "GET expiring") == [
+        SimpleString(b"Background saving started"),
+        b"x",
+    ]
+    assert fields(node)["rdb_last_bgsave_status"] == "err"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import signal
 import time
@@ -115,6 +116,18 @@ def test_an_unwritable_path_fails_before_the_fork(tmp_path: Path) -> None:
     assert job.fork_durations_us == []
 
 
+@pytest.mark.parametrize("call", ["pipe", "fork"])
+def test_a_failed_system_call_ends_the_save_without_a_file(tmp_path: Path, monkeypatch, call: str) -> None:
+    def fail() -> None:
+        raise OSError(errno.ENOMEM, "Cannot allocate memory")
+
+    monkeypatch.setattr(os, call, fail)
+    job = Job([b"new"])
+    run(job, tmp_path / "file")
+    assert job.outcomes == ["fork: Cannot allocate memory"]
+    assert os.listdir(tmp_path) == []
+
+
 def test_a_full_disk_is_reported_with_the_system_error() -> None:
     job = Job([b"x" * 100])
     path = Path("/dev/full")
@@ -195,8 +208,8 @@ def test_a_forked_save_excludes_later_writes() -> None:
     with server_process("--snapshot-mode", "fork", "--enable-debug-command", "yes") as server:
         client = filled(server, 10_000)
         before = client.ask("DEBUG", "DIGEST")
-        assert client.ask("BGSAVE").text == b"Background saving started"
-        client.ask("SET", "later", "1")
+        client.send(b"BGSAVE\r\nSET later 1\r\n")
+        assert (client.read().text, client.read().text) == (b"Background saving started", b"OK")
         found = settled(client)
         assert found[b"rdb_last_bgsave_status"] == b"ok"
         assert found[b"total_forks"] == b"1"

@@ -109,7 +109,13 @@ def bgsave(ctx: Session, argv: list[bytes]) -> Reply:
         dump.is_scheduled = True
         return SCHEDULED
     dump.save_in_background(ctx.state.now_ms)
-    return STARTED
+    started = dump.background
+    if not isinstance(started, ForkedSave):
+        return STARTED
+    # The client's next commands must wait for the fork, or the snapshot would contain their writes.
+    reply = DeferredReply(ctx)
+    started.after_fork = lambda: reply.send(STARTED)
+    return NO_REPLY
 
 
 def _cancel_save(ctx: Session) -> Reply:

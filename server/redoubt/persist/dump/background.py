@@ -110,6 +110,8 @@ class ForkedSave(BackgroundSave):
     ) -> None:
         super().__init__(state, path, on_done, now_ms)
         self.on_fork = on_fork
+        # Called once, when the child has its copy of the dataset or has failed to start.
+        self.after_fork: Callable[[], None] | None = None
         self.key_count = sum([len(keyspace) for keyspace in state.keyspaces])
         self._keys_done = 0
         # The child's copy-on-write size: the latest value, the peak, and the time of the latest report.
@@ -134,6 +136,16 @@ class ForkedSave(BackgroundSave):
 
     def forked(self, duration_us: int) -> None:
         self.on_fork(duration_us)
+        self._report_fork()
+
+    def done(self, error: str, now_ms: int) -> None:
+        super().done(error, now_ms)
+        self._report_fork()
+
+    def _report_fork(self) -> None:
+        after_fork, self.after_fork = self.after_fork, None
+        if after_fork is not None:
+            after_fork()
 
     def progressed(self, keys_written: int, private_bytes: int, now_ms: int) -> None:
         self._keys_done = keys_written

@@ -76,13 +76,15 @@ class Children:
         except OSError as error:
             effect.job.done(disk.error_text(error), now_ms)
             return
-        reading, writing = os.pipe()
+        descriptors = [output]
         # Keep both processes' collectors away from existing objects, which would unshare their pages.
         gc.freeze()
         try:
+            reading, writing = os.pipe()
+            descriptors += [reading, writing]
             pid = fork_with_blocked_signals()
         except OSError as error:
-            for descriptor in (output, reading, writing):
+            for descriptor in descriptors:
                 os.close(descriptor)
             disk.remove(temporary)
             effect.job.done(f"fork: {disk.error_text(error)}", now_ms)
