@@ -21,6 +21,7 @@ call="${0##*/} $*"
 echo "$call" >>"$WORK/calls"
 case $call in
   *"${FAILING:-no call}"*) exit 1 ;;
+  curl*) exit "${CURL_CODE:-0}" ;;
   uname*) echo x86_64 ;;
   *current-context) echo "${CURRENT:-staging}" ;;
   *release-name*) echo "$HELM_RELEASE" ;;
@@ -34,7 +35,7 @@ esac
 
 def make(work: Path, *words: str) -> tuple[subprocess.CompletedProcess[str], str]:
     """Return the result of make, and the calls of the tools."""
-    for name in ("kubectl", "docker", "buildah", "kind", "minikube", "k3d", "uname"):
+    for name in ("kubectl", "docker", "buildah", "kind", "minikube", "k3d", "uname", "curl"):
         (work / name).write_text(FAKE)
         (work / name).chmod(0o755)
     kubectl = toolchain.binaries()["kubectl"]
@@ -59,7 +60,10 @@ def test_deploy_installs_the_images_that_it_pushed(tmp_path: Path, words: list[s
     assert re.fullmatch(rf"{REGISTRY}/redoubt-server:[\d.]+-{build}-\w{{8}}", pushed[0])
     assert calls.count(f"--build-arg BUILD={build}") == 2
     assert re.search(r"push.*apply -k.*rollout status.*apply -f.*condition=Ready \S+/demo", calls, re.DOTALL)
-    assert re.findall(r"^kubectl (?!--context staging )(.*)", calls, re.M) == ["config current-context"]
+    assert re.findall(r"^kubectl (?!--context staging )(.*)", calls, re.M) == [
+        "config view",
+        "config current-context",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -83,6 +87,10 @@ def test_deploy_loads_the_images_into_a_local_cluster(tmp_path: Path, words: lis
         ("REGISTRY=https://127.0.0.1", "Expected the host and path"),
         ("BUILD=fast", "BUILD must be release or quick"),
         ("SAMPLE=absent", "absent.yaml does not exist"),
+        ("SAMPLE=absent.yaml", "absent.yaml does not exist"),
+        ("TIMEOUT=300", "TIMEOUT must be a duration"),
+        ("TIMEOUT=5min", "TIMEOUT must be a duration"),
+        ("FAILING=config view", "kubectl cannot read its configuration"),
         ("NODES=arm64", "but the nodes are arm64"),
         ("HELM_RELEASE=cache", "The Helm release cache"),
         ("FAILING=current-context", "Select a kubectl context"),
@@ -93,6 +101,18 @@ def test_a_mistake_stops_deploy_before_the_build(tmp_path: Path, word: str, mess
     done, calls = make(tmp_path, "deploy", f"REGISTRY={REGISTRY}", word)
     assert done.returncode != 0 and message in done.stderr
     assert "docker build" not in calls
+
+
+def test_an_unreachable_registry_stops_deploy_before_the_build(tmp_path: Path) -> None:
+    done, calls = make(tmp_path, "deploy", f"REGISTRY={REGISTRY}", "CURL_CODE=7", "FAILING=docker ")
+    assert done.returncode != 0 and "Cannot connect to the registry 127.0.0.1:5000" in done.stderr
+    assert " build " not in calls
+
+
+def test_a_docker_engine_may_push_to_a_registry_that_the_shell_cannot_reach(tmp_path: Path) -> None:
+    done, calls = make(tmp_path, "deploy", f"REGISTRY={REGISTRY}", "CURL_CODE=6")
+    assert (done.returncode, calls.count("docker push")) == (0, 2)
+    assert "Warning: cannot connect to the registry" in done.stderr
 
 
 @pytest.mark.parametrize("failing", ["docker build", "docker push", "rollout status"])
