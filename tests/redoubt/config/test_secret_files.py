@@ -114,6 +114,15 @@ def test_the_server_warns_once_for_each_password_with_surrounding_whitespace(pat
         assert "hunter" not in server.log()
 
 
+@pytest.mark.process
+def test_the_server_warns_about_a_password_of_several_lines(path: Path) -> None:
+    path.write_text("hunter2\nhunter1\n")
+    with server_process("--requirepass-file", str(path)) as server:
+        assert server.connect().ask("AUTH", "hunter2\nhunter1") == OK
+        assert f"{path} has several lines" in server.log()
+        assert "hunter" not in server.log()
+
+
 def test_the_transfer_tools_warn_of_a_trailing_space(path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path.write_text("hunter2 \n")
     parser = argparse.ArgumentParser()

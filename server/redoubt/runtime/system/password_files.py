@@ -22,7 +22,12 @@ def watch_password_files(config: Config) -> None:
 
 
 def whitespace_warning(path: str, password: str) -> str:
-    """Return a warning if the password begins or ends with whitespace, or else an empty string."""
+    """Return a warning about whitespace that is probably a mistake, or else an empty string."""
+    if "\n" in password.strip():
+        return (
+            f"The password in {path} has several lines, which together are one password. "
+            "If that is not intended, keep only one line in the file."
+        )
     if password == password.strip():
         return ""
     return (
