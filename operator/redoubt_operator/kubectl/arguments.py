@@ -14,6 +14,7 @@ from textwrap import fill
 from typing import Final
 
 from redoubt.backup.times import parse_time
+from redoubt.version import REDOUBT_VERSION
 from redoubt_operator.kubectl.operations import RESULT_TIMEOUT_S
 from redoubt_operator.kubectl.restart import RESTART_TIMEOUT_S
 from redoubt_operator.kubectl.rotation import DEFAULT
@@ -147,6 +148,7 @@ def make_parser() -> argparse.ArgumentParser:
         description="Inspect and manage Redoubt clusters on Kubernetes.",
         epilog='Use "kubectl redoubt COMMAND --help" for the options and examples of a command.',
     )
+    parser.add_argument("--version", action="version", version=f"kubectl-redoubt {REDOUBT_VERSION}")
     verbs = parser.add_subparsers(dest="verb", required=True, title="commands", metavar="COMMAND")
     for verb, summary in VERBS.items():
         details, examples = DETAILS[verb]

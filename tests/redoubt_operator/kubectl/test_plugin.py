@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
@@ -144,6 +145,10 @@ def test_deprecated_options_work_and_are_hidden(
     shown = called((words[0], "--help"), capsys).output
     assert standard.partition("=")[0] in shown
     assert deprecated.removeprefix("--sort=").partition("=")[0] not in shown
+
+
+def test_the_version_option_needs_no_command(capsys: Capture) -> None:
+    assert called(("--version",), capsys).output == f"kubectl-redoubt {version('redoubt')}\n"
 
 
 @pytest.mark.parametrize("verb", VERBS)
