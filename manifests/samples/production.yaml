@@ -1,5 +1,6 @@
 # For production: two replicas per shard, an append-only file, TLS and ACL users.
 # Needs three nodes, each with 3 CPUs and 6Gi free, and a default StorageClass.
+# Set spec.image to a release image in your registry.
 # For backups, add backups/schedule.yaml with `clusterName: production`.
 #
 # Create the passwords first:
