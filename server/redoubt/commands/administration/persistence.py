@@ -109,7 +109,11 @@ def bgsave(ctx: Session, argv: list[bytes]) -> Reply:
         dump.is_scheduled = True
         return SCHEDULED
     dump.save_in_background(ctx.state.now_ms)
-    started = dump.background
+    return _reply_when_started(ctx)
+
+
+def _reply_when_started(ctx: Session) -> Reply:
+    started = dump_file(ctx.state).background
     if not isinstance(started, ForkedSave):
         return STARTED
     # The client's next commands must wait for the fork, or the snapshot would contain their writes.
