@@ -94,6 +94,15 @@ def kept_volume_hint(claim: str) -> str:
     )
 
 
+def retained_volumes_hint(claims: Sequence[str]) -> str:
+    """Return a hint that says how to adopt or give up the volumes of an earlier cluster."""
+    return (
+        "To continue with the data, set spec.storage and spec.persistence as in the earlier cluster. "
+        "To start empty, delete the volumes of all shards. "
+        f"Warning: `kubectl delete pvc {' '.join(claims)}` loses the data of this shard."
+    )
+
+
 def unreachable_members_hint(view: ClusterView) -> str:
     """Return a hint about the unreachable members of all shards."""
     unreachable = (

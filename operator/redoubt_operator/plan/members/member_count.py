@@ -15,8 +15,11 @@ from typing import Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import CreateClaim, CreatePod, DeleteClaim
+from redoubt_operator.model.observation import Claim
 from redoubt_operator.plan.auth.passwords import is_record_ours
+from redoubt_operator.plan.core.deletion_hints import retained_volumes_hint
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, pod_deletion
+from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard, matches_storage
 from redoubt_operator.plan.failover.candidates import is_on_cordoned_node, zone_of
 from redoubt_operator.plan.manifests import objects, pods
@@ -35,8 +38,19 @@ def members_wanted(spec: ClusterSpec, view: ClusterView, shard: Shard) -> int:
     if shard.is_synchronous:
         wanted = max(wanted, _members_for_proof(spec, shard))
     elif shard.master is None:
-        wanted = max(wanted, len([claim for claim in shard.claims if not claim.is_terminating]))
+        wanted = max(wanted, _members_for_volumes(shard, shard.claims))
     return wanted
+
+
+def _members_for_volumes(shard: Shard, claims: Iterable[Claim]) -> int:
+    """Return the member count at which each of these volumes has a Pod.
+
+    Without a master, no rolling update replaces the members that have none of the volumes.
+    """
+    usable = {one.name for one in claims if not one.is_terminating}
+    if shard.master is not None or not shard.unmounted:
+        return len(usable)
+    return len(usable) + sum(one.pod.claim not in usable for one in shard.staying)
 
 
 def _regular_members(spec: ClusterSpec, view: ClusterView, shard: Shard) -> int:
@@ -63,7 +77,7 @@ def _members_for_proof(spec: ClusterSpec, shard: Shard) -> int:
             return 0
         claims = tuple(one for one in claims if matches_storage(spec, one))
     stuck = {one.pod.claim for one in shard.servers if one.pod.is_terminating}
-    return sum(not one.is_terminating and one.name not in stuck for one in claims)
+    return _members_for_volumes(shard, (one for one in claims if one.name not in stuck))
 
 
 def is_outdated(view: ClusterView, server: Server) -> bool:
@@ -98,6 +112,9 @@ def create_missing_pods(
     spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft, now_s: float
 ) -> None:
     """Create the missing members, reusing unmounted volumes first."""
+    if spec.storage is None and shard.master is None and shard.unmounted:
+        draft.block(_storage_missing(shard))
+        return
     present = [
         one
         for one in shard.servers
@@ -147,6 +164,18 @@ def create_missing_pods(
             )
             _create_new(spec, view, shard, serial, because, draft)
         taken.add(serial)
+
+
+def _storage_missing(shard: Shard) -> Blocker:
+    volumes = [one.name for one in shard.unmounted]
+    return Blocker(
+        "StorageMissing",
+        f"An earlier cluster with this name left {named('volume', volumes)}, but spec.storage is not set.",
+        retained_volumes_hint(volumes),
+        shard.index,
+        is_transient=True,  # The garbage collector may be about to delete the volumes.
+        is_stalling=True,
+    )
 
 
 def _free_serial(view: ClusterView, shard: Shard, used: set[int]) -> int:
