@@ -26,12 +26,14 @@ from redoubt_operator.model.names import LEASE_NAME, PORT_CONSOLE
 
 POLL_INTERVAL_S: Final = 2.0
 PASSWORD_PATH: Final = "/etc/redoubt-auth/password"
+# Like the server, skip one byte order mark.
+READ_PASSWORD: Final = rf"LC_ALL=C sed '1s/^\xef\xbb\xbf//' {PASSWORD_PATH}"
 FORWARDED: Final = re.compile(rb"Forwarding from 127\.0\.0\.1:(\d+)")
 
 # Runs in the Pod, which has the password and the TLS files, and can reach the addresses in redirections. The
 # member's own certificate satisfies mTLS. `key_option` is the program's option for the private key.
 LOGIN: Final = (
-    f"export REDISCLI_AUTH=$(cat {PASSWORD_PATH}); "
+    f"export REDISCLI_AUTH=$({READ_PASSWORD}); "
     "[ ! -f /etc/redoubt-tls/ca.crt ] || set -- --tls --cacert /etc/redoubt-tls/ca.crt "
     '--cert /etc/redoubt-tls/tls.crt {key_option} /etc/redoubt-tls/tls.key "$@"; '
 )
@@ -64,7 +66,7 @@ def client_command(manifest: Json, words: list[str], password_path: str = "") ->
     is_terminal = sys.stdin.isatty() and sys.stdout.isatty()
     script = CLIENT
     if password_path:
-        script = CLIENT.replace(PASSWORD_PATH, f"{password_path}; rm -f {password_path}")
+        script = CLIENT.replace(READ_PASSWORD, f"cat {password_path}; rm -f {password_path}")
     return [*_exec(manifest, "-it" if is_terminal else "-i"), script, "redoubt-cli", *words]
 
 

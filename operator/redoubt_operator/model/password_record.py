@@ -202,6 +202,14 @@ def _read_record(data: Mapping[str, str], keyring: Keyring) -> PasswordRecord | 
     return record if [one.state for one in passwords].count(PasswordState.WORKING) == 1 else None
 
 
+def _password_file(password: str) -> str:
+    """Return the content of the file that Pods mount.
+
+    Applications get a Secret's byte order mark as part of the password, but servers skip one in a file.
+    """
+    return f"\ufeff{password}" if password.startswith("\ufeff") else password
+
+
 def render_record_secret(
     cluster: str, namespace: str, owner: Mapping[str, Any] | None, record: PasswordRecord, keyring: Keyring
 ) -> dict[str, Any]:
@@ -252,7 +260,7 @@ def render_record_secret(
             "ownerReferences": None if owner is None else [dict(owner)],
         },
         "data": {
-            names.SECRET_KEY: secret_value(keyring.password(record.working)),
+            names.SECRET_KEY: secret_value(_password_file(keyring.password(record.working))),
             RECORD_KEY: secret_value(json.dumps(written)),
         },
     }
