@@ -97,6 +97,9 @@ FIXED_CASES: Final = {
     "read-long-list": _fixed("LRANGE $first 0 -1", Source(Kind.LIST, 50_000, 1000), 0.95),
     "read-hash": _fixed("HGETALL $first", Source(Kind.HASH, 200_000, 100), 0.95, match=Match.UNORDERED),
     "dump-list": _fixed("DUMP $first", Source(Kind.LIST, 16_000, 1000), 0.95, match=Match.SUCCESS),
+    "restore-field-ttls": _fixed(
+        "RESTORE $result 0 $dump", Source(Kind.EXPIRING_HASH, 300_000, 36), 0.8, Form.MULTI
+    ),
     "decode-json": _fixed("EVAL $decode 3 $first $before $after", Source(Kind.JSON_TEXT, 87_000, 34), 0.95),
     "union": _fixed("ZUNIONSTORE $result 2 $first $second", Source(Kind.SORTED_SET, 200_000, 36), 0.7),
     "full-intersection": _fixed(

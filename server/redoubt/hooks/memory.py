@@ -106,6 +106,7 @@ class MemoryBudget:
         self.capacity_bytes = 0
         # Whether the allocator may refuse the running work. See `redoubt.data.native.memory.heap`.
         self.guard_state = UNGUARDED
+        self.unstored_values: list[object] = []  # See `compact_with`.
 
     def note(self, size_bytes: int) -> None:
         """Account for input or output between two commands, and measure if enough has accumulated."""
@@ -189,6 +190,9 @@ class MemoryBudget:
         Real memory does not show this: copies share their strings, and a new Bloom filter has no pages yet.
         """
         return True
+
+    def compact_with(self, value: object, wanted_bytes: int) -> None:
+        """Try to free this much, including the gaps in a new value that no keyspace holds yet."""
 
     def survives(self, size_bytes: int) -> bool:
         """Return whether the process can allocate this much without a kill becoming imminent."""

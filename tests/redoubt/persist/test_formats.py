@@ -98,6 +98,33 @@ def test_a_restored_hash_reaches_replicas_in_the_oldest_format() -> None:
     assert content(client)[1] == [DUE_MS, DUE_MS + 1, -1]
 
 
+@pytest.mark.parametrize("fields_per_time", [1, 1500])
+def test_a_large_restored_hash_keeps_every_field_ttl_on_the_replica(fields_per_time: int) -> None:
+    network, master, replica = pair()
+    client = master.connect()
+    fields = [f"f{number}" for number in range(3000)]
+    client.ask("HSET", "h", "lasting", "v", *(word for field in fields for word in (field, "v" * 400)))
+    for first in range(0, len(fields), fields_per_time):
+        client.ask(
+            "HPEXPIREAT",
+            "h",
+            DUE_MS + first,
+            "FIELDS",
+            fields_per_time,
+            *fields[first : first + fields_per_time],
+        )
+    dumped = client.ask("DUMP", "h")
+    assert payload.is_large(payload.restore(dumped))
+    assert client.ask("RESTORE", "copy", DUE_MS, dumped, "ABSTTL") == OK
+    network.settle()
+    for reader in (client, replica.connect()):
+        assert reader.ask("PEXPIRETIME", "copy") == DUE_MS
+        for name, *words in (("HMGET",), ("HPEXPIRETIME", "FIELDS", 3001)):
+            assert reader.ask(name, "copy", *words, "lasting", *fields) == client.ask(
+                name, "h", *words, "lasting", *fields
+            )
+
+
 @pytest.mark.parametrize(
     ("info", "name"),
     [

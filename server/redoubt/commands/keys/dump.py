@@ -52,11 +52,11 @@ from redoubt.persist.rdb.payload import (
     stated_version,
     with_checksum,
 )
-from redoubt.persist.rdb.replicated_restore import restore_commands
+from redoubt.persist.rdb.replicated_restore import field_ttl_commands, restore_commands, without_field_ttls
 from redoubt.persist.value_types.module_type import ModuleType
 from redoubt.persist.value_types.registry import type_of
 from redoubt.resp.large_arguments import bulk_pieces
-from redoubt.resp.replies import OK, CommandError, ErrorReply, Pieces, Reply
+from redoubt.resp.replies import OK, CommandError, ErrorReply, Pieces, Reply, encode_command
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
@@ -168,11 +168,13 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
     pieces: list[bytes] = []
     if ctx.state.replication.is_feeding:  # A converted payload must fit in memory too.
         is_portable = stated_version(payload) <= VERSION_WRITTEN and not disputed_forms
+        plain = without_field_ttls(value)
         if is_portable or isinstance(value, SparseArray):
             commands = [[b"RESTORE", key, b"%d" % due_ms, payload, *words]]
-        elif is_large(value) and type_of(value).rdb_version(value) == VERSION_WRITTEN:
-            pieces = dump_in_pieces(value, True, NEWEST)
-            ctx.require_growth(max(sum([len(piece) for piece in pieces]) - len(payload), 0))
+        elif is_large(value) and type_of(plain).rdb_version(plain) == VERSION_WRITTEN:
+            ctx.state.memory.compact_with(value, 2 * len(payload))  # For the pieces and their joined form.
+            pieces = dump_in_pieces(plain, True, NEWEST)
+            ctx.require_growth(max(_conversion_bytes(key, value, pieces) - len(payload), 0))
         else:
             commands = restore_commands(key, value, due_ms, words)
     ctx.begin_writing()
@@ -184,7 +186,8 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
     _require_replica_support(ctx, value)
     if disputed_forms:
         _require_readers_of_forms(ctx, value, disputed_forms)
-    if pieces:
+    is_converted = len(pieces) > 0
+    if is_converted:
         payload = b""  # `argv` now has the only reference.
         commands = [[b"RESTORE", key, b"%d" % due_ms, _replace_payload(ctx, argv, pieces), *words]]
     replaced: Value | None = None
@@ -195,7 +198,9 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
     ctx.db.set_until(key, value, due_ms)
     index_field_expiry(ctx.db, key, value)
     apply_access_hints(ctx.db, key, options.idle_s, options.frequency)
-    if commands:
+    if is_converted and isinstance(value, Hash) and value.next_due_ms():
+        _propagate_with_field_ttls(ctx, commands[0], value)
+    elif commands:
         ctx.rewrite(*commands)
     ctx.notify(EVENT_GENERIC, b"restore", key)
     if replaced is not None:
@@ -221,11 +226,36 @@ def restore_asking(ctx: Session, argv: list[bytes]) -> Reply:
     return restore_(ctx, argv)
 
 
+def _conversion_bytes(key: bytes, value: Value, pieces: list[bytes]) -> int:
+    """Return the peak beside `pieces`: first their joined form, then the field TTLs in their place."""
+    ttl_bytes = 0
+    for words in field_ttl_commands(key, value):
+        ttl_bytes += len(encode_command(words))
+    return max(sum([len(piece) for piece in pieces]), ttl_bytes)
+
+
+def _propagate_with_field_ttls(ctx: Session, restore: list[bytes], value: Hash) -> None:
+    """Propagate a large hash as one transaction, which encodes each command before the next is built."""
+    ctx.rewrite()
+    if ctx.is_unpropagated:
+        return
+    replication = ctx.state.replication
+    replication.begin_unit()
+    try:
+        replication.feed(ctx.database, restore)
+        for words in field_ttl_commands(restore[1], value):
+            ctx.state.memory.fits_growth(sum([len(word) for word in words]))  # This returns freed pages.
+            replication.feed(ctx.database, words)
+    finally:
+        replication.end_unit()
+
+
 def _replace_payload(ctx: Session, argv: list[bytes], pieces: list[bytes]) -> bytes:
     """Free the payload of a RESTORE that can no longer fail, and then join its converted form."""
     argv[3] = b""
     ctx.state.memory.fits_growth(sum([len(piece) for piece in pieces]))  # This returns the pages if needed.
     argv[3] = b"".join(pieces)
+    pieces.clear()
     return argv[3]
 
 

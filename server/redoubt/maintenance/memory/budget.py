@@ -129,6 +129,15 @@ class Budget(MemoryBudget):
             self.unmeasured_bytes_left = -1  # The next chance to call `check` must not be missed.
         return not self.is_overfull
 
+    def compact_with(self, value: object, wanted_bytes: int) -> None:
+        if not self.limit_bytes:
+            return
+        self.unstored_values.append(value)
+        try:
+            self._shrink_to(self.ceiling(self.levels.writes) - wanted_bytes, False, 0)
+        finally:
+            self.unstored_values.pop()
+
     def survives(self, size_bytes: int) -> bool:
         taken_max = self.levels.critical + self.grace_bytes - size_bytes
         return not self.limit_bytes or self._shrink_to(taken_max, True, 0)

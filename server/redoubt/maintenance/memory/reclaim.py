@@ -70,7 +70,9 @@ class Reclaim:
         yield from _for_all_slabs(heap.choose_sparse, SLABS_VISITED)
         self.is_compacting = True
         keyspaces = self.state.keyspaces + self.state.replication.side_keyspaces()
-        compaction = Compaction(keyspaces, self.state.search.movable_lists())
+        compaction = Compaction(
+            keyspaces, self.state.search.movable_lists() + self.state.memory.unstored_values
+        )
         while self.is_compacting and compaction.step():
             yield
         self.is_compacting = False

@@ -9,12 +9,17 @@ payload therefore always has RDB version 10:
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from typing import Final
+
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.value import Value
 from redoubt.persist.codec.constants import VERSION_WRITTEN
 from redoubt.persist.codec.formats import OLDEST
 from redoubt.persist.rdb.payload import dump
 from redoubt.persist.value_types.registry import type_of
+
+FIELDS_PER_COMMAND: Final = 1024
 
 
 def restore_commands(key: bytes, value: Value, due_ms: int, options: list[bytes]) -> list[list[bytes]]:
@@ -23,22 +28,28 @@ def restore_commands(key: bytes, value: Value, due_ms: int, options: list[bytes]
     if type_of(value).rdb_version(value) == VERSION_WRITTEN:
         return [[*head, dump(value), *options]]
     if isinstance(value, Hash):
-        plain, expiries = _without_field_ttls(key, value)
-        return [[*head, dump(plain), *options], *expiries]
+        return [[*head, dump(without_field_ttls(value)), *options], *field_ttl_commands(key, value)]
     replace = [] if b"REPLACE" in options else [b"REPLACE"]
     return [[*head, dump(value, True, OLDEST), *options], [*head, dump(value), *replace, *options]]
 
 
-def _without_field_ttls(key: bytes, value: Hash) -> tuple[Hash, list[list[bytes]]]:
-    """Return a copy without TTLs, and the commands that set the TTLs."""
-    plain = value.copy()
-    assert isinstance(plain, Hash)
-    fields_by_time: dict[int, list[bytes]] = {}
-    for field in value.fields():
-        if due_ms := value.due_ms(field):
-            fields_by_time.setdefault(due_ms, []).append(field)
-            plain.persist(field)
-    return plain, [
-        [b"HPEXPIREAT", key, b"%d" % due_ms, b"FIELDS", b"%d" % len(fields), *fields]
-        for due_ms, fields in fields_by_time.items()
-    ]
+def without_field_ttls(value: Value) -> Value:
+    """Return the value to serialize for the first payload. The result shares its elements with `value`."""
+    if not isinstance(value, Hash) or value.deadlines is None:
+        return value
+    plain = Hash(value.packed)
+    plain.table = value.table
+    return plain
+
+
+def field_ttl_commands(key: bytes, value: Value) -> Iterator[list[bytes]]:
+    """Yield the commands that set the field TTLs of a hash. As one list, they would outgrow the hash."""
+    if not isinstance(value, Hash) or value.deadlines is None:
+        return
+    names = value.deadlines.names
+    for first in range(0, names.count(), FIELDS_PER_COMMAND):
+        fields_by_time: dict[int, list[bytes]] = {}
+        for field, score in names.slice(first, min(first + FIELDS_PER_COMMAND, names.count())):
+            fields_by_time.setdefault(int(score), []).append(field)
+        for due_ms, fields in fields_by_time.items():
+            yield [b"HPEXPIREAT", key, b"%d" % due_ms, b"FIELDS", b"%d" % len(fields), *fields]
