@@ -7,6 +7,7 @@ from itertools import count
 from redoubt.cluster.migration.staging import BUSY_US_MAX
 from redoubt.cluster.slot_sweeper import KEYS_PER_TICK
 from redoubt.data.keyspace.memory import used_memory
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS
 from redoubt.resp.replies import ErrorReply, SimpleString, encode_command
 from tests.redoubt.cluster.movers import ME, NAME, OTHER, Source, batch_of, keys_in, migrations_at, stage_of
 from tests.redoubt.cluster.peers import Stage
@@ -314,3 +315,19 @@ def test_status_counts_running_imports() -> None:
     fields = dict(zip(status[::2], status[1::2], strict=True))
     assert (fields[b"exports"], fields[b"imports"]) == (0, 1)
     assert fields[b"write-error"] == b""
+
+
+def test_a_replica_receives_an_imported_change_only_within_its_batch() -> None:
+    stage = stage_of("--repl-diskless-sync-delay", "0")
+    replica = stage.connect()
+    replica.ask("REPLCONF", "listening-port", 7, "capa", "eof", "capa", "redoubt")
+    replica.send(b"PSYNC ? -1\r\n")
+    stage.talk(100)
+    limit_memory(stage, spare_bytes=200 * MIB)
+    source, (key,) = Source(stage), keys_in(FIRST, LAST, 1)
+    assert source.establish(FIRST, LAST) == [OK]
+    before = stage.node.state.replication.offset
+    # Under a memory limit, this command runs in portions, which a client's session would propagate.
+    change = [b"SADD", key, *(b"member %d" % number for number in range(MANY_ARGUMENTS))]
+    source.changes(change)
+    assert (stage.node.state.replication.offset - before) // len(encode_command(change)) == 1

@@ -50,6 +50,7 @@ class Staging:
         self._applier = Session(self.state, 0, RequestParser(), "slot import", "", is_master_link=True)
         self._applier.db = self._hidden_keyspace(0)
         self._applier.now_ms = 0
+        self._applier.is_unpropagated = True  # Some handlers would feed the replication stream themselves.
         self._entries = EntryReader(self.state.limits)
         # Each batch with whether it holds keys or changes.
         self._waiting: deque[tuple[bytes, bool]] = deque()
