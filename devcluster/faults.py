@@ -306,13 +306,23 @@ class RealnodeFaults:
 
     def _signal_pod(self, pod: str, namespace: str, verb: str) -> None:
         _require(self, Fault.FREEZE)
-        for status in self._pod(pod, namespace)["status"]["containerStatuses"]:
-            _run([*self._ctr, "task", verb, status["containerID"].removeprefix("containerd://")])
+        manifest = self._pod(pod, namespace)
+        for status in manifest["status"]["containerStatuses"]:
+            _run([*self._ctr, "task", verb, self._current_id(manifest, status)])
 
     def _container_id(self, pod: str, namespace: str, container: str) -> str:
-        statuses = self._pod(pod, namespace)["status"]["containerStatuses"]
+        manifest = self._pod(pod, namespace)
+        statuses = manifest["status"]["containerStatuses"]
         status = next(each for each in statuses if not container or each["name"] == container)
-        return str(status["containerID"]).removeprefix("containerd://")
+        return self._current_id(manifest, status)
+
+    def _current_id(self, pod: Mapping[str, Any], status: Mapping[str, Any]) -> str:
+        """Ask containerd, because the Pod's status names a restarted container only a moment later."""
+        labels = {"pod.uid": pod["metadata"]["uid"], "container.name": status["name"]}
+        query = ",".join(f'labels."io.kubernetes.{name}"=="{value}"' for name, value in labels.items())
+        known = set(_run([*self._ctr, "containers", "list", "--quiet", query]).split())
+        running = known.intersection(_run([*self._ctr, "tasks", "list", "--quiet"]).split())
+        return running.pop() if running else str(status["containerID"]).removeprefix("containerd://")
 
     def _pod(self, pod: str, namespace: str) -> dict[str, Any]:
         parsed: dict[str, Any] = json.loads(

@@ -236,6 +236,8 @@ def test_the_topology_changes_there_and_back_under_a_writer(deployment: Deployme
     service = deployment.platform.read(
         f"/api/v1/namespaces/{deployment.namespace}/services/{deployment.name}"
     )
+    with by_service(deployment, 0) as client:
+        assert client.ping()  # This client retries, because kube-proxy can lag behind the Ready condition.
     application = RedisCluster(
         host=service["spec"]["clusterIP"], password=deployment.password, dynamic_startup_nodes=False
     )
