@@ -30,10 +30,18 @@ def test_the_api_alone_can_only_delete(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="the real node's faults need root")
-def test_the_real_node_kills_by_containerd_task(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("running", ["abc", "restarted"], ids=["current status", "stale status"])
+def test_the_real_node_kills_by_containerd_task(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, running: str
+) -> None:
     record = tmp_path / "calls"
-    write_program(tmp_path / "bin" / "kubectl", f"echo '{json.dumps(POD)}'")
-    write_program(tmp_path / "path" / "ctr", f'echo "$@" >> {record}')
+    write_program(tmp_path / "bin" / "kubectl", f"echo '{json.dumps(POD | {'metadata': {'uid': 'u'}})}'")
+    script = f"""case "$*" in
+        *containers*uid\\"==\\"u\\"*) echo abc restarted ;;
+        *tasks*) echo other {running} ;;
+        *) echo "$@" >> {record} ;;
+    esac"""
+    write_program(tmp_path / "path" / "ctr", script)
     monkeypatch.setenv("PATH", f"{tmp_path / 'path'}:{os.environ['PATH']}")
     monkeypatch.setenv("REDOUBT_REALNODE", str(tmp_path))
     monkeypatch.setenv("RUN", "/run/x")
@@ -43,9 +51,9 @@ def test_the_real_node_kills_by_containerd_task(tmp_path: Path, monkeypatch: pyt
     faults.thaw("a")
     prefix = "-a /run/x/ctd.sock -n k8s.io task"
     assert record.read_text().splitlines() == [
-        f"{prefix} kill -s SIGKILL abc",
-        f"{prefix} pause abc",
-        f"{prefix} resume abc",
+        f"{prefix} kill -s SIGKILL {running}",
+        f"{prefix} pause {running}",
+        f"{prefix} resume {running}",
     ]
     with pytest.raises(FaultLacking, match="only node"):
         faults.lose_node("node1")
